@@ -6,11 +6,12 @@ Properties must hold of all combinations of values that are met; goals must stay
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from itertools import compress, product, starmap
+from typing import Any, NamedTuple, TypeVar
 
-from model_check.content import written
+from model_check.content import show, written
 from model_check.errors import FAULTS, ModelError, beginning_of, in_one_line
 
 T = TypeVar("T")
@@ -30,36 +31,73 @@ class AllStates:
 
 
 @dataclass(frozen=True, slots=True)
-class AnyFact:
-    """For any fact of this type, ever. Used twice: for any two distinct facts."""
+class OfKind:
+    """A quantifier over facts or messages, of which only those of one type count."""
 
-    kind: type
+    kind: type = object
 
     def __post_init__(self) -> None:
-        """Refuse what is no type: no fact would ever be of it."""
+        """Refuse what is no type: nothing would ever be of it."""
         try:
             isinstance(None, self.kind)
         except TypeError:
-            raise ModelError(
-                f"AnyFact needs the type of a fact, not {written(self.kind)}"
-            ) from None
+            what = "a fact" if isinstance(self, AnyFact | AllFacts) else "a message"
+            wrong = f"{type(self).__name__} needs the type of {what}, not {written(self.kind)}"
+            raise ModelError(wrong) from None
+
+    def takes(self, value: Any) -> bool:
+        """Is this fact, or this message under way, of the type?"""
+        is_fact = isinstance(self, AnyFact | AllFacts)
+        return isinstance(value if is_fact else value.message, self.kind)
+
+
+@dataclass(frozen=True, slots=True)
+class AnyFact(OfKind):
+    """For any fact of this type, ever. Used twice: for any two distinct facts."""
+
+
+@dataclass(frozen=True, slots=True)
+class AllFacts(OfKind):
+    """For all facts of this type that a run has recorded so far: the parameter is a tuple."""
+
+
+class Sent(NamedTuple):
+    """A message under way. Where anything may happen to messages, all that was ever sent is."""
+
+    source: int
+    target: int
+    message: Any
+
+
+@dataclass(frozen=True, slots=True)
+class AnyMessage(OfKind):
+    """For any message of this type that is under way; the parameter is a ``Sent``."""
+
+
+@dataclass(frozen=True, slots=True)
+class AllMessages(OfKind):
+    """For all messages of this type that are under way: a tuple of ``Sent``.
+
+    They stand by sender and receiver, and those of a line that keeps order as they will arrive.
+    """
 
 
 @dataclass(frozen=True, slots=True)
 class AllWhere:
     """The frozenset of all processes whose state stands in ``relation``.
 
-    Its first argument is the parameter before this one (a fact or a state), the second the state
-    of the process in question, which may be the same.
+    Its first argument is the parameter before this one (a fact, a message or a state), the second
+    the state of the process in question, which may be the same.
     """
 
     relation: Callable[..., bool]
 
-    def includes(self, value: object, state: object) -> bool:
-        """Does the state of a process stand in the relation to the value?"""
+    def verdicts(self, pairs: Sequence[Sequence[object]]) -> list[bool | None]:
+        """Of each value and state: does the state stand in the relation to the value?"""
         name, relation = "relation of AllWhere", self.relation
-        found = truth(relation(value, state), relation, name)
-        _refuse_impure(relation, name, found, truth(relation(value, state), relation, name))
+        found = _at_once(relation, pairs, name)
+        if found is None or None in found:
+            return [truth(relation(*pair), relation, name) for pair in pairs]
         return found
 
 
@@ -68,20 +106,47 @@ class AnyStep:
     """For any step; the predicate is called with ``Outcome.step``."""
 
 
-Quantifier = AnyState | AllStates | AnyFact | AllWhere | AnyStep
+One = AnyState | AnyFact | AnyMessage
+Quantifier = One | AllStates | AllFacts | AllMessages | AllWhere | AnyStep
 SOME, OFTEN = 16, 5
 """Of so many combinations one is judged twice; so often again, one of which a claim is false."""
-SHAPES: tuple[tuple[type[Quantifier], ...], ...] = (
-    (AnyState,),
-    (AnyState, AnyState),
-    (AllStates,),
-    (AnyFact,),
-    (AnyFact, AnyFact),
-    (AnyFact, AnyState),
-    (AnyFact, AllWhere),
-    (AnyFact, AnyState, AllWhere),
-    (AnyStep,),
-)
+
+
+class Now(NamedTuple):
+    """What claims speak of, at one moment of a run."""
+
+    states: Mapping[int, Any]
+    """By process."""
+    facts: Sequence[Any] = ()
+    messages: Sequence[Sent] = ()
+    """As ``AllMessages`` has them."""
+
+    def combinations(self, over: Sequence[Quantifier]) -> Iterator[tuple[Any, ...]]:
+        """All values that a predicate is called with: the definition of the quantifiers."""
+        *first, last = over
+        if isinstance(last, AllWhere):
+            for values in self.combinations(first):
+                verdicts = last.verdicts([(values[-1], state) for state in self.states.values()])
+                yield *values, frozenset(compress(self.states, verdicts))
+            return
+        for chosen in product(*map(self._choices, over)):
+            if len({what for what, _ in chosen}) == len(chosen):  # nothing is chosen twice
+                yield tuple(value for _, value in chosen)
+
+    def _choices(self, over: Quantifier) -> list[tuple[object, Any]]:
+        """Each value that a parameter may have, after what is chosen by it."""
+        if isinstance(over, AllWhere | AnyStep):
+            return []
+        among: Iterable[Any] = self.states.values()
+        if isinstance(over, OfKind):
+            among = self.facts if isinstance(over, AnyFact | AllFacts) else self.messages
+        found = [
+            (i, v) for i, v in enumerate(among) if not isinstance(over, OfKind) or over.takes(v)
+        ]
+        if isinstance(over, One):
+            return [((type(over), i), value) for i, value in found]
+        values = [value for _, value in found]
+        return [(object(), tuple(sorted(values, key=show) if type(over) is AllFacts else values))]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,10 +185,14 @@ class Property:
 
     def verdicts(self, combinations: Sequence[Sequence[object]]) -> list[bool | None]:
         """As ``verdict`` for each of these, but faster."""
-        found = _at_once(self.predicate, combinations)
+        found = _at_once(self.predicate, combinations, "a predicate")
         if found is None or False in found:
             return [self.verdict(*values) for values in combinations]
         return found
+
+    def speaks_of(self, *kinds: type) -> bool:
+        """Has it a quantifier of one of these kinds?"""
+        return any(isinstance(quantifier, kinds) for quantifier in self.over)
 
     def takes_its_values(self) -> bool:
         """Can the predicate be called with a value for each quantifier? A step may have any."""
@@ -142,7 +211,7 @@ class Property:
         return f"{self.title} ({self.name})" if self.title else self.name
 
     def __post_init__(self) -> None:
-        """Refuse what cannot be called, and shapes that the reductions do not preserve."""
+        """Refuse what cannot be called, and quantifiers that do not go together."""
         if not callable(self.predicate):
             raise ModelError(f"property {self.name}: its predicate must be a function")
         if not isinstance(self.over, tuple | list) or any(isinstance(q, type) for q in self.over):
@@ -150,10 +219,26 @@ class Property:
             raise ModelError(
                 f"property {self.name}: over must be a tuple of quantifiers, {example}"
             )
-        if tuple(type(q) for q in self.over) not in SHAPES:
+        *first, last = self.over or [None]
+        is_alone = not first and isinstance(last, AnyStep)
+        is_last = first and isinstance(first[-1], One) and isinstance(last, AllWhere)
+        free = One | AllStates | AllFacts | AllMessages
+        if not (is_alone or is_last or isinstance(last, free)) or not all(
+            isinstance(quantifier, free) for quantifier in first
+        ):
             shape = ", ".join(type(q).__name__ for q in self.over) or "nothing"
-            hint = "; for all processes use (AllStates(),)" if len(self.over) > 2 else ""
-            raise ModelError(f"property {self.name}: cannot be quantified over ({shape}){hint}")
+            rules = "AnyStep stands alone, and AllWhere last, after one of any"
+            raise ModelError(f"property {self.name}: cannot be quantified over ({shape}); {rules}")
+
+
+NO_EXCEPTION = Property(
+    name="no_exception",
+    over=(AnyStep(),),
+    predicate=lambda: None,
+    title="No step fails",
+    sentence="No step of a process raises an exception.",
+)
+"""It is claimed of every model."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -173,10 +258,15 @@ class Witness(Property):
         return truth(found, self.predicate, f"predicate of {self.name}") or None
 
     def verdicts(self, combinations: Sequence[Sequence[object]]) -> list[bool | None]:
-        found = _at_once(self.predicate, combinations)
+        found = _at_once(self.predicate, combinations, "a predicate")
         if found is None:
             return [self.verdict(*values) for values in combinations]
         return [says or None for says in found]
+
+
+def itself(state: T) -> T:
+    """All of a state."""
+    return state
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -198,7 +288,7 @@ class Goal:
     """Which actions may be taken on the way; messages may always be delivered."""
     asked: Callable[[tuple[Any, ...]], Any]
     reached: Callable[[tuple[Any, ...]], Any]
-    view: Callable[[Any], Hashable] = lambda state: state
+    view: Callable[[Any], Hashable] = itself
     """The part of a process's state that both functions read. A small part is judged faster."""
     down: tuple[frozenset[int], ...] = (frozenset(),)
     """Sets of processes that are down: the goal is judged once for each set."""
@@ -270,18 +360,18 @@ def takes(function: Callable[..., object], arguments: Sequence[object]) -> bool:
 
 
 def _at_once(
-    predicate: Callable[..., bool | None], combinations: Sequence[Sequence[object]]
+    predicate: Callable[..., bool | None], combinations: Sequence[Sequence[object]], name: str
 ) -> list[bool | None] | None:
     """What a predicate returns for each of these; ``None`` if anything is wrong with it."""
     try:
-        found = [predicate(*values) for values in combinations]
-        again = [predicate(*values) for values in combinations[::-SOME]]
+        found = [*starmap(predicate, combinations)]
+        again = [*starmap(predicate, combinations[::-SOME])]
     except FAULTS:
         return None
     if not set(map(type, found)) <= {bool, type(None)}:
         return None
     for says, other in zip(found[::-SOME], again, strict=True):
-        _refuse_impure(predicate, "a predicate", says, other)
+        _refuse_impure(predicate, name, says, other)
     return found
 
 

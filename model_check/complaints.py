@@ -6,13 +6,13 @@ import inspect
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from enum import Enum
-from functools import partial
+from types import GeneratorType
 from typing import Any
 
 from model_check.claims import Goal, Property, Witness, takes
-from model_check.content import attributes_in, written
+from model_check.content import Numbering, attributes_in, written
 from model_check.errors import FAULTS, ModelError, beginning_of, in_one_line, place_of
-from model_check.model import Action, Fact, Message, Model, Outcome, State, misspelt
+from model_check.model import Action, AnyOutcome, Model, Outcome, misspelt
 
 SEARCHED = (
     *("initial_states", "deliver", "actions", "act", "channel", "may_end", "need_not_happen"),
@@ -31,7 +31,6 @@ INSTEAD_OF = {
     "bytearray": "bytes",
 }
 """What can be a part of a state or a message where these cannot."""
-CHANGED = "a step has changed a state, message or fact in place: it must make a new one"
 
 
 def refuse_malformed(model: Model[Any, Any, Any, Any]) -> None:
@@ -82,8 +81,9 @@ def refuse_malformed(model: Model[Any, Any, Any, Any]) -> None:
             if isinstance(claim, Property) and not claim.takes_its_values():
                 over = len(claim.over)
                 what = f"as many values as its over has quantifiers, which is {over}"
-                wrong = ModelError(f"the predicate of {claim.name} must take {what}")
-                raise wrong.at(beginning_of(claim.predicate))
+                function = "mapping" if hasattr(claim, "mapping") else "predicate"
+                wrong = ModelError(f"the {function} of {claim.name} must take {what}")
+                raise wrong.at(beginning_of(getattr(claim, function)))
             names.add(claim.name)
     groups = _listed(model, "interchangeable", may_be_empty=True)
     if not all(isinstance(group, Iterable) for group in groups):
@@ -136,38 +136,51 @@ def actions_of(model: Model[Any, Any, Action, Any], process: int, state: object)
     return list(offered)
 
 
-def misaddressed(
-    processes: Sequence[int],
-    run: partial[Outcome[State, Message, Fact]],
-    outcome: Outcome[State, Message, Fact],
-) -> str:
-    """What is wrong with the receivers of the messages of a step that was ``run``, or nothing."""
-    if not isinstance(outcome, Outcome):
-        raise _malformed(run, f"must return an Outcome, not {written(outcome)}")
-    if isinstance(outcome.sends, Iterator):
-        raise _malformed(run, "sends what can be read only once: put tuple() around it")
+def outcomes_of(
+    processes: Sequence[int], method: Callable[..., Any], *arguments: Any
+) -> list[AnyOutcome] | str:
+    """All that may come of a step, which is a call of ``act`` or ``deliver``; or how it fails.
+
+    A step that fails is a finding. Raises ``ModelError`` if what it returns cannot be read.
+    """
     try:
-        targets = [target for target, _ in outcome.sends]
+        found = method(*arguments)
+        outcomes = [*found] if type(found) in (list, GeneratorType) else [found]
+    except ModelError as error:
+        error.at(beginning_of(method))
+        raise
+    except FAULTS as error:
+        return in_one_line(error, method)
+    if type(found) is tuple and found and all(isinstance(one, Outcome) for one in found):
+        outcomes = [*found]
+    for outcome in outcomes:
+        if wrong := _malformed(outcome):
+            call = f"{getattr(method, '__name__', 'a step')}({', '.join(map(written, arguments))})"
+            raise ModelError(f"{call} {wrong}").at(beginning_of(method))
+        for target, _ in outcome.sends:
+            if target == arguments[0] or target not in processes:
+                whom = f"{written(target)}, which is no process"
+                told = f"it sends a message to {'itself' if target in processes else whom}"
+                return str(ModelError(told).at(beginning_of(method)))
+    return outcomes
+
+
+def _malformed(outcome: Any) -> str:
+    """Why this cannot be read as an outcome; nothing if it can."""
+    if not issubclass(type(outcome), Outcome):
+        return f"must return an Outcome, not {written(outcome)}"
+    if type(outcome.sends) is not tuple and isinstance(outcome.sends, Iterator):
+        return "sends what can be read only once: put tuple() around it"
+    try:
+        for _, _ in outcome.sends:
+            pass
     except (TypeError, ValueError):
-        what = f"a tuple of pairs (receiver, message), not {written(outcome.sends)}"
-        raise _malformed(run, f"must send {what}") from None
-    if not isinstance(outcome.facts, tuple | list):
-        raise _malformed(run, f"must return a tuple of facts, not {written(outcome.facts)}")
-    if not isinstance(outcome.step, tuple | list):
-        raise _malformed(run, f"must return a tuple as its step, not {written(outcome.step)}")
-    process = run.args[0]
-    for target in targets:
-        if target == process or target not in processes:
-            whom = "itself" if target == process else f"{written(target)}, which is no process"
-            return str(ModelError(f"it sends a message to {whom}").at(beginning_of(run.func)))
+        return f"must send a tuple of pairs (receiver, message), not {written(outcome.sends)}"
+    if not isinstance(outcome.facts, (tuple, list)):
+        return f"must return a tuple of facts, not {written(outcome.facts)}"
+    if not isinstance(outcome.step, (tuple, list)):
+        return f"must return a tuple as its step, not {written(outcome.step)}"
     return ""
-
-
-def _malformed(run: partial[Any], what: str) -> ModelError:
-    """The error for a step whose outcome cannot be read."""
-    name = getattr(run.func, "__name__", "a step")
-    call = f"{name}({', '.join(map(written, run.args))})"
-    return ModelError(f"{call} {what}").at(beginning_of(run.func))
 
 
 def refuse_unhashable(
@@ -190,7 +203,23 @@ def refuse_unhashable(
             raise ModelError(told).at(beginning_of(method) if method else "") from None
 
 
-def refuse_incomparable(value: object) -> None:
+def number_of(what: str, value: Any, numbering: Numbering[Any], *place: int) -> int:
+    """The number of a state, a message or a fact, in a place if it has one.
+
+    Raises ``ModelError`` if it cannot be compared by content.
+    """
+    new = len(numbering.all)
+    try:
+        number = numbering.of((*place, value) if place else value)
+    except TypeError:
+        refuse_unhashable(what, [value])
+        raise
+    if number == new:
+        _refuse_incomparable(value)
+    return number
+
+
+def _refuse_incomparable(value: object) -> None:
     """Raise ``ModelError`` if a value has fields, but no ``__eq__`` that compares them."""
     if type(value).__eq__ is not object.__eq__ or isinstance(value, Enum) or callable(value):
         return

@@ -13,10 +13,11 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cache
 from operator import attrgetter
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from model_check.errors import ModelError
 
+T = TypeVar("T")
 EXACT = frozenset({int, str, bytes, bool, type(None)})
 """Types of which equal values are the same."""
 
@@ -65,12 +66,49 @@ def among(value: Any, others: Iterable[Any]) -> bool:
     return any(same(value, other) for other in others)
 
 
-def numbered(values: Sequence[Any]) -> list[int]:
+class Numbering(Generic[T]):
+    """Values, each with a number by the order in which they were met."""
+
+    def __init__(self, *first: T) -> None:
+        self.all: list[T] = []
+        self._first: dict[int, int] = {}
+        """By its hash, the number of the first value that has it."""
+        self._others: dict[Content, int] = {}
+        for value in first:
+            self.of(value)
+
+    def of(self, value: T) -> int:
+        """The number of a value; a new one gets the next."""
+        new = len(self.all)
+        number = self._first.setdefault(hash(value), new)
+        if number != new and not same(self.all[number], value):
+            number = self._others.setdefault(Content(value), new)
+        if number == new:
+            self.all.append(value)
+        return number
+
+    def find(self, value: T) -> int | None:
+        """The number of a value, if it has one."""
+        number = self._first.get(hash(value))
+        if number is None or same(self.all[number], value):
+            return number
+        return self._others.get(Content(value))
+
+    def refuse_changed(self) -> None:
+        """Raise ``ModelError`` if a value has changed since it got its number."""
+        try:
+            is_there = all(self.find(value) == number for number, value in enumerate(self.all))
+        except TypeError:
+            is_there = False
+        if not is_there:
+            raise ModelError(
+                "a step has changed a state, message or fact in place: it must make a new one"
+            )
+
+
+def numbered(values: Iterable[Any]) -> list[int]:
     """The same number for values that are the same."""
-    kinds = {*map(type, values)}
-    keys: Iterable[Any] = values if len(kinds) == 1 and kinds <= EXACT else map(Content, values)
-    numbers: dict[Any, int] = {}
-    return [numbers.setdefault(key, len(numbers)) for key in keys]
+    return [*map(Numbering[Any]().of, values)]
 
 
 @cache

@@ -35,6 +35,12 @@ class Threads(Model[Shared, Any, Turn, Any]):
 
     processes = (0,)
 
+    def __init_subclass__(cls, **arguments: object) -> None:
+        """Refuse steps that could read other threads."""
+        super().__init_subclass__(**arguments)
+        if vars(cls).keys() & {"actions", "act"}:
+            raise ModelError(f"{cls.__name__}: threads define choices() and step(), not act()")
+
     @abstractmethod
     def begin(self) -> Iterable[Shared]:
         """Where a run may begin."""

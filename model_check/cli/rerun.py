@@ -36,7 +36,7 @@ def as_test(trace: Trace, flags: str) -> str:
     claim = trace.clash.property.name
     return TEST.format(
         model=_quoted(flags),
-        steps="".join(f"\n    {_quoted(title_of(trace, step))}," for step in trace.steps)
+        steps="".join(f"\n    {_quoted(title_of(trace.model, step))}," for step in trace.steps)
         + "\n" * bool(trace.steps),
         name=re.sub(r"\W+", "_", str(claim)),
         claim=_quoted(claim),

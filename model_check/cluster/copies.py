@@ -13,13 +13,11 @@ from typing import Any
 import numpy as np
 
 from model_check.engine.kernel import at, lib
-from model_check.engine.memory import LINK_WORDS, MAPS, Memory, forget
+from model_check.engine.memory import LINK_WORDS, MAPS, PAIRS, Memory, forget
 from model_check.engine.reductions import Reductions
 from model_check.engine.tables import Tables
 from model_check.engine.visited import Words
 
-READ = ("halves", "leaves", "nodes")
-"""The pairs that expanding reads."""
 REPLACED = ("local_row", "changes")
 """Arrays that change in the middle, not only at their end."""
 NOT_READ = ("questions", "set_index")
@@ -94,7 +92,7 @@ class Original:
             "arena": struct.arena_top,
             "sets": struct.set_count,
             "link_records": struct.link_count * LINK_WORDS,
-            "rename_half": tables.pairs(READ[0]).struct.count * group // 2,  # two in a word
+            "rename_half": tables.pairs("halves").struct.count * group // 2,  # two in a word
             "rename_state": len(tables.states) * group,
             "least_state": len(tables.states),
             "rename_token": len(tables.tokens) * group,
@@ -102,7 +100,7 @@ class Original:
             "local_row": len(tables.states),
             "changes": len(tables.states) * len(tables.processes),
         }
-        return sizes | {name: tables.pairs(name).struct.count for name in READ}
+        return sizes | {name: tables.pairs(name).struct.count for name in PAIRS}
 
     def _lesson(self, known: dict[str, int], told: Words) -> Lesson:
         tables, sizes = self._tables, self._sizes()
@@ -116,7 +114,7 @@ class Original:
                 forget(part)
             arrays[name] = first, part
         pairs = {}
-        for name in READ:
+        for name in PAIRS:
             first = known.get(name, 0)
             pairs[name] = first, tables.pairs(name).keys[first : sizes[name]].copy()
         most = tables.most_messages, tables.most_actions

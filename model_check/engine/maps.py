@@ -107,12 +107,91 @@ class Pairs:
         self.struct.size = len(self.index)
         self.struct.capacity = min(len(self.keys), len(self.index) * 4 // 5)
 
-    def dump(self) -> list[np.ndarray[Any, Any]]:
+    def dump(self) -> list[Words]:
         """All that ``replace`` needs."""
         return [np.array([self.struct.count]), self.keys, self.index]
 
-    def replace(self, count: Words, keys: Words, index: np.ndarray[Any, Any]) -> None:
+    def replace(self, count: Words, keys: Words, index: Words) -> None:
         """Hold this dump instead."""
         self.struct.count = int(count[0])
         self.keys, self.index = keys, index
         self._place()
+
+
+class Rows:
+    """Rows of as many small numbers, each numbered when it is first met."""
+
+    def __init__(self, width: int, struct: Any = None) -> None:
+        """There are none yet; the kernel may add some through its ``struct numbered``."""
+        self._struct = ffi.new("struct numbered *") if struct is None else struct
+        self._struct.width = width
+        self._rows = np.zeros((0, width), np.uint32)
+        self.grow()
+
+    def __len__(self) -> int:
+        return int(self._struct.count)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Rows, (self._struct.width,), self.all()
+
+    def __setstate__(self, rows: Words) -> None:
+        self.number(rows)
+
+    def all(self) -> Words:
+        """One after the other."""
+        return self._rows[: len(self)]
+
+    def grow(self) -> None:
+        """Have twice the room."""
+        struct, former = self._struct, self.all()
+        struct.room = max(2 * struct.room, 1 << 10)
+        self._rows = np.empty((struct.room, struct.width), np.uint32)
+        self._rows[: len(former)] = former
+        self._index = np.zeros(2 * struct.room, np.uint32)
+        struct.rows, struct.index = at(self._rows), at(self._index)
+        struct.mask = len(self._index) - 1
+        lib.index_rows(struct)
+
+    def number(self, rows: Words) -> tuple[Words, Words]:
+        """The number of each of these rows, and the places of those that were never met."""
+        given, numbers = np.ascontiguousarray(rows, np.uint32), np.empty(len(rows) + 1, np.int64)
+        numbers[0], first, end = len(self) - 1, 0, len(rows)
+        while (
+            first := lib.number_rows(self._struct, at(given), first, end, at(numbers[1:]))
+        ) < end:
+            self.grow()
+        return numbers[1:], np.flatnonzero(numbers[1:] > np.maximum.accumulate(numbers[:-1]))
+
+
+def distinct(rows: Words) -> tuple[Words, Words]:
+    """Which of the distinct rows each row is, and the first place of each of those."""
+    return Rows(rows.shape[1]).number(rows)
+
+
+class Arrays(dict[str, Words]):
+    """The arrays that the fields of a struct of the kernel point to, by their names."""
+
+    def __init__(self, struct: Any) -> None:
+        super().__init__()
+        self._struct = struct
+
+    def __setitem__(self, name: str, array: Words) -> None:
+        super().__setitem__(name, array)
+        setattr(self._struct, name, at(array))
+
+    def make_room(self, size: int, *names: str, of: Any = np.uint32, fill: int = 0) -> None:
+        """Have room for so many numbers in each of these, and half as much more if they grow."""
+        for name in names:
+            old = self.get(name, ())
+            if len(old) < size:
+                room, kind = max(size, len(old) * 3 // 2), getattr(old, "dtype", of)
+                new = np.full(room, fill, kind) if fill else np.zeros(room, kind)
+                new[: len(old)] = old
+                self[name] = new
+
+    def put(self, name: str, first: int, numbers: list[int]) -> None:
+        """Write a few numbers, and make room for them."""
+        end = first + len(numbers)
+        if end >= len(self.get(name, ())):
+            self.make_room(end + 1024, name)
+        getattr(self._struct, name)[first:end] = numbers

@@ -6,18 +6,19 @@ would let a property hold in one run and not in the next.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import fields
-from functools import partial
 from operator import is_
 from typing import Any
 
-from model_check.complaints import actions_of
+from model_check.complaints import actions_of, outcomes_of
 from model_check.content import among, names_in, same, show
-from model_check.errors import FAULTS, ModelError, beginning_of
+from model_check.errors import ModelError, beginning_of
 from model_check.model import AnyModel, AnyOutcome
 
+ALL_TWICE = 1 << 8
+"""The first steps are all taken twice, up to this number, and then one in sixteen."""
 REASONS = "does it use chance, a clock, NaN, the order of a set, or something that it changes?"
 
 
@@ -67,23 +68,37 @@ def _varies(value: object) -> bool:
     return not isinstance(value, int | float)
 
 
-def refuse_impure(kind: str, run: partial[AnyOutcome], outcome: AnyOutcome) -> None:
+def is_repeated(number: int) -> bool:
+    """Is the model asked twice this time? What is not a function should show at once."""
+    return number <= ALL_TWICE or number % 16 == 1
+
+
+def refuse_impure(
+    model: AnyModel,
+    kind: str,
+    outcomes: list[AnyOutcome],
+    method: Callable[..., object],
+    *arguments: object,
+) -> None:
     """Raise ``ModelError`` if a step, taken again, does something else."""
-    try:
-        again = run.func(*map(turned, run.args))
-    except FAULTS:  # it did not raise the first time
-        again = None
-    if again is None or not _do_the_same(again, outcome):
-        wrong = (
-            f"a step is not a pure function: {kind} gives {_contrast(outcome, again)}; {REASONS}"
-        )
-        raise ModelError(wrong).at(beginning_of(run.func))
+    again = outcomes_of(model.processes, method, *map(turned, arguments))
+    if isinstance(again, str):
+        contrast = "an outcome, and then an exception"
+    elif len(again) != len(outcomes):
+        contrast = f"{len(outcomes)} outcomes, and then {len(again)}"
+    else:
+        pairs = zip(outcomes, again, strict=True)
+        odd = [(one, other) for one, other in pairs if not _do_the_same(one, other)]
+        odd = [pair for pair in odd if not any(_do_the_same(pair[0], other) for other in again)]
+        if not odd:
+            return
+        contrast = _contrast(*odd[0])
+    wrong = f"a step is not a pure function: {kind} gives {contrast}; {REASONS}"
+    raise ModelError(wrong).at(beginning_of(method))
 
 
-def _contrast(outcome: AnyOutcome, again: AnyOutcome | None) -> str:
+def _contrast(outcome: AnyOutcome, again: AnyOutcome) -> str:
     """What differs between two outcomes."""
-    if again is None:
-        return "an outcome, and then an exception"
     pairs = ((f.name, getattr(outcome, f.name), getattr(again, f.name)) for f in fields(outcome))
     name, first, second = next(pair for pair in pairs if not same(*pair[1:]))
     return f"the {name} {show(first)}, and then {show(second)}"

@@ -6,13 +6,13 @@ With symmetry, a value is numbered together with all its renamings.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
 
 import numpy as np
 
-from model_check.complaints import CHANGED, refuse_incomparable, refuse_unhashable
-from model_check.content import Content
+from model_check.complaints import number_of
+from model_check.content import Numbering
 from model_check.engine.kernel import ffi, lib
 from model_check.engine.memory import Memory
 from model_check.engine.reductions import Reductions
@@ -21,6 +21,8 @@ from model_check.errors import FAULTS, ModelError, first_line, place_of
 from model_check.model import AnyModel
 
 MOST = (1 << 63) - 1
+FACT = -1
+"""Stands before a fact, as its channel does before a message."""
 LARGEST_GROUP = 6
 """The most processes of a group that are renamed; any further ones keep their names."""
 T = TypeVar("T")
@@ -39,14 +41,19 @@ class Values(Memory):
         number = {renaming: i for i, renaming in enumerate(renamings)}
         composed = [[number[tuple(b[p] for p in a)] for b in renamings] for a in renamings]
         self._place("composed", np.array(composed, np.int64).reshape(-1))
-        self.states: list[tuple[int, Any]] = []
+        self._states, self._tokens = Numbering[tuple[int, Any]](), Numbering[Any]()
+        self.states = self._states.all
         """[number] -> the position of a process, and its state."""
-        self.tokens: list[tuple[int, int, Any] | tuple[Any]] = []
-        """[token] -> positions of sender and receiver, and a message; or a fact."""
+        self.tokens: list[tuple[int, int, Any] | tuple[int, Any]] = self._tokens.all
+        """[token] -> positions of sender and receiver, and a message; or ``FACT``, and a fact."""
         self.channel_tokens: dict[tuple[int, ...], int] = {}
         """How many messages there are on each channel."""
-        self._state_ids: dict[Content, int] = {}
-        self._token_ids: dict[Content, int] = {}
+        self._outcomes = 1
+        self.names = [
+            dict(zip(self.processes, map(self.processes.__getitem__, renaming), strict=True))
+            for renaming in renamings
+        ]
+        """Each renaming as a table from process id to process id."""
 
     def _group(self) -> list[tuple[int, ...]]:
         """All renamings of interchangeable processes, as tuples of positions; identity first."""
@@ -63,22 +70,15 @@ class Values(Memory):
             renamings.append(tuple(mapping.get(p, p) for p in range(n)))
         return sorted(renamings)
 
-    def renaming(self, number: int) -> dict[int, int]:
-        """A renaming as a table from process id to process id."""
-        return {
-            self.processes[p]: self.processes[to] for p, to in enumerate(self.renamings[number])
-        }
-
     def state_id(self, position: int, state: Any) -> int:
         """The number of a process's state; its renamings get theirs at the same time."""
-        known = self._find(self._state_ids, "a state", position, state)
-        if known is not None:
-            return known
-        refuse_incomparable(state)
-        images = []
-        for number, renaming in enumerate(self.renamings):
-            image = (renaming[position], self._renamed(self.model.rename_state, number, state))
-            images.append(_number(self._state_ids, self.states, image))
+        new = len(self.states)
+        images = [number_of("a state", state, self._states, position)]
+        if images[0] < new:
+            return images[0]
+        for renaming, names in zip(self.renamings[1:], self.names[1:], strict=True):
+            image = self.ask_model(self.model.rename_state, names, state)
+            images.append(self._states.of((renaming[position], image)))
         self._extend("local_row", len(self.states), 1, lib.MISS)
         self._extend("changes", len(self.states), len(self.processes))
         self._note_images("rename_state", images, len(self.states))
@@ -101,32 +101,12 @@ class Values(Memory):
 
     def refuse_changed(self) -> None:
         """Raise ``ModelError`` if a value has changed since a step returned it."""
-        try:
-            there = all(self.known_state(*value) == i for i, value in enumerate(self.states))
-            there = there and all(
-                self._token_ids.get(Content(value)) == i for i, value in enumerate(self.tokens)
-            )
-        except TypeError:
-            there = False
-        if not there:
-            raise ModelError(CHANGED)
+        self._states.refuse_changed()
+        self._tokens.refuse_changed()
 
     def known_state(self, position: int, state: Any) -> int | None:
         """The number of a state, if it has one."""
-        return self._state_ids.get(Content((position, state)))
-
-    def _find(self, ids: dict[Content, int], what: str, *value: Any) -> int | None:
-        """The number of a state, a message or a fact, if it has one."""
-        try:
-            return ids.get(Content(value))
-        except TypeError:
-            refuse_unhashable(what, value[-1:])
-            raise
-
-    def _renamed(
-        self, rename: Callable[[dict[int, int], Any], Any], number: int, value: Any
-    ) -> Any:
-        return self.ask_model(rename, self.renaming(number), value) if number else value
+        return self._states.find((position, state))
 
     def _note_images(self, name: str, images: list[int], count: int) -> None:
         """Note the renamings of a value, and of each of them."""
@@ -135,32 +115,36 @@ class Values(Memory):
 
     def message_id(self, source: int, target: int, message: Any) -> int:
         """The token of a message on the channel between two positions."""
-        return self._token("a message", self.model.rename_message, source, target, message)
+        return self._token("a message", self.model.rename_message, message, source, target)
 
     def fact_id(self, fact: Any) -> int:
         """The token of a fact."""
-        return self._token("a fact", self.model.rename_fact, fact)
+        return self._token("a fact", self.model.rename_fact, fact, FACT)
 
-    def _token(self, what: str, rename: Callable[..., Any], *value: Any) -> int:
-        """The token of a message after its channel, or of a fact."""
-        known = self._find(self._token_ids, what, *value)
-        if known is not None:
-            return known
-        images = []
-        for number, renaming in enumerate(self.renamings):
-            channel = tuple(renaming[place] for place in value[:-1])
-            image = (*channel, self._renamed(rename, number, value[-1]))
-            images.append(_number(self._token_ids, self.tokens, image))
-            if channel and self.tokens[-1] is image:
-                count = self.channel_tokens[channel] = self.channel_tokens.get(channel, 0) + 1
-                self.most_messages = max(self.most_messages, count)
-                if count >= lib.LARGEST_SET:
-                    most = f"more than {lib.LARGEST_SET} different messages"
-                    raise ModelError(f"{most} on one channel")
+    def _token(self, what: str, rename: Callable[..., Any], value: Any, *place: int) -> int:
+        """The token of a message on a channel, or of a fact."""
+        new = len(self.tokens)
+        images = [number_of(what, value, self._tokens, *place)]
+        if images[0] < new:
+            return images[0]
+        for renaming, names in zip(self.renamings[1:], self.names[1:], strict=True):
+            there = [p if p == FACT else renaming[p] for p in place]
+            images.append(self._tokens.of((*there, self.ask_model(rename, names, value))))
+        for channel in (token[:2] for token in self.tokens[new:] if len(token) == 3):
+            self.channel_tokens[channel] = self.channel_tokens.get(channel, 0) + 1
+            self.expect(1)
         self._note_images("rename_token", images, len(self.tokens))
         self._extend("least_token", len(self.tokens), 1)
         self.arrays["least_token"][images] = min(images)
         return images[0]
+
+    def expect(self, outcomes: int) -> None:
+        """Have room for all messages of a channel, and for so many outcomes of each."""
+        self._outcomes = max(self._outcomes, outcomes)
+        self.most_messages = max(self.channel_tokens.values()) * self._outcomes
+        if self.most_messages >= lib.LARGEST_SET:
+            each = f", each counted with {self._outcomes} outcomes" * (self._outcomes > 1)
+            raise ModelError(f"more than {lib.LARGEST_SET} different messages on one channel{each}")
 
     def renamed_state(self, state: int, number: int) -> int:
         """The number of a renamed state."""
@@ -207,21 +191,21 @@ class Values(Memory):
         """[token, renaming] -> token."""
         return self._images("rename_token", len(self.tokens))
 
-    def token(self, token: int) -> tuple[int, Any] | tuple[Any]:
-        """What a token stands for: (position of the sender, message), or (fact,)."""
-        value = self.tokens[token]
-        return value if len(value) == 1 else (value[0], value[2])
+    def states_of(self, numbers: Iterable[int]) -> list[Any]:
+        """The process states with these numbers."""
+        states = self.states
+        return [states[number][1] for number in numbers]
+
+    def values_of(self, tokens: Iterable[int]) -> list[Any]:
+        """The facts or messages with these tokens."""
+        return [self.tokens[token][-1] for token in tokens]
+
+    def facts(self) -> list[int]:
+        """The tokens of all facts."""
+        return [token for token, value in enumerate(self.tokens) if value[0] == FACT]
 
     def message(self, token: int) -> tuple[int, Any]:
         """The position of the sender of a message token, and the message."""
         value = self.tokens[token]
         assert len(value) == 3, "not a fact"
         return value[0], value[2]
-
-
-def _number(ids: dict[Content, int], values: list[Any], value: tuple[Any, ...]) -> int:
-    """The number of a value, which is its place among the others."""
-    number = ids.setdefault(Content(value), len(values))
-    if number == len(values):
-        values.append(value)
-    return number

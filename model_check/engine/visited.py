@@ -15,7 +15,8 @@ import numpy.typing as npt
 
 from model_check.engine.kernel import at, ffi, lib
 
-Words = npt.NDArray[np.int64]
+Words = npt.NDArray[Any]
+"""Numbers, mostly of 64 bits, or flags."""
 SMALLEST = 1 << 6
 
 
@@ -85,7 +86,7 @@ def unique(words: Words) -> Words:
     return found
 
 
-def bytes_of(array: np.ndarray[Any, Any]) -> memoryview:
+def bytes_of(array: Words) -> memoryview:
     """The memory of an array."""
     return np.ascontiguousarray(array).view(np.uint8).data
 

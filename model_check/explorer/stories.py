@@ -29,6 +29,7 @@ from typing import Any
 from model_check.errors import ModelError
 from model_check.model import Model
 from model_check.search.path import Choice, Path
+from model_check.search.trace_text import which
 
 EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
 
@@ -94,7 +95,7 @@ def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
         choices = path.choices()
         number = find(path.model, choices, event)
         taken.append(number)
-        path.take(choices[number])
+        path.take(choices[number].step)
     return path, taken
 
 
@@ -105,17 +106,15 @@ def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) ->
         raise BadStory(f"{event!r} is neither 'process: action' nor 'source -> process: message'")
     fitting = [
         number
-        for number, choice in enumerate(choices)
-        if model.name_of(choice.process) == said["process"]
-        and (None if choice.source is None else model.name_of(choice.source)) == said["source"]
-        and _is_called(model, choice, said["words"])
+        for number, (step, _) in enumerate(choices)
+        if model.name_of(step.process) == said["process"]
+        and (None if step.source is None else model.name_of(step.source)) == said["source"]
+        and any(
+            (name + which(step)).lower().startswith(said["words"].lower())
+            for name in (model.label(step.what), model.show(step.what))
+        )
     ]
     if not fitting:
         raise BadStory(f"{event!r} cannot happen here")
     waiting = [number for number in fitting if not choices[number].has_arrived]
     return fitting[0] if said["source"] is None else (waiting or fitting)[-1]
-
-
-def _is_called(model: Model[Any, Any, Any, Any], choice: Choice, words: str) -> bool:
-    names = model.label(choice.what), model.show(choice.what)
-    return any(name.lower().startswith(words.lower()) for name in names)

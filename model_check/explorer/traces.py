@@ -12,9 +12,8 @@ from xml.etree import ElementTree
 
 from model_check.content import show
 from model_check.errors import ModelError
-from model_check.model import Model
-from model_check.search.path import Choice, Path
-from model_check.search.trace_text import in_words
+from model_check.search.path import Path
+from model_check.search.trace_text import title_of
 
 NUMBERED = re.compile(r"^\s*(?:\d+\.|·)\s+(\S.*)$", re.MULTILINE)
 EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>', re.DOTALL)
@@ -76,7 +75,9 @@ def follow(path: Path, steps: Sequence[str]) -> tuple[int, ...]:
     for at, step in enumerate(steps, start=1):
         choices = path.choices()
         fitting = [
-            n for n, choice in enumerate(choices) if show(step) in called(path.model, choice)
+            number
+            for number, choice in enumerate(choices)
+            if any(show(step) == title_of(path.model, choice.step, again=a) for a in (False, True))
         ]
         if not fitting:
             raise BadTrace(
@@ -85,10 +86,5 @@ def follow(path: Path, steps: Sequence[str]) -> tuple[int, ...]:
             )
         number = next((n for n in fitting if not choices[n].has_arrived), fitting[0])
         taken.append(number)
-        path.take(choices[number])
+        path.take(choices[number].step)
     return tuple(taken)
-
-
-def called(model: Model[Any, Any, Any, Any], choice: Choice) -> set[str]:
-    """How trace files call a step; text files say when a message arrives once more."""
-    return {in_words(model, choice, again=again) for again in (False, True)}

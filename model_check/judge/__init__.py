@@ -1,5 +1,6 @@
 """Judging what a search has met: claims in ``properties``, and what the reductions rest on.
 
-The search calls ``properties`` after each level, and ``side_conditions`` at its end: they verify
-that the reductions lost nothing. ``reads`` spares them questions that have the same answer.
+``combinations`` finds the values that claims speak of. ``symmetry`` verifies that names make no
+difference, ``side_conditions`` that nothing is lost with what is forgotten; ``reads`` spares it
+questions that have the same answer.
 """

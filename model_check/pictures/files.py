@@ -33,7 +33,7 @@ def write(trace: Trace, path: Path, *, setup: str = "") -> None:
 def json_of(trace: Trace, setup: str) -> str:
     """The steps with what they change and send, and the claim that is violated."""
     steps = [
-        {"title": title_of(trace, step), **told}
+        {"title": title_of(trace.model, step), **told}
         for step, told in zip(trace.steps, as_json(trace), strict=True)
     ]
     run = {
@@ -62,7 +62,7 @@ def itf_of(trace: Trace) -> str:
         states.append(
             {
                 "#meta": {"index": number},
-                "step": title_of(trace, step) if step else "the initial state",
+                "step": title_of(trace.model, step) if step else "the initial state",
                 "processes": {"#map": [[name_of(p), value_of(state)] for p, state in processes]},
                 "messages": {"#set": messages},
             }

@@ -116,7 +116,7 @@ def _row(model: Model[Any, Any, Any, Any], trace: Trace, step: TraceStep, name: 
         lane=model.processes.index(step.process),
         source=model.processes.index(step.source) if step.source in model.processes else None,
         label=model.label(step.what),
-        title=title_of(trace, step),
+        title=title_of(trace.model, step),
         changes=changes_of(model, step.before, after),
         look=model.look(step.process, after),
         is_crash=not received and model.is_crash(step.action),

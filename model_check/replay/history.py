@@ -125,7 +125,7 @@ class History:
     def _related(self, claim: Property, value: object) -> frozenset[ServerId]:
         where = claim.over[-1]
         assert isinstance(where, AllWhere)
-        return frozenset(i for i, s in self._servers.items() if where.includes(value, s))
+        return frozenset(i for i, s in self._servers.items() if where.relation(value, s))
 
     def _false_of(self, shape: tuple[Any, ...], *values: object) -> Iterator[Clash]:
         return false_of(self._shapes[shape], *values)

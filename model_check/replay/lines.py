@@ -21,7 +21,7 @@ from typing import Any
 from model_check.content import Content, names_in
 from model_check.errors import ModelError
 from model_check.model import Model
-from model_check.search.path import Choice, Path
+from model_check.search.path import Path
 from model_check.search.trace import TraceStep
 
 NAMES = {"node": "process", "event": "step", "msg": "step", "from": "source"}
@@ -54,11 +54,10 @@ def follow(model: Model[Any, Any, Any, Any], log: Iterable[str]) -> Followed:
         line = _read(number, text)
         found: dict[Content, Path] = {}
         for path in paths:
-            for choice in path.choices():
-                step = path.outcome_of(choice)
-                if _fits(model, line, choice, step):
+            for step, _ in path.choices():
+                if _fits(model, line, step):
                     longer = path.copy()
-                    longer.add(step)
+                    longer.take(step)
                     key = Content((tuple(longer.states), longer.network.content()))
                     found.setdefault(key, longer)
         if not found:
@@ -89,12 +88,10 @@ def _read(number: int, text: str) -> Mapping[str, Any]:
     return line
 
 
-def _fits(
-    model: Model[Any, Any, Any, Any], line: Mapping[str, Any], choice: Choice, step: TraceStep
-) -> bool:
+def _fits(model: Model[Any, Any, Any, Any], line: Mapping[str, Any], step: TraceStep) -> bool:
     """Can the line tell of this step?"""
     after = step.outcome.state if step.outcome else step.before
-    said = {"process": _names(model, step.process), "step": _words(model, choice)}
+    said = {"process": _names(model, step.process), "step": _words(model, step)}
     if "source" in line:
         said["source"] = [] if step.source is None else _names(model, step.source)
     if "state" in line and "state" not in (names_in(after) or ()):
@@ -116,11 +113,11 @@ def _names(model: Model[Any, Any, Any, Any], process: int) -> list[Any]:
     return [process, str(process), model.name_of(process)]
 
 
-def _words(model: Model[Any, Any, Any, Any], choice: Choice) -> list[str]:
+def _words(model: Model[Any, Any, Any, Any], step: TraceStep) -> list[str]:
     """What a log may call a step."""
-    of_kind = model.kind_of_action if choice.source is None else model.kind_of_message
-    kind = of_kind(choice.what)
-    return [kind, kind.removeprefix("deliver "), model.show(choice.what), model.label(choice.what)]
+    of_kind = model.kind_of_action if step.source is None else model.kind_of_message
+    kind = of_kind(step.what)
+    return [kind, kind.removeprefix("deliver "), model.show(step.what), model.label(step.what)]
 
 
 def _is_known(model: Model[Any, Any, Any, Any], name: str, paths: Iterable[Path]) -> bool:
@@ -155,7 +152,7 @@ def _told(number: int, line: Mapping[str, Any], path: Path) -> str:
     """The line, and what its process could do."""
     model = path.model
     who = [p for p in model.processes if line.get("process", p) in _names(model, p)]
-    steps = [path.outcome_of(choice) for choice in path.choices() if choice.process in who]
+    steps = [step for step, _ in path.choices() if step.process in who]
     can = dict.fromkeys(
         f"{model.name_of(step.process)}: {model.label(step.what)} → "
         + (model.show(step.outcome.state) if step.outcome else step.error)

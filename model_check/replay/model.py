@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
-from model_check.model import Model, Outcome, Property
+from model_check.model import Outcome, Property
 from model_check.raft.claims import properties
 from model_check.raft.notation import Notation
 from model_check.raft.setup import Setup
@@ -82,7 +81,7 @@ class RecordedCluster(Notation):
         return f"n{process}"
 
 
-def trace_step(model: Model[Any, Any, Any, Any], before: Server, event: Event) -> TraceStep:
+def trace_step(model: RecordedCluster, before: Server, event: Event) -> TraceStep:
     """The step of a server as traces have it."""
     received = isinstance(event, Receive)
     return TraceStep(

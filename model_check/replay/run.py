@@ -154,9 +154,9 @@ class Window:
     def path(self) -> Path:
         """The steps, taken again with every claim judged; committed entries are left out."""
         servers = shortened(self._before)
-        path = Path(RecordedCluster(self._name, servers))
+        path = Path(model := RecordedCluster(self._name, servers))
         for step in self._steps:
-            path.take(trace_step(path.model, step.before, step.event))
+            path.take(trace_step(model, step.before, step.event))
         return path
 
 

@@ -26,7 +26,7 @@ from typing import Any
 
 import numpy as np
 
-from model_check.engine.visited import bytes_of
+from model_check.engine.visited import Words, bytes_of
 
 FORMAT = 4
 MANIFEST = "manifest.json"
@@ -57,7 +57,7 @@ class Saved:
     """What was explored, and how: must be equal to go on."""
     numbers: dict[str, Any]
     """Counters and positions."""
-    arrays: list[np.ndarray[Any, Any]]
+    arrays: list[Words]
     levels_bytes: int
     levels_checksum: int
 
@@ -209,12 +209,12 @@ class Directory:
                     f"{ours[name]!r}; give the same arguments as then"
                 )
 
-    def _arrays(self, manifest: dict[str, Any]) -> list[np.ndarray[Any, Any]]:
+    def _arrays(self, manifest: dict[str, Any]) -> list[Words]:
         arrays = []
         checksum = 0
         with (self.path / manifest["tables"]).open("rb") as file:
             for kind, size in manifest["arrays"]:
-                array: np.ndarray[Any, Any] = np.empty(size, kind)
+                array: Words = np.empty(size, kind)
                 content = bytes_of(array)
                 if file.readinto(content) != len(content):
                     raise self._damaged(manifest["tables"])

@@ -125,7 +125,7 @@ class Frontier:
                 self._levels.record(self.level, keys, by_moves=True)
                 self.depths = depths
 
-    def _is_maximal(self, found: Words) -> np.ndarray[Any, Any]:
+    def _is_maximal(self, found: Words) -> Words:
         """Which of the new states of a level are dominated by no other state of it?"""
         workers = self._expansion.workers
         if self._maximal is None or self._maximal[0] != self.level:

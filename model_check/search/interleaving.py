@@ -6,74 +6,82 @@ is looked up by its own state and the memory, whatever the others do.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from model_check.engine.kernel import lib
-from model_check.model import AllStates, Channel
-from model_check.search.graph import Graph
-from model_check.search.trace import TraceStep, step_of
+from model_check.engine.visited import Words
+from model_check.errors import ModelError, beginning_of
+from model_check.search.graph import Graph, Lines
+from model_check.search.steps import Cause
 from model_check.threads import Shared, Threads, Turn
 
 
 class Interleaving(Graph):
-    """All states of a model of threads."""
+    """All states of a model of threads; each is also the state of its one process."""
 
     model: Threads
+    _nothing: Lines = ()
+    """What is under way from a thread."""
 
-    def parts_of(self, states: Sequence[Any]) -> tuple[Any, ...]:
+    def first_leaves(self, states: Sequence[Any]) -> list[int]:
         """The threads, and the memory."""
         (shared,) = states
-        return (*shared.threads, shared.memory)
+        if not isinstance(shared, Shared) or len(self._nothing) not in (0, len(shared.threads) + 1):
+            wrong = ModelError("begin() must list values of Shared, all with as many threads")
+            raise wrong.at(beginning_of(self.model.begin))
+        self._nothing = ((),) * (len(shared.threads) + 1)
+        *threads, memory = (
+            self.steps.number("a state", s) for s in (*shared.threads, shared.memory)
+        )
+        return [*(self.leaf(*own, self._nothing) for own in enumerate(threads)), self._of(memory)]
 
-    def whole(self, parts: tuple[Any, ...]) -> tuple[Any, ...]:
-        """The state of the one process."""
-        return (Shared(parts[:-1], parts[-1]),)
+    def _of(self, memory: int) -> int:
+        """The leaf of the memory."""
+        last = len(self._nothing) - 1
+        return self.leaf(last, memory, (*((memory,),) * last, ()))
 
-    def first_leaf(self, place: int, numbers: Sequence[int]) -> int:
-        """A thread, or the memory."""
-        last = len(numbers) - 1
-        line = (numbers[last],) if place == last else ()
-        return self.leaf(place, numbers[place], (*(line,) * last, ()))
-
-    def channels_of(self, places: int) -> list[list[Channel]]:
+    def _lossless(self, place: int, sent: Lines) -> Lines:
         """The memory forgets nothing."""
-        return [[Channel(loses=False)] * places] * places
-
-    def fresh(self, shape: tuple[type, ...], first: int) -> list[tuple[Any, ...]]:
-        """The one process is another in each row."""
-        states = (tuple(self.values_in(row)[0]) for row in range(first, len(self.seen)))
-        match shape:
-            case (kind,):
-                return [(found,) if kind is AllStates else found for found in states]
-            case _:
-                return []
+        return sent
 
     def with_line(self, leaf: int, line: int) -> int:
         """The memory with another value."""
-        _, _, content = self.lines.all[line]
-        place = self.struct.processes - 1
-        return self.leaf(place, content[0], (*(content,) * place, ()))
+        return self._of(*self.lines.all[line][2])
 
-    def step_from(self, state: int, cause: int) -> TraceStep:
-        """The same step, from the state in which all others are."""
-        (shared,) = self.processes_in(state)
-        return step_of(self.model, 0, shared, None, self.steps.all[cause - 1].step.action)
+    def processes_in(self, states: Words, rows: Words) -> Words:
+        return states
 
-    def row(self, leaf: int, line: int) -> Iterator[tuple[int, int, int, int]]:
+    def _tokens(self, place: int, sent: Lines) -> tuple[()]:
+        """Threads send nothing."""
+        return ()
+
+    def states_of(self, numbers: Iterable[int]) -> list[Any]:
+        parts = self.arrays["state_of"][self.states.all()[[*numbers], :-1]]
+        *threads, memories = map(self.values_of, parts.T.tolist())
+        return [*map(Shared, zip(*threads, strict=True), memories)]
+
+    def row(self, leaf: int, line: int) -> list[int]:
         """What a thread can do with the memory that it finds."""
         if not line:
-            return
-        thread, _, _ = self.leaves.all[leaf]
-        now = int(self.arrays["queue"][self.struct.expanded])
-        (shared,) = self.processes_in(now)
-        before, numbers = self.steps.number(shared), self.steps.number
-        for choice in self.model.choices(thread, shared.threads[thread], shared.memory):
-            number = self.steps.step(0, before, None, numbers(Turn(thread, choice)))
-            self.possible.setdefault(number, now)
-            taken = self.steps.all[number]
-            after = taken.step.outcome.state if taken.step.outcome else shared
-            memory = self.lines.of((self.struct.processes - 1, thread, (numbers(after.memory),)))
-            flags = taken.moves * (lib.MOVES_ONE | taken.must * lib.GOES_ON)
-            own = self.leaf(thread, numbers(after.threads[thread]), ((),) * self.struct.processes)
-            yield own, memory, taken.facts, number + 1 << lib.FLAGS | flags
+            return []
+        steps, row = self.steps, list[int]()
+        (thread, own, nothing), (last, _, (memory,)) = self.leaves.all[leaf], self.lines.all[line]
+        state, found = steps.values.all[own], steps.values.all[memory]
+        for choice in self.model.choices(thread, state, found):
+            turn = steps.number("a choice", Turn(thread, choice))
+            came = steps.came(0, Shared((state,) * (thread + 1), found), None, turn)
+            after, left = own, memory
+            if not isinstance(came, str):
+                then, written = came[0].state.threads[thread], came[0].state.memory
+                after = own if then is state else steps.number("a state", then)
+                left = memory if written is found else steps.number("the memory", written)
+            moves = (after, left) != (own, memory) or isinstance(came, str)
+            cause = steps.causes[Cause(0, None, turn, moves=moves)]
+            self.unjudged.append(
+                (self.struct.expanded, cause, came if type(came) is str else came[0])
+            )
+            flags = moves * (lib.MOVES_ONE | steps.about(None, turn)[1] * lib.GOES_ON)
+            rest = self.lines[last, thread, (left,)]
+            row += self.leaf(thread, after, nothing), rest, 0, cause << lib.FLAGS | flags
+        return row

@@ -11,9 +11,9 @@ import os
 import tempfile
 import weakref
 import zlib
+from collections.abc import Iterator
 from dataclasses import dataclass
 from io import FileIO
-from typing import Any
 
 import numpy as np
 
@@ -98,7 +98,7 @@ class Levels:
         self.generations, self.dropped, self.checksum = generations, dropped, checksum
         self.count = sum(generation.count for generation in generations)
 
-    def have(self, keys: Words, level: int | None, nearby: int) -> np.ndarray[Any, Any]:
+    def have(self, keys: Words, level: int | None, nearby: int) -> Words:
         """Which of these ascending keys are in the file?
 
         Only in a ``level``, if one is given, and among the first ``nearby`` keys.
@@ -117,12 +117,29 @@ class Levels:
         """The keys of a generation, ascending."""
         return read_words(self._file, generation.first, generation.count)
 
+    def at(self, place: int) -> tuple[Generation, int]:
+        """The generation of the state at a place among all, and its position there."""
+        for generation in self.generations:
+            if place < generation.count:
+                return generation, place
+            place -= generation.count
+        raise IndexError(place)
+
+    def parts(self, first: int, size: int) -> Iterator[Words]:
+        """The keys of all states from a place on, in parts of at most this size."""
+        count, left = len(self.generations), self.count
+        while left > first:
+            count -= 1
+            left -= self.generations[count].count
+        keys = self.keys_of(self.generations[count:])[first - left :]
+        return (keys[begin : begin + size] for begin in range(0, len(keys), size))
+
     def keys_of(self, generations: list[Generation]) -> Words:
         """The keys of several generations, one after the other."""
         return np.concatenate([*map(self.keys, generations), np.zeros(0, np.int64)])
 
 
-def are_in(some: Words, others: Words) -> np.ndarray[Any, Any]:
+def are_in(some: Words, others: Words) -> Words:
     """Which of some ascending keys are among others? The fewer ones are looked up in the rest."""
     found = np.zeros(len(some), bool)
     if len(some) < len(others):

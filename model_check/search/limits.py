@@ -21,6 +21,17 @@ class LimitReached(Exception):
     """The search stopped before its end; the message names the limit."""
 
 
+ENDS = (LimitReached, MemoryError, KeyboardInterrupt)
+"""What ends a search early."""
+
+
+def ending(error: BaseException) -> tuple[str, str]:
+    """The result of a search that was ended by one of these, and the reason."""
+    if isinstance(error, KeyboardInterrupt):
+        return "interrupted", "interrupted"
+    return "stopped", "memory is exhausted" if isinstance(error, MemoryError) else str(error)
+
+
 @dataclass(slots=True)
 class Progress:
     """How far the search is: handed to ``report`` after every chunk."""

@@ -2,132 +2,144 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections import Counter
+from collections.abc import Hashable
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
-from model_check.complaints import CHANGED, refuse_incomparable, refuse_unhashable
-from model_check.content import Content
-from model_check.engine.purity import refuse_impure, steady_actions_of
+from model_check.complaints import actions_of, number_of, outcomes_of
+from model_check.content import Numbering
+from model_check.engine.purity import is_repeated, refuse_impure, steady_actions_of
 from model_check.errors import ModelError, beginning_of
-from model_check.model import AnyModel
+from model_check.model import AnyModel, AnyOutcome
 from model_check.search.deadlock import must_happen
-from model_check.search.trace import TraceStep, run_of, step_of
 
 Key = TypeVar("Key", bound=Hashable)
 
 
-class Numbering(Generic[Key]):
-    """Values, each with a number by the order in which they were met."""
+class Numbered(dict[Key, int]):
+    """Numbers for what is made of numbers, by the order in which it is looked up."""
 
     def __init__(self, *first: Key) -> None:
-        """Begin with these."""
-        self.all = list(first)
-        self._numbers = {value: number for number, value in enumerate(first)}
+        super().__init__({key: number for number, key in enumerate(first)})
+        self.all = [*first]
 
-    def of(self, value: Key) -> int:
-        """The number of a value."""
-        number = self._numbers.setdefault(value, len(self.all))
-        if number == len(self.all):
-            self.all.append(value)
+    def __missing__(self, key: Key) -> int:
+        number = self[key] = len(self.all)
+        self.all.append(key)
         return number
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Taken:
-    """A step, and the numbers of what is in it."""
+class Cause(NamedTuple):
+    """What an edge stands for, whatever the state in which it begins."""
 
-    step: TraceStep
-    kind: str
+    place: int
+    source: int | None
+    """The place of the sender, if a message arrives."""
     what: int
-    """The action, or the message that arrives."""
-    after: int
-    moves: bool
-    """Does it change the process, or fail to?"""
-    must: bool
-    """Does a run go on because it is possible?"""
-    sends: tuple[tuple[int, int], ...]
+    """The action, or the message."""
+    outcome: int = 0
+    """Which of those of the step."""
+    sends: tuple[tuple[int, int], ...] = ()
     """(place of the receiver, message)."""
+    moves: bool = False
+    """Does it change the process, or fail to?"""
+
+
+@dataclass(slots=True)
+class Taken:
+    """One outcome of a step."""
+
+    cause: int
+    after: int
     facts: int
+    unjudged: AnyOutcome | str | None
+    """The outcome, or how the step fails, until it is possible somewhere."""
 
 
 class Steps:
     """What a model has been asked so far."""
 
     def __init__(self, model: AnyModel, *, with_facts: bool) -> None:
-        """Nothing yet."""
         self._model, self._with_facts = model, with_facts
-        self._values = Numbering[Content]()
-        self.sets = Numbering[frozenset[int]](frozenset())
-        """Of facts."""
-        self.all: list[Taken] = []
-        self.evaluated = dict.fromkeys(model.kinds(), 0)
-        """Of each kind, how many there are."""
-        self._steps: dict[tuple[int, int, int | None, int], int] = {}
-        self._actions: dict[tuple[int, int], list[int]] = {}
+        self._place_of = {process: place for place, process in enumerate(model.processes)}
+        self.values = Numbering[Any]()
+        """States, messages, actions and facts."""
+        self.sets = Numbered[tuple[int, ...]](())
+        """Of facts, and of messages under way."""
+        self.causes = Numbered[Cause](Cause(-1, None, -1))
+        """The first one is that of an edge that is no step: a message is lost, or nothing."""
+        self.count = 0
+        """How many steps were taken."""
+        self.evaluated = Counter(dict.fromkeys(model.kinds(), 0))
+        """The same by kind."""
+        self._about: dict[tuple[bool, int], tuple[str, bool]] = {}
+        self._known: dict[tuple[int, ...], list[Taken]] = {}
 
-    def number(self, value: object) -> int:
+    def number(self, what: str, value: object) -> int:
         """The number of a state, a message, an action or a fact."""
-        known = len(self._values.all)
-        number = self._values.of(Content(value))
-        if number == known:
-            refuse_incomparable(value)
-        return number
+        return number_of(what, value, self.values)
 
-    def values(self, numbers: Iterable[int]) -> tuple[Any, ...]:
-        """What has these numbers."""
-        return tuple(self._values.all[number].value for number in numbers)
+    def about(self, source: int | None, what: int) -> tuple[str, bool]:
+        """The kind of an action or a message; and does a run go on because it is possible?"""
+        key, model = (source is None, what), self._model
+        if key not in self._about:
+            value = self.values.all[what]
+            kind = model.kind_of_action(value) if source is None else model.kind_of_message(value)
+            self._about[key] = kind, must_happen(model, source, value)
+        return self._about[key]
 
-    def facts(self) -> list[Any]:
-        """Those of all runs."""
-        return [*self.values(sorted(frozenset().union(*self.sets.all)))]
-
-    def actions(self, place: int, state: int) -> list[int]:
-        """What a process can do by itself in a state: the numbers of the steps."""
-        if (place, state) not in self._actions:
-            process, (value,) = self._model.processes[place], self.values([state])
-            offered = steady_actions_of(self._model, process, value)
-            refuse_unhashable("an action", offered, self._model.actions)
-            actions = map(self.number, offered)
-            self._actions[place, state] = [self.step(place, state, None, a) for a in actions]
-        return self._actions[place, state]
-
-    def step(self, place: int, state: int, source: int | None, what: int) -> int:
-        """The number of the step by which an action is taken, or a message arrives."""
-        key = place, state, source, what
-        if key not in self._steps:
+    def actions(self, place: int, state: int) -> list[Taken]:
+        """What a process can do by itself in a state."""
+        if (place, state) not in self._known:
+            model, ask = self._model, steady_actions_of if is_repeated(self.count) else actions_of
+            offered = ask(model, model.processes[place], self.values.all[state])
             try:
-                self.all.append(self._evaluated(*key))
+                numbers = [self.number("an action", action) for action in offered]
             except ModelError as error:
-                method = self._model.act if source is None else self._model.deliver
-                error.at(beginning_of(method))
-                raise
-            self._steps[key] = len(self.all) - 1
-        return self._steps[key]
+                raise error.at(beginning_of(model.actions)) from None
+            every = (self._taken(place, state, None, action) for action in numbers)
+            self._known[place, state] = [taken for some in every for taken in some]
+        return self._known[place, state]
 
-    def _evaluated(self, place: int, state: int, source: int | None, what: int) -> Taken:
-        model, process = self._model, self._model.processes[place]
-        before, value = self.values([state, what])
-        step = step_of(model, process, before, source, value)
-        if (self.number(before), self.number(value)) != (state, what):
-            raise ModelError(CHANGED)
-        kind = model.kind_of_action(value) if source is None else model.kind_of_message(value)
-        self.evaluated[kind] = self.evaluated.get(kind, 0) + 1
-        after, sends, facts = state, list[tuple[int, int]](), frozenset[int]()
-        if step.outcome is not None:
-            refuse_impure(kind, run_of(model, process, before, source, value), step.outcome)
-            after = self.number(step.outcome.state)
-            for target, message in step.outcome.sends:
-                sends.append((model.processes.index(target), self.number(message)))
-            if self._with_facts:
-                facts = frozenset(map(self.number, step.outcome.facts))
-        return Taken(
-            step=step,
-            kind=kind,
-            what=what,
-            after=after,
-            moves=step.outcome is None or after != state,
-            must=must_happen(model, source, value),
-            sends=tuple(sends),
-            facts=self.sets.of(facts),
-        )
+    def delivery(self, *key: int) -> list[Taken]:
+        """What may come of a message; by the place and state of its receiver, and its sender."""
+        if key not in self._known:
+            self._known[key] = self._taken(*key)
+        return self._known[key]
+
+    def came(
+        self, place: int, before: Any, source: int | None, what: int
+    ) -> list[AnyOutcome] | str:
+        """Ask the model what may come of a step."""
+        model, (kind, _) = self._model, self.about(source, what)
+        process, value = model.processes[place], self.values.all[what]
+        call: tuple[Any, ...] = model.act, process, before, value
+        if source is not None:
+            call = model.deliver, process, before, model.processes[source], value
+        self.count += 1
+        self.evaluated[kind] += 1
+        outcomes = outcomes_of(model.processes, *call)
+        if is_repeated(self.count) and not isinstance(outcomes, str):
+            refuse_impure(model, kind, outcomes, *call)
+        return outcomes
+
+    def _taken(self, place: int, state: int, source: int | None, what: int) -> list[Taken]:
+        before = self.values.all[state]
+        outcomes = self.came(place, before, source, what)
+        if isinstance(outcomes, str):
+            return [Taken(self.causes[Cause(place, source, what, moves=True)], state, 0, outcomes)]
+        taken, number = [], self.number
+        try:
+            for i, outcome in enumerate(outcomes):
+                after = state if outcome.state is before else number("a state", outcome.state)
+                sends = [(self._place_of[to], number("a message", m)) for to, m in outcome.sends]
+                cause = self.causes[Cause(place, source, what, i, tuple(sends), after != state)]
+                facts = 0
+                if outcome.facts and self._with_facts:
+                    facts = self.sets[(*sorted({number("a fact", f) for f in outcome.facts}),)]
+                taken.append(Taken(cause, after, facts, outcome))
+        except ModelError as error:
+            error.at(beginning_of(self._model.act if source is None else self._model.deliver))
+            raise
+        return taken

@@ -251,7 +251,7 @@ def by_hand(model):
         yield here
         for choice in here.choices():
             after = here.copy()
-            after.take(choice)
+            after.take(choice.step)
             paths.append(after)
 
 
@@ -305,7 +305,7 @@ def test_a_full_channel_loses_or_lets_the_sender_wait():
     assert arrivals(Channel(in_order=True, repeats=False, capacity=1)) == {(), (1,)}
     waits = Channel(in_order=True, loses=False, repeats=False, capacity=2)
     assert arrivals(waits) == {()}
-    assert [choice.action for choice in Path(Talk(waits)).choices()] == []
+    assert Path(Talk(waits)).choices() == []
     assert arrivals(waits, sends=(1, 2)) == {(), (1,), (1, 2)}
 
 
@@ -377,7 +377,7 @@ def test_mistakes_are_told_as_where_nothing_is_promised(complaint, initial, step
 def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
     model = ["--model", "examples/ring_election.py:Ring"]
     assert main([*model, "--reduction", reduction]) == 2
-    assert "only where anything may happen to messages" in capsys.readouterr().err
+    assert "does not hold here: the model says what its lines do" in capsys.readouterr().err
     assert main([*model, "--reduction", "none"]) == 0
     assert "messages arrive in order, none is lost, none arrives again" in capsys.readouterr().out
 

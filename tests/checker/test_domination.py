@@ -90,7 +90,7 @@ def is_within(some, other):
 def test_what_another_state_has_is_dropped_and_nothing_else(alike):
     model = Named(alike)
     reductions = Reductions(saturation=False, obsolete=False)
-    tables = Tables(model, reductions, lambda *_: None)
+    tables = Tables(model, reductions)
     expansion = Expansion(tables, 2, Timings())
     many = [tables.fact_id((number, None)) for number in MANY]
 

@@ -6,9 +6,9 @@ import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
 from model_check.search.explore import Exploration
+from model_check.search.findings import Findings
 from model_check.search.goals import NOTHING, Judged
 from model_check.search.limits import LimitReached
-from model_check.search.locate import Locator
 from model_check.search.trace import CheckerFault
 
 
@@ -50,7 +50,11 @@ class Steep(Stairs):
 @pytest.mark.parametrize("error", [MemoryError(), KeyboardInterrupt(), LimitReached()], ids=repr)
 @pytest.mark.parametrize(
     ("model", "where"),
-    [(Stairs(), "explore.verify"), (Stairs(), "run.judge"), (Landing(), "one_by_one.judge")],
+    [
+        (Stairs(), "findings.RelevanceCheck"),
+        (Stairs(), "run.judge"),
+        (Landing(), "one_by_one.clash_of_end"),
+    ],
     ids=["exploring", "judging progress", "one by one"],
 )
 def test_a_search_that_was_ended_is_not_called_exhausted(model, where, error, monkeypatch):
@@ -155,6 +159,6 @@ def test_not_all_holds_if_a_claim_never_applied():
 
 def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
     assert check(Steep()).result == "violated"
-    monkeypatch.setattr(Locator, "locate", lambda *_: None)
+    monkeypatch.setattr(Findings, "locate", lambda *_: None)
     with pytest.raises(CheckerFault, match="no state shows a violation"):
         check(Steep())

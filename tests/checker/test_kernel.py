@@ -49,6 +49,6 @@ def test_states_are_told_apart_whose_keys_stand_side_by_side(first):
 def test_rows_are_told_apart_in_a_crowded_table():
     rows = np.array([*product(range(4), repeat=2)][1:], np.uint32)
     index = np.zeros(len(rows) + 1, np.uint32)
-    table = ffi.new("struct numbered *", (2, len(rows), at(rows), at(index), len(rows)))
+    table = ffi.new("struct numbered *", (2, len(rows), len(rows), at(rows), at(index), len(rows)))
     lib.index_rows(table)
     assert sorted(index) == [*range(len(index))]

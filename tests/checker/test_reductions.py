@@ -268,8 +268,8 @@ class Walk:
         for i, (q, p) in enumerate(here.channels):
             messages = [here.message(t)[1] for t in here.tokens_of(int(vector[n + i]))]
             image[n + i] = there.set_id([there.message_id(q, p, m) for m in messages])
-        facts = [here.tokens[t] for t in here.tokens_of(int(vector[-1]))]
-        image[-1] = there.set_id([there.fact_id(f[0]) for f in facts if len(f) == 1])
+        facts = here.values_of(here.tokens_of(int(vector[-1])))
+        image[-1] = there.set_id([*map(there.fact_id, facts)])
         return self.canonical.expansion.key_of(image)
 
     def _check(self, p: int) -> None:

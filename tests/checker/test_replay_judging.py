@@ -10,6 +10,7 @@ from copy import copy
 from dataclasses import fields, is_dataclass, replace
 from random import Random
 
+from model_check.claims import Now
 from model_check.model import AllWhere, AnyState, AnyStep
 from model_check.replay.cluster import Taken, joined
 from model_check.replay.judging import States, Steps
@@ -208,7 +209,14 @@ def test_what_is_seen_as_a_repetition_violates_nothing(monkeypatch):
                     known = [*(history | dict.fromkeys(new))]
                     values = wrong.before, wrong.event, after, wrong.effects
                     assert not [c.name for c in OF_STEPS if c.verdict(*values) is False]
-                    assert not any(clash_of_state(run.model, c, servers, known) for c in OF_STATES)
+                    assert not any(
+                        clash_of_state(
+                            run.model,
+                            c,
+                            Now(dict(zip(run.model.processes, servers, strict=True)), known),
+                        )
+                        for c in OF_STATES
+                    )
             form = repeats.form(taken(right))
             left_out += form in repeats.right
             repeats.right |= {form} - {None}
@@ -239,7 +247,13 @@ def verdicts(seed):
         found = judged(judge, step)
         assert number == last or not found
     servers = list(run.servers.values())
-    false = {c.name for c in OF_STATES if clash_of_state(run.model, c, servers, [*history])}
+    false = {
+        c.name
+        for c in OF_STATES
+        if clash_of_state(
+            run.model, c, Now(dict(zip(run.model.processes, servers, strict=True)), [*history])
+        )
+    }
     return false, found, bool(judged(Steps(), step))
 
 

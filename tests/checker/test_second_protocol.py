@@ -17,6 +17,7 @@ from model_check import (
     AnyFact,
     AnyStep,
     Channel,
+    Eventually,
     Goal,
     Limits,
     Model,
@@ -27,8 +28,8 @@ from model_check import (
     Witness,
     check,
 )
+from model_check.claims import NO_EXCEPTION
 from model_check.cli.report import simulation_summary, summary
-from model_check.judge.properties import NO_EXCEPTION
 from model_check.model import AllWhere, AnyState
 from model_check.search.deadlock import NO_DEADLOCK
 from model_check.search.result import EXIT_WITNESS
@@ -467,9 +468,12 @@ def test_all_processes_can_be_judged_together() -> None:
         assert str(check(model)).endswith("never seen: divided")
 
 
-def test_properties_that_reductions_do_not_preserve_are_refused() -> None:
+@pytest.mark.parametrize(
+    "over", [(), (AnyStep(), AnyState()), (AllWhere(max),), (AllStates(), AllWhere(max)), (1,)]
+)
+def test_quantifiers_that_do_not_go_together_are_refused(over: Any) -> None:
     with pytest.raises(ModelError, match="cannot be quantified"):
-        Property(name="three", over=(AnyState(), AnyState(), AnyState()), predicate=lambda *_: True)
+        Property(name="odd", over=over, predicate=lambda *_: True)
 
 
 @pytest.mark.parametrize("over", [AnyState(), (AnyState,), AnyState])
@@ -567,7 +571,7 @@ MALFORMED: dict[str, Callable[[TwoPhaseCommit], None]] = {
     "must return a tuple as its step": _acts(step=7),
     "a fact is not hashable": _acts(facts=([],)),
     "an action is not hashable": _has(
-        actions=[[]], act=Outcome(state="prepared"), properties=[NEVER]
+        actions=[[]], act=Outcome(state="prepared"), goals=[Eventually(name="e", reached=bool)]
     ),
     "goal done: IndexError": _has(goals=[Goal(name="done", asked=_first, reached=lambda v: v[9])]),
     "goal done: its marks must be": _has(goals=[Goal(name="done", asked=_first, reached=len)]),

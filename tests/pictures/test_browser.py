@@ -202,7 +202,7 @@ def test_long_names_and_long_runs_fit(browser, tmp_path):
 
     path = Path(Long())
     for number in range(130):
-        path.take(path.choices()[number % 7])
+        path.take(path.choices()[number % 7].step)
     write(path.trace(), tmp_path / "long.html")
     browser.get((tmp_path / "long.html").as_uri())
     script = """

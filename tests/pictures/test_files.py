@@ -59,7 +59,7 @@ class Odd(Model):
 def trace():
     path, chance = Path(Odd()), random.Random(1)
     for _ in range(200):
-        path.take(chance.choice(path.choices()))
+        path.take(chance.choice(path.choices()).step)
     return path.trace()
 
 
@@ -128,7 +128,7 @@ def test_of_a_long_value_that_changes_the_part_that_differs_is_drawn():
             return Outcome(state=(*state[:9], "right", *state[10:]))
 
     path = Path(Sides())
-    path.take(path.choices()[0])
+    path.take(path.choices()[0].step)
     drawn = timeline_of(path.trace())
     assert drawn.rows[0].changes == ("state: …left… → …right…",)
     many = replace(drawn, rows=(replace(drawn.rows[0], changes=("one " * 40, "two")),))
@@ -193,7 +193,7 @@ def test_late_repeated_and_lost_messages_are_told_apart():
     path = Path(Odd())
 
     def take(number):
-        path.take(path.choices()[number])
+        path.take(path.choices()[number].step)
 
     take(0)
     take(0)  # 1 sends two messages to 2

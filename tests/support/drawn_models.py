@@ -11,9 +11,20 @@ from functools import partial
 from itertools import product
 
 from model_check import AllStates, AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcome
-from model_check.model import SHAPES, AllWhere, Property
+from model_check.model import AllWhere, Property
 
 PHASES, KINDS = (0, 1, 2), (0, 1)
+SHAPES = (
+    (AnyState,),
+    (AnyState, AnyState),
+    (AllStates,),
+    (AnyFact,),
+    (AnyFact, AnyFact),
+    (AnyFact, AnyState),
+    (AnyFact, AllWhere),
+    (AnyFact, AnyState, AllWhere),
+    (AnyStep,),
+)
 
 
 @dataclass(frozen=True)

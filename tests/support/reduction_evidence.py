@@ -105,8 +105,8 @@ class Seen:
         if what == "state":
             return model.show(model.rename_state(renaming, self.tables.state(number)))
         value = self.tables.tokens[number]
-        if len(value) == 1:
-            return model.show(model.rename_fact(renaming, value[0]))
+        if len(value) == 2:
+            return model.show(model.rename_fact(renaming, value[1]))
         source, target, message = value
         ends = [renaming[model.processes[p]] for p in (source, target)]
         return f"{ends} {model.show(model.rename_message(renaming, message))}"

@@ -1,4 +1,4 @@
-/* Hash tables: maps of words, and the numbers of pairs. Python makes them larger when it must. */
+/* Hash tables: maps of words, and the numbers of pairs and rows. Python makes them larger. */
 
 /* The lowest 63 bits of a product. */
 static word times(word a, word b)
@@ -140,4 +140,50 @@ API void index_pairs(struct pairs *pairs, word first)
                 i = 0;
         pairs->index[i] = (uint32_t)node + 1;
     }
+}
+
+/* --- Numbered rows ---------------------------------------------------------------------------- */
+
+/* The place in the index where a row is, or where it belongs. */
+static uint32_t *place_of_row(struct numbered *all, const uint32_t *row)
+{
+    word h = 0, width = all->width;
+    for (word i = 0; i < width; i++)
+        h = times(h ^ row[i], 4417276706812531889);
+    for (h = mix(h);; h++) {
+        uint32_t *place = &all->index[h & all->mask];
+        word i = 0;
+        while (*place && i < width && all->rows[(*place - 1) * width + i] == row[i])
+            i++;
+        if (!*place || i == width)
+            return place;
+    }
+}
+
+/* The number of a row; a new one is given the next, for which there must be room. */
+static uint32_t number_row(struct numbered *all, const uint32_t *row)
+{
+    uint32_t *place = place_of_row(all, row);
+    if (!*place) {
+        memcpy(all->rows + all->count * all->width, row, (size_t)all->width * sizeof *row);
+        *place = (uint32_t)++all->count;
+    }
+    return *place - 1;
+}
+
+/* Put all rows into an index that is empty. */
+API void index_rows(struct numbered *all)
+{
+    for (word i = 0; i < all->count; i++)
+        *place_of_row(all, all->rows + i * all->width) = (uint32_t)i + 1;
+}
+
+/* Number the `rows[first:end]`; returns where it stopped for want of room. */
+API word number_rows(struct numbered *all, const uint32_t *rows, word first, word end,
+                     word *numbers)
+{
+    word i = first;
+    for (; i < end && all->count < all->room; i++)
+        numbers[i] = number_row(all, rows + i * all->width);
+    return i;
 }

@@ -1,9 +1,10 @@
 /* Rows: what a process in a state does with a channel, or by itself. All stand in the arena. */
 
-/* One step. */
+/* One outcome of a step. */
 struct entry {
     word after; /* the state of the process */
-    word kind;
+    uint32_t kind;
+    uint32_t other; /* the next outcome of the same delivery, or 0 */
     word facts;
     word changes[]; /* [process] -> number of the change of its link << 32 | messages it is sent */
 };
@@ -117,18 +118,20 @@ static word new_row(struct tables *t, struct worker *x, word state, word channel
             return remember(t, &t->rows, key, known);
     }
     struct set *set = set_of(t, kept);
-    word *entries = x->buffer + LARGEST_SET;
+    word *entries = x->buffer + LARGEST_SET, count = 0;
     bool complete = true;
     for (word i = 0; i < set->count; i++) {
-        entries[i] = map_find(t->steps, join(state, set->tokens[i]));
-        if (entries[i] == MISS) {
+        word place = map_find(t->steps, join(state, set->tokens[i]));
+        if (place == MISS) {
             complete = false;
             ask(t, ASK_STEP, state, set->tokens[i]);
         }
+        for (; place > 0; place = entry_of(t, place)->other)
+            entries[count++] = place;
     }
     if (!complete)
         return MISS;
-    word row = add_row(t, x, state, kept, entries, set->count);
+    word row = add_row(t, x, state, kept, entries, count);
     if (kept != channel)
         row = remember(t, &t->rows, join(state, kept), row);
     return remember(t, &t->rows, key, row);
@@ -198,24 +201,30 @@ static word write_entry(struct tables *t, struct worker *x, word process, word s
     word facts = rename_tokens(t, x, renaming, said[2]), place = t->arena_top;
     if (facts == MISS || place + 3 + n > t->arena_capacity)
         return MISS;
-    *entry_of(t, place) = (struct entry){after, said[1], facts};
+    *entry_of(t, place) = (struct entry){after, (uint32_t)said[1], 0, facts};
     copy_words(x->sums, entry_of(t, place)->changes, n);
     t->arena_top += 3 + n;
     return place;
 }
 
-/* Write what a delivery does, under all names; false if there is no room. */
+/* Write the outcomes of a delivery, under all names; false if there is no room. */
 API bool write_steps(struct tables *t, struct worker *x, word process, word state, word message,
-                     word *said)
+                     word *said, word count)
 {
     for (word r = 0; r < t->renamings; r++) {
         word image = t->rename_state[state * t->renamings + r];
         word key = join(image, t->rename_token[message * t->renamings + r]);
         if (map_find(t->steps, key) != MISS)
             continue;
-        word name = t->rename_process[t->processes * r + process];
-        word place = has_room(t, t->steps) ? write_entry(t, x, name, image, r, said) : MISS;
-        if (place == MISS)
+        word name = t->rename_process[t->processes * r + process], place = 0;
+        for (word i = count - 1; i >= 0; i--) {
+            word other = place;
+            place = write_entry(t, x, name, image, r, said + i * (3 + t->processes));
+            if (place == MISS)
+                return false;
+            entry_of(t, place)->other = (uint32_t)other;
+        }
+        if (!has_room(t, t->steps))
             return false;
         map_put(t->steps, key, place);
     }
@@ -271,8 +280,12 @@ API word keep_answers(struct tables *t, word states, word *arena)
     }
     for (word i = 0; i <= t->steps->mask; i++) {
         struct place *place = &t->steps->places[i];
-        if (place->key)
-            place->value = move_to(arena, &top, entry_of(t, place->value), entry);
+        word from = place->key ? place->value : 0;
+        place->value = from ? top : 0;
+        for (; from; from = entry_of(t, from)->other) {
+            struct entry *to = (struct entry *)&arena[move_to(arena, &top, entry_of(t, from), entry)];
+            to->other = to->other ? (uint32_t)top : 0;
+        }
     }
     for (word state = 0; state < states; state++) {
         if (t->local_row[state] == MISS)

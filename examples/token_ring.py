@@ -1,0 +1,42 @@
+"""A token goes round a ring, and who has it may serve a request: claims about messages under way.
+
+python -m model_check --model examples/token_ring.py:TokenRing --set stations=8
+python -m model_check --model examples/token_ring.py:TokenRing --set loses=True    (it is gone)
+"""
+
+from model_check import AllMessages, AllStates, Channel, Model, Outcome, Property, Sent
+
+State = tuple[bool, bool]
+"""Has the station the token, and has it a request?"""
+
+
+class TokenRing(Model[State, str, str, None]):
+    """Requests come at any time."""
+
+    def __init__(self, stations: int = 4, loses: bool = False) -> None:
+        self.processes, self.loses = tuple(range(stations)), loses
+
+    def channel(self, source: int, target: int) -> Channel:
+        return Channel(in_order=True, loses=self.loses, repeats=False)
+
+    def initial_states(self) -> list[tuple[State, ...]]:
+        return [tuple((station == 0, False) for station in self.processes)]
+
+    def actions(self, station: int, state: State) -> list[str]:
+        has_token, has_request = state
+        return ["request"] * (not has_request) + ["serve and pass on"] * has_token
+
+    def act(self, station: int, state: State, action: str) -> Outcome[State, str, None]:
+        if action == "request":
+            return Outcome(state=(state[0], True))
+        neighbour = (station + 1) % len(self.processes)
+        return Outcome(state=(False, False), sends=((neighbour, "token"),))
+
+    def deliver(self, station: int, state: State, source: int, _: str) -> Outcome[State, str, None]:
+        return Outcome(state=(True, state[1]))
+
+    def properties(self) -> list[Property]:
+        def one_token(states: tuple[State, ...], under_way: tuple[Sent, ...]) -> bool:
+            return sum(has_token for has_token, _ in states) + len(under_way) == 1
+
+        return [Property(name="one_token", over=(AllStates(), AllMessages()), predicate=one_token)]
