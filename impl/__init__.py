@@ -15,6 +15,7 @@ Reading order:
 For programs that use it there are ``client`` (reads, writes and watches a store) and ``replica``
 (replicates an object of your own); ``errors`` has the exceptions that both raise, ``connection``
 speaks with one node for the client and the command line.
+``returning`` brings back a member that has lost its disk, and ``faults`` names its problems.
 ``recording`` keeps what happens to a node, so that the checker can replay it, and ``freeing`` gives
 memory back to the system.
 ``docs/architecture.md`` follows a ``SET`` through all of it.

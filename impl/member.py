@@ -7,7 +7,8 @@ with a key-value store, Redis clients and administration around it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
+from dataclasses import replace
 
 from impl.admin import tls
 from impl.admin.settings import Settings
@@ -15,17 +16,23 @@ from impl.machine import StateMachine
 from impl.node.clock import LoopClock, Timing
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
-from impl.node.node import Node, Probes
-from impl.peers.address import Address, ConfigError
-from impl.peers.handshake import Identity
+from impl.node.node import Node, Observer, Probes
+from impl.peers.address import ConfigError
+from impl.peers.book import NOTHING, WithAddresses, load
+from impl.peers.marks import Marks
 from impl.peers.transport import PeerLimits, Peers, Security
 from impl.recording import Recorder
+from impl.returning import Returning
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
+from spec.log import base_index
 from spec.quorum import members
 from spec.raft import SERVER
 from spec.state import Configuration, ServerId
+
+TEND_S = 0.25
+"""How often a member looks after its files, its marks, and members that return."""
 
 
 class Member:
@@ -39,26 +46,25 @@ class Member:
         *,
         on_failure: Callable[[str], None],
         contexts: tls.Contexts | None = None,
-        addresses: Mapping[ServerId, Address] | None = None,
         probes: Probes | None = None,
         synced: Callable[[float], None] = lambda seconds: None,
         clock: LoopClock | None = None,
+        observe: Observer | None = None,
     ) -> None:
-        """``addresses`` are where members were last, if that is known better than from settings."""
-        clock = clock or LoopClock(asyncio.get_running_loop())
+        """A machine ``WithAddresses`` knows better than the settings where members are."""
+        clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
         stored = storage.load()
         check_first_members(settings, stored)
-        self._storage = storage
-        self.disk = DiskThread(storage, clock.now, on_failure, synced)
+        self.settings, self.storage = settings, storage
+        self._book = machine if isinstance(machine, WithAddresses) else None
+        self._book_at_start = load(settings.data_dir) if self._book else {}
+        self._committed, self._saves_from = probes.committed, 0.0
         self.files = SnapshotThread(storage)
-        others = {**dict(settings.members), **(addresses or {})}
+        others = dict(settings.members) | {i: p.peers for i, p in self._book_at_start.items()}
         others.pop(settings.member, None)
         self.peers = Peers(
-            identity=Identity(
-                cluster_id=settings.cluster,
-                server_id=settings.member,
-                address=str(settings.advertised_peer_address),
-            ),
+            cluster=settings.cluster,
+            member=settings.member,
             listen=settings.peer_address,
             addresses=others,
             limits=PeerLimits(),
@@ -66,6 +72,7 @@ class Member:
             given=dict(settings.members),
         )
         self._recorder = recorder_of(settings)
+        self.disk = DiskThread(storage, clock.now, on_failure, synced)
         self.node = Node(
             server=stored.recovered(settings.member),
             options=SERVER,
@@ -81,10 +88,21 @@ class Member:
             ),
             limits=limits_of(settings),
             files=self.files,
-            observe=self._recorder,
-            probes=probes,
+            observe=observe or self._recorder,
+            probes=replace(probes, committed=self._on_committed),
             on_failure=on_failure,
         )
+        self.marks = self.peers.marks = Marks(
+            storage,
+            self.files,
+            lambda: self.node.server,
+            clock.random,
+            self._has_served,
+            self._was_member,
+        )
+        self.node.committed_before = self.marks.committed
+        self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
+        self._tending: asyncio.Task[None] | None = None
         self.peers.deliver = self.node.receive
         self.peers.on_connected = self.node.connected
         self.peers.on_disconnected = self.node.disconnected
@@ -93,16 +111,55 @@ class Member:
         """Connect to the other members, and take part."""
         await self.peers.start()
         self.node.start()
+        self._tending = asyncio.create_task(self._tend())
+
+    def _has_served(self, peer: ServerId) -> bool:
+        """Has the peer told its address through the log, so that it has stored something?"""
+        books = self._book_at_start, self._book.book if self._book else {}
+        return any(peer in book and book[peer].clients is not None for book in books)
+
+    def _was_member(self, peer: ServerId) -> bool:
+        return peer in (self._book.book if self._book else dict(self.settings.members))
+
+    def _on_committed(self, took_s: float) -> None:
+        """A write that follows a pause may be the last one before a crash."""
+        self._committed(took_s)
+        if (now := self.node.clock.now()) >= self._saves_from:
+            self._saves_from = now + TEND_S
+            self.marks.save()
+
+    async def _tend(self) -> None:
+        while True:
+            await asyncio.sleep(TEND_S)
+            self.peers.offer_anew()
+            self.marks.save()
+            self.returning.tend()
+            self.disk.look()
+            if self.storage.lacks_snapshot:
+                self._replace_snapshot()
+
+    def _replace_snapshot(self) -> None:
+        """The state is in memory. A new snapshot must cover one entry more than the last one."""
+        if self.node.applied_index > base_index(self.node.server.log):
+            if not self.node.snapshot_trouble:
+                self.node.compact()
+        elif self._book is not None and not self.node.queued:
+            self.node.write([NOTHING], lambda _: None)
+        elif self.node.leads and not self.node.queued:
+            self.node.write([], lambda _: None)
 
     async def close(self) -> None:
         """Stop; what was written stays."""
         self.node.stop("this node is shutting down")
+        if self._tending is not None:
+            self._tending.cancel()
         await self.peers.close()
         await self.files.close()
         self.disk.close()
+        self.marks.close()
         if self._recorder is not None:
             self._recorder.close()
-        self._storage.close()
+        self.storage.close()
 
 
 def open_directory(settings: Settings) -> SqliteStorage:

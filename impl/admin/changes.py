@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -18,12 +18,13 @@ from impl.node.node import FORGETFUL, Node
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.peers.address import Address, ConfigError, parse_member, parse_members
 from impl.peers.book import Place, WithAddresses, note
-from impl.peers.transport import Peers
-from spec.elections import successors
+from impl.peers.transport import Link, Peers
+from impl.returning import Returning
 from spec.events import ChangeLearners
-from spec.membership import may_return
+from spec.membership import Return, next_to_return
 from spec.quorum import is_quorum, members
-from spec.state import Configuration, Index, Leader, ServerId
+from spec.records import replace
+from spec.state import Configuration, Leader, ServerId
 
 log = logging.getLogger(__name__)
 
@@ -47,6 +48,8 @@ class _Change:
 
     after: frozenset[ServerId]
     new: Mapping[ServerId, Address]
+    away: Mapping[ServerId, Address] = field(default_factory=dict)
+    """Those that were to return, and are not wanted any more."""
 
 
 @dataclass(eq=False)
@@ -57,10 +60,10 @@ class Changes:
     network: Peers
     machine: WithAddresses
     own: Place
+    returning: Returning
 
     def __post_init__(self) -> None:
         self._busy = False
-        self._returning: asyncio.Task[None] | None = None
 
     async def ask(self, what: str, words: list[str]) -> dict[str, Any]:
         """Carry out ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
@@ -80,52 +83,10 @@ class Changes:
             case "REPLACE", [number, place]:
                 removed = self._removing(current, parse_member(number))
                 added = self._adding(current, _one(place))
-                change = _Change(removed.after | frozenset(added.new), added.new)
+                change = _Change(removed.after | frozenset(added.new), added.new, removed.away)
             case _:
                 raise Refusal("ERR", f"MEMBER {what} is not known or has the wrong arguments")
         return await self._change(current, change, dry_run)
-
-    def tend_returning(self) -> None:
-        """Let members that have lost their data begin anew, as if they had never been there.
-
-        Such a member hears nobody who still counts on its votes and entries (``Peers.heed``). So it
-        is removed without its help, and added when it has caught up.
-        """
-        network = self.network
-        network.returning -= set(members(self.node.server.configuration)) - network.empty
-        there = network.returning & network.versions().keys()
-        if self.node.leads and there and (self._returning is None or self._returning.done()):
-            work = self._begin_anew(min(there))
-            self._returning = asyncio.get_running_loop().create_task(work)
-
-    async def _begin_anew(self, member: ServerId) -> None:
-        is_empty = await self.network.is_still_empty(member)
-        is_member = member in self.node.server.configuration.old
-        if is_member and not is_empty:
-            return
-        try:
-            if is_member:
-                await self._forget(member)
-                log.warning("n%d has lost its data, and is removed until it has caught up", member)
-                await self.ask("REMOVE", [str(member)])
-            await self.ask("ADD", [f"{member}={self.machine.book[member].peers}"])
-            self.network.empty.discard(member)
-        except Refusal as error:  # the next leader goes on, or this one
-            log.info("n%d does not begin anew yet: %s", member, error)
-            await asyncio.sleep(ELECTION_S)
-
-    async def _forget(self, member: ServerId) -> None:
-        """Let another node lead if this one counts on what an emptied server had (§5.3)."""
-        unable = {member, *self.network.troubles()}
-        if self._counts_on(member):
-            for heir in [m for m in successors(self.node.server) if m not in unable][:1]:
-                self.node.transfer_leadership(heir)
-                await asyncio.sleep(ELECTION_S)
-                await self.must_lead()
-
-    def _counts_on(self, member: ServerId) -> bool:
-        role = self.node.server.role
-        return isinstance(role, Leader) and role.match_index.get(member, 0) > 0
 
     async def must_lead(self) -> None:
         """Refuse unless this node leads; during an election, wait for its end."""
@@ -174,11 +135,13 @@ class Changes:
         return self._adding(current, (member, place.peers))
 
     def _removing(self, current: Configuration, member: ServerId) -> _Change:
-        if member not in current.old:
+        place = self.machine.book.get(member)
+        stays_away = {member: place.peers} if place and place.returns else {}
+        if member not in current.old and not stays_away:
             raise Refusal("REFUSED", f"n{member} is no member")
-        if len(current.old) == 1:
+        if current.old == {member}:
             raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
-        return _Change(current.old - {member}, {})
+        return _Change(current.old - {member}, {}, stays_away)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
         change = self._adding(self.node.server.configuration, new)
@@ -200,7 +163,8 @@ class Changes:
             self._must_be_wise(change)
             index = 0
             if not dry_run:
-                notes = [note(m, Place(address)) for m, address in change.new.items()]
+                places = {**change.away, **change.new}
+                notes = [note(m, Place(address)) for m, address in places.items()]
                 if notes:
                     must_be_done(await self.do(*notes))
                 index = await self._carry_out(current, change)
@@ -231,27 +195,23 @@ class Changes:
                     "was changed",
                 )
             await asyncio.sleep(POLL_S)
-        book = self.machine.book
-        for member in self.network.empty & set(change.new):
-            await self._forget(member)
-            await self.must_lead()
-            if member in book and book[member].clients:  # it has been a member
-                await self._cover_removal(member)
+        for member in change.new:
+            place, link = self.machine.book.get(member), self.network.links[member]
+            if place is not None and place.clients and await _is_empty(link):
+                await self._prepare_return(member)
 
-    async def _cover_removal(self, member: ServerId) -> None:
-        """Take the snapshot with which an emptied server may return, however long that takes."""
-        covers = Index(0)
-        while not may_return(self.node.server, member):
-            if covers < self.node.server.configuration_index:
-                covers = self.node.applied_index
-                self.node.compact()
-            trouble = self.node.snapshot_trouble
-            if self._counts_on(member):
+    async def _prepare_return(self, member: ServerId) -> None:
+        """Wait until a former member without data may be added, however long a snapshot takes."""
+        node = self.node
+        await self.must_lead()
+        while not self.returning.prepare(member):
+            trouble = node.snapshot_trouble
+            if next_to_return(node.server, member) is Return.HAND_OVER and node.heir() is None:
                 trouble = (
                     f"the leader counts on what n{member} had, and no other can lead: restart it"
                 )
-            if trouble:
-                raise Refusal("REFUSED", f"{trouble}; nothing was changed")
+            if trouble or member in node.server.configuration.old:
+                raise Refusal("REFUSED", f"{trouble or 'it has returned'}; nothing was changed")
             await asyncio.sleep(POLL_S)
             await self.must_lead()
 
@@ -286,6 +246,8 @@ class Changes:
                     "the leader changed meanwhile: the change may be done or not, look at "
                     "member list, then ask again",
                 )
+            if server.configuration not in (current, wanted, replace(current, new=change.after)):
+                raise Refusal("REFUSED", "another change came first: look at member list")
             if server.configuration == current:
                 if now() - asked_at > node.timing.election_timeout_s[0]:
                     refusal, asked_at = node.change_membership(change.after), now()
@@ -300,6 +262,12 @@ class Changes:
                 if causes and not node.change_membership(current.old):
                     raise Refusal("REFUSED", f"{', '.join(causes)}; nothing was changed")
             await asyncio.sleep(POLL_S)
+
+
+async def _is_empty(link: Link) -> bool:
+    """Has a peer no entries? One of version 3 does not say."""
+    await soon(lambda: link.answer, ELECTION_S)
+    return link.answer is not None and link.answer.is_empty
 
 
 def _one(text: str) -> tuple[ServerId, Address]:
@@ -318,3 +286,11 @@ def must_be_done(outcome: Outcome) -> None:
             raise Refusal(code, reason)
         case Unknown(reason=reason):
             raise Refusal("UNKNOWN", reason)
+
+
+async def soon(is_so: Callable[[], object], within_s: float) -> bool:
+    """Wait until something is so, but not for longer than this; is it so?"""
+    deadline = asyncio.get_running_loop().time() + within_s
+    while not (found := is_so()) and asyncio.get_running_loop().time() < deadline:
+        await asyncio.sleep(POLL_S)
+    return bool(found)

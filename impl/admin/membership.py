@@ -23,7 +23,7 @@ from typing import Any
 
 import msgspec
 
-from impl.admin.changes import POLL_S, Changes, Refusal, must_be_done
+from impl.admin.changes import Changes, Refusal, must_be_done, soon
 from impl.admin.exports import Exports
 from impl.admin.problems import Problems
 from impl.admin.status import Status
@@ -35,11 +35,11 @@ from impl.peers.book import Book, Place, WithAddresses, note
 from impl.peers.transport import Peers
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
+from impl.returning import Returning
 from impl.storage.files import StorageError
-from spec.elections import successors
 from spec.log import base_index, entry_at, last_index
 from spec.quorum import is_quorum, members
-from spec.state import Command, Configuration, Index, Leader, Log, NoOp, ServerId
+from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
 
 log = logging.getLogger(__name__)
 
@@ -61,13 +61,14 @@ class Administration:
     network: Peers
     machine: WithAddresses
     own: Place
+    returning: Returning
     status: Callable[[], Status]
     exports: Exports
     problems: Problems
     remember: Callable[[Book], None] = lambda book: None
 
     def __post_init__(self) -> None:
-        self._changes = Changes(self.node, self.network, self.machine, self.own)
+        self._changes = Changes(self.node, self.network, self.machine, self.own, self.returning)
         self._is_taking = False
         self._committed_at_start = self.node.server.commit_index
         self.machine.learned = self.learn
@@ -100,9 +101,8 @@ class Administration:
                 outcome = await self._changes.do(note(own, place))
                 told_at = outcome.index if isinstance(outcome, Done) else told_at
             self._changes.teach()
-            self._changes.tend_returning()
             self.exports.close_idle()
-            self.problems.log_changes(asyncio.get_running_loop().time())
+            self.problems.log_changes()
 
     # --- Commands -------------------------------------------------------------------------------
 
@@ -171,14 +171,14 @@ class Administration:
             if self._reaches_quorum(set(members(self.node.server.configuration))):
                 await self._confirm()  # or else a follower may lack the last change
             # A new cluster has a leader a moment before its log has the addresses of its members.
-            await _soon(lambda: self.machine.book, TRANSFER_S)
+            await soon(lambda: self.machine.book, TRANSFER_S)
             rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
             return [row for row in rows if row["role"] != "removed"]
         return await self._changes.ask(what, words)
 
     async def _must_belong(self) -> None:
         """What a node knows that was removed, or not added yet, is not how the cluster is."""
-        if self.node.outside_of is not None or not members(self.node.server.configuration):
+        if self.node.removed_by is not None or not members(self.node.server.configuration):
             must_be_done(await self._confirm())
 
     def _reaches_quorum(self, wanted: set[ServerId]) -> bool:
@@ -231,7 +231,7 @@ class Administration:
         index = self.node.applied_index
         node = self.node
         node.compact()
-        if not await _soon(
+        if not await soon(
             lambda: base_index(node.server.log) >= index or node.snapshot_trouble, COMPACT_S
         ):
             text = f"no snapshot was complete within {COMPACT_S:g} s: look at this node's log"
@@ -258,7 +258,7 @@ class Administration:
         if refusal:
             raise Refusal("REFUSED", f"{refusal}; nothing was changed")
         node, troubles = self.node, self.network.troubles
-        await _soon(lambda: node.leader_id == member or member in troubles(), TRANSFER_S)
+        await soon(lambda: node.leader_id == member or member in troubles(), TRANSFER_S)
         if node.leader_id != member:
             trouble = self.network.troubles().get(member)
             why = f"cannot be reached ({trouble})" if trouble else "did not take over in time"
@@ -268,24 +268,13 @@ class Administration:
 
     async def hand_over(self) -> None:
         """Let the best successor lead before this node stops: without problems, if there is one."""
-        server, ill = self.node.server, self.problems.of_others()
-        if not isinstance(server.role, Leader):
-            return
-        able = [m for m in successors(server) if m not in self.network.troubles()]
-        if not able:
+        heir = self.node.heir(ill=self.problems.of_others())
+        if heir is None:
             return
         try:
-            await self._transfer(min(able, key=lambda m: m in ill))
+            await self._transfer(heir)
         except Refusal as error:
             log.warning("leadership is not handed over: %s", error)
-
-
-async def _soon(is_so: Callable[[], object], within_s: float) -> bool:
-    """Wait until something is so, but not for longer than this; is it so?"""
-    deadline = asyncio.get_running_loop().time() + within_s
-    while not (found := is_so()) and asyncio.get_running_loop().time() < deadline:
-        await asyncio.sleep(POLL_S)
-    return bool(found)
 
 
 def _entry_row(entries: Log, index: Index) -> dict[str, Any]:

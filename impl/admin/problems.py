@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
+from itertools import chain
 
-from impl.admin.settings import Settings
 from impl.admin.tls import Contexts
+from impl.faults import LASTS_S, ProblemLog, of_addresses, of_data
 from impl.member import Member
-from impl.node.node import FORGETFUL, Node
+from impl.node.node import Node
 from impl.node.requests import Done, outcome_of
 from impl.peers.book import Book
 from impl.peers.health import Problem
+from impl.peers.marks import LOST, MISSES
 from impl.peers.transport import Heard
 from spec.quorum import is_quorum, members
 from spec.state import Leader, Server, ServerId
 
-log = logging.getLogger(__name__)
-
-DISK_HANGS_S = 2.0
 TRIAL_S = 1.0
-LASTS_S = 2.0
-"""What is over sooner, as at a start, is not logged."""
+AWAY = "start it, mend the network, or replace it, before another member is stopped"
 
 
 class Trial:
@@ -57,7 +54,6 @@ class Problems:
     def __init__(
         self,
         member: Member,
-        settings: Settings,
         trial: Trial,
         contexts: Iterable[Contexts | None] = (),
         crowd: Callable[[], tuple[int, str, int] | None] = lambda: None,
@@ -67,23 +63,18 @@ class Problems:
         self._member = member
         self._trial = trial
         self._contexts = [each for each in contexts if each is not None]
-        self._settings = settings
-        self._since: dict[str, float] = {}
-        self._logged: dict[str, str] = {}
+        self._settings = member.settings
+        self._log = ProblemLog()
+        self.unusable = ""
+        """What was wrong with the settings when they were last read again."""
 
     def now(self) -> tuple[Problem, ...]:
         """All that is wrong, each with what to do."""
-        node, heard = self._member.node, self._member.peers.heard
-        slow_s = self._settings.election_timeout_min / 2
-        clock = [node.time.problem] if node.time.problem else []
-        forgetful = [
-            Problem(kind="lost-data", text=FORGETFUL.format(peer))
-            for peer in sorted(node.forgetful)
-            if not has_removed(node.server, peer)
-        ]
-        others = (forgetful, clock, self._certificates(), self._clients(), self._emptied())
-        found = (self._disk(), self._quorum(), _removed(node), self._lag(), *others)
-        return tuple(problem for part in (*found, _slow(heard, slow_s)) for problem in part)
+        member, node = self._member, self._member.node
+        slow = _slow(member.peers.heard, self._settings.election_timeout_min / 2)
+        clock = filter(None, [node.time.problem])
+        own = of_data(member), of_addresses(member), self._quorum(), _removed(node), self._lag()
+        return tuple(chain(*own, clock, self._files(), self._clients(), slow))
 
     def of_others(self) -> frozenset[ServerId]:
         """The members that report a problem."""
@@ -100,38 +91,16 @@ class Problems:
         texts = tuple(problem.text for problem in self.now())
         return texts, has_removed(self._member.node.server, peer)
 
-    def log_changes(self, now_s: float) -> None:
-        """Log each kind of problem once when it has lasted for a while, and once when it ends."""
-        found = {problem.kind: problem.text for problem in self.now()}
-        self._since = {kind: self._since.get(kind, now_s) for kind in found}
-        for kind, since in self._since.items():
-            if kind not in self._logged and now_s - since >= LASTS_S:
-                self._logged[kind] = found[kind]
-                log.error("%s", found[kind])
-        for kind in self._logged.keys() - found.keys():
-            log.info("no longer: %s", self._logged.pop(kind))
-
-    def _disk(self) -> Iterator[Problem]:
-        node, where = self._member.node, self._settings.data_dir
-        if self._member.disk.is_full:
-            text = f"the disk of {where} is full: make room, or let another node take its place"
-            yield Problem(kind="disk-full", text=text, is_ready=False)
-        elif node.disk_busy_s > DISK_HANGS_S:
-            late = f"has not finished a write for {node.disk_busy_s:.0f} s"
-            text = f"the disk of {where} {late}: check it"
-            yield Problem(kind="disk-hangs", text=text, is_ready=False)
-        elif trouble := node.snapshot_trouble:
-            text = f"no snapshot can be stored, so that the log only grows: {trouble}"
-            yield Problem(kind="no-snapshot", text=text)
-
-    def _emptied(self) -> Iterator[Problem]:
-        """Others count on what this node has lost."""
-        if others := [*filter(self._member.peers.ignores, self._member.peers.remember)]:
-            text = (
-                f"{self._settings.data_dir} has no data, but n{min(others)} knows that this node "
-                "had some: if it is the right directory, the leader lets the node begin anew"
-            )
-            yield Problem(kind="lost-data", text=text, is_ready=False)
+    def log_changes(self) -> None:
+        """See ``ProblemLog``. That one member is away is no problem of this node, but is logged."""
+        member = self._member
+        everyone = members(member.node.server.configuration)
+        away = [
+            Problem(kind="away", text=f"n{peer} cannot be reached ({trouble}): {AWAY}")
+            for peer, trouble in member.peers.troubles().items()
+            if peer in everyone and trouble not in (LOST, MISSES)
+        ]
+        self._log.note(member.node.clock.now(), self.now(), away)
 
     def _lag(self) -> Iterator[Problem]:
         """There is a leader, and clients would wait in vain."""
@@ -152,13 +121,19 @@ class Problems:
             text = f"{text}: let some close their connections, or {remedy}"
             yield Problem(kind="max-clients", text=text, is_ready=False)
 
-    def _certificates(self) -> Iterator[Problem]:
-        """Connections that exist outlive a certificate, so that nobody would notice before."""
+    def _files(self) -> Iterator[Problem]:
+        """Connections outlive a certificate, and a process its settings: nobody would notice."""
+        now = datetime.fromtimestamp(self._member.node.clock.wall_ms() / 1000, UTC)
         for contexts in self._contexts:
-            paper = contexts.ends_first
-            if datetime.now(UTC) > paper.replace_by:
-                text = f"{paper.what} is valid until {paper.ends:%Y-%m-%d %H:%M} UTC"
-                yield Problem(kind="certificate", text=f"{text}: replace it, and send SIGHUP")
+            for paper in contexts.papers:
+                if now > paper.replace_by:
+                    text = f"{paper.what} is valid until {paper.ends:%Y-%m-%d %H:%M} UTC"
+                    text = f"{text}: replace or remove it, and send SIGHUP"
+                    is_ready = now <= paper.ends or not paper.is_needed_by_clients
+                    yield Problem(kind="certificate", text=text, is_ready=is_ready)
+        if self.unusable:
+            text = f"the next start would fail: {self.unusable}; mend it, and send SIGHUP"
+            yield Problem(kind="settings", text=text)
 
     def _quorum(self) -> Iterator[Problem]:
         """Too few members can be reached, each for a reason that the text has."""
@@ -194,7 +169,7 @@ def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
 
 def _removed(node: Node) -> Iterator[Problem]:
     """A node that waits to be added knows of no members yet: it was not removed."""
-    server, leader = node.server, node.outside_of
+    server, leader = node.server, node.removed_by
     if leader is not None and members(server.configuration):
         text = (
             f"n{server.server_id} was removed from the cluster, says its leader n{leader}: "

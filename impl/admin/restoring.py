@@ -28,7 +28,7 @@ from impl.storage.files import (
     make_directory,
     sync_directory,
 )
-from impl.storage.journal import Identity, read_identity
+from impl.storage.journal import Owner, read_owner
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
 from spec.events import PersistSnapshot, PersistTermAndVote
@@ -37,9 +37,7 @@ from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
 
 
 @contextmanager
-def stopped(
-    directory: Path, scratch: Path | None = None
-) -> Iterator[tuple[Identity, SqliteStorage]]:
+def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owner, SqliteStorage]]:
     """The data directory of a node that does not run; raises ``StorageError``.
 
     To open it changes files. If that cannot be, as on a disk that was rescued, a copy in
@@ -56,7 +54,7 @@ def stopped(
             with stopped(copy) as found:
                 yield found
         return
-    owner = read_identity(directory / "store" / "watermark")
+    owner = read_owner(directory / "store" / "watermark")
     nobody = Configuration(old=frozenset())  # of a new directory; this one has its own
     storage = open_storage(
         directory, cluster_id=owner.cluster_id, server_id=owner.server_id, configuration=nobody
@@ -67,7 +65,7 @@ def stopped(
         storage.close()
 
 
-def replayed(storage: SqliteStorage, owner: Identity) -> tuple[Snapshot, WithAddresses]:
+def replayed(storage: SqliteStorage, owner: Owner) -> tuple[Snapshot, WithAddresses]:
     """The state after *all* entries in a directory, and what it covers.
 
     Which of the last entries were committed, a directory does not tell. All that were acknowledged

@@ -23,16 +23,18 @@ from impl.admin.exports import Exports
 from impl.admin.logs import set_level
 from impl.admin.membership import Administration
 from impl.admin.metrics import Metrics, application, serve_http
-from impl.admin.problems import LASTS_S, Problems, Trial, was_removed
+from impl.admin.problems import Problems, Trial, was_removed
 from impl.admin.settings import Settings, read_password
 from impl.admin.status import PeerStatus, Status, resident_bytes, version
+from impl.faults import LASTS_S
 from impl.member import Member, limits_of, open_directory
 from impl.node.clock import LoopClock
-from impl.node.node import Probes
+from impl.node.node import Observer, Probes
 from impl.peers.address import Address, ConfigError
-from impl.peers.book import Place, WithAddresses, load, save
+from impl.peers.book import Place, WithAddresses, save
 from impl.redis.identity import VERSION
 from impl.redis.listener import ClientLimits, ClientListener, room_for_clients
+from impl.redis.scripts import Lanes
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import About
 from impl.redis.watch import Watchers
@@ -56,7 +58,10 @@ class Server:
         storage: SqliteStorage,
         read_again: Callable[[], Settings],
         clock: LoopClock | None = None,
+        observe: Observer | None = None,
+        interpreter: Lanes | None = None,
     ) -> None:
+        """Time and chance come from ``clock``; ``interpreter`` computes scripts."""
         self._settings = settings
         self._read_again = read_again
         self._loop = asyncio.get_running_loop()
@@ -66,14 +71,12 @@ class Server:
         self.metrics = Metrics()
         self._store = store = KeyValueStore(settings.history_bytes)
         self.machine = WithAddresses(store)
-        self._book_at_start = load(settings.data_dir)
         self.member = member = Member(
             settings,
             storage,
             self.machine,
             on_failure=self._fail,
             contexts=self._tls[0],
-            addresses={i: place.peers for i, place in self._book_at_start.items()},
             probes=Probes(
                 committed=self.metrics.commit_seconds.observe,
                 leader=self.metrics.note_leader,
@@ -81,16 +84,13 @@ class Server:
             ),
             synced=self.metrics.sync_seconds.observe,
             clock=clock,
+            observe=observe,
         )
         self.node, self.peers = member.node, member.peers
         self.peers.on_refused = self.metrics.count_refused
         self.trial = Trial(self.node)
-        self.problems = Problems(
-            member, settings, self.trial, self._tls, lambda: self.listener.crowd
-        )
+        self.problems = Problems(member, self.trial, self._tls, lambda: self.listener.crowd)
         self.peers.report = self._report
-        self.peers.had_data = self._has_announced_itself
-        self.peers.is_empty = lambda: last_index(self.node.server.log) == 0
         self.exports = Exports(
             node=self.node,
             directory=settings.data_dir / "snapshots",
@@ -104,6 +104,7 @@ class Server:
             network=self.peers,
             machine=self.machine,
             own=Place(settings.advertised_peer_address, settings.client_address),
+            returning=member.returning,
             status=self.status,
             exports=self.exports,
             remember=lambda book: member.files.keep(partial(save, settings.data_dir, dict(book))),
@@ -124,6 +125,7 @@ class Server:
             query=lambda query: store.query(self.node.time.exact_ms(), query),
             password=read_password(settings.password_file) if settings.password_file else None,
             sentinel=self._sentinel,
+            interpreter=interpreter or Lanes(),
         )
         self.metrics.observe(self, self.listener.asked)
 
@@ -131,13 +133,7 @@ class Server:
         """See ``Peers.report``. A new leader does not know its learners yet, the book does."""
         problems, is_removed = self.problems.tell(peer)
         place = self.machine.book.get(peer)
-        return problems, is_removed and not (place is not None and place.learner)
-
-    def _has_announced_itself(self, peer: ServerId) -> bool:
-        """Is the peer a member that has heard of a leader, and so has stored a term?"""
-        books = self._book_at_start, self.machine.book
-        is_known = any(peer in book and book[peer].clients is not None for book in books)
-        return is_known and peer in members(self.node.server.configuration)
+        return problems, is_removed and not (place is not None and (place.learner or place.returns))
 
     async def run(self, stop: asyncio.Event) -> str | None:
         """Serve until ``stop`` is set, or something breaks: then the reason."""
@@ -187,12 +183,13 @@ class Server:
 
     def reload(self) -> None:
         """Read what can be read again; the rest needs a restart, and is told."""
+        self.problems.unusable = ""
         self._reload_certificates()
         self._reload_password()
         try:
             settings = self._read_again()
         except ConfigError as error:
-            log.error("the former settings stay in use: %s", error)
+            self._keep_former("the former settings stay", error)
             return
         before, self._settings = (
             self._settings,
@@ -209,6 +206,10 @@ class Server:
         if waiting:
             log.warning("what has changed in %s needs a restart", ", ".join(waiting))
 
+    def _keep_former(self, what: str, error: ConfigError) -> None:
+        log.error("%s in use: %s", what, error)
+        self.problems.unusable = str(error)
+
     def _reload_certificates(self) -> None:
         """New connections are made with them."""
         used = [contexts for contexts in self._tls if contexts is not None]
@@ -216,7 +217,7 @@ class Server:
             for contexts in used:
                 contexts.reload()
         except ConfigError as error:
-            log.error("the former certificates stay in use: %s", error)
+            self._keep_former("the former certificates stay", error)
         else:
             if used:
                 log.info("certificates were read again")
@@ -228,7 +229,7 @@ class Server:
         try:
             self.listener.password = read_password(file)
         except ConfigError as error:
-            log.error("the former password stays in use: %s", error)
+            self._keep_former("the former password stays", error)
         else:
             log.info("the password was read again")
 
@@ -256,7 +257,7 @@ class Server:
             applied_index=node.applied_index,
             last_index=last_index(server.log),
             snapshot_index=base_index(server.log),
-            log_bytes=sum(f.stat().st_size for f in self._settings.data_dir.rglob("*.db*")),
+            log_bytes=self.member.storage.journal_bytes,
             clients=len(self.listener.clients),
             queued=node.queued,
             quorum_contact_s=self._quorum_contact_s(),

@@ -79,13 +79,14 @@ async def _status_of_all(access: Access) -> list[Row]:
         for member in answer["addresses"]
         if member["role"] == "removed"
     }
+    running = {answer["member"] for answer in found.values() if isinstance(answer, dict)}
     # An endpoint may be another name of a node that told its own address.
     by_node: dict[object, Row] = {}
     for endpoint, answer in found.items():
         if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
             continue  # it was stopped, as it should be
         key = answer["member"] if isinstance(answer, dict) else endpoint
-        by_node.setdefault(key, _status_row(endpoint, answer))
+        by_node.setdefault(key, _status_row(endpoint, answer, running))
     return [by_node[key] for key in sorted(by_node, key=str)]
 
 
@@ -98,11 +99,17 @@ async def _status_of(access: Access, address: Address) -> dict[str, Any] | str:
     return answer
 
 
-def _status_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
+def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
+    """A node that does not answer has its own row; one that does may still be out of reach."""
     silent = isinstance(answer, str)
     said = {} if isinstance(answer, str) else answer
     lags = {str(peer["member"]): peer["lag"] for peer in said.get("peers", ())}
     problems = [said.get("stopped", ""), *(p["text"] for p in said.get("problems", ()))]
+    problems = [*filter(None, problems)] or [
+        f"cannot reach n{peer['member']} at {peer['address']}: {peer['problem']}"
+        for peer in said.get("peers", ())
+        if peer["problem"] and peer["member"] in running
+    ]
     return {
         "node": said.get("member"),
         "endpoint": endpoint,
@@ -116,7 +123,7 @@ def _status_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
         "bytes": said.get("log_bytes"),
         "version": said.get("version"),
         "uptime_s": said.get("uptime_s"),
-        "problem": answer if silent else "; ".join(filter(None, problems)),
+        "problem": answer if silent else "; ".join(problems),
     }
 
 

@@ -33,8 +33,8 @@ GC_THRESHOLDS = (5_000, 5, 1_000_000)
 SWITCH_INTERVAL_S = 0.0001
 """How long one thread may run before the others get a turn."""
 WHEN_DAMAGED = (
-    "give the node back its own directory, whole, or let another one take its place "
-    "(member replace); it must not begin anew"
+    "give the node back its own directory, whole; or, while a quorum of the others is up, start it "
+    "with an empty one"
 )
 FORMS = {
     "ServerId": "N",

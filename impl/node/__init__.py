@@ -8,7 +8,6 @@ Begin with ``node``, the loop that all else hangs on. Each of the others is one 
 - ``reads``        reads, which the leader confirms
 - ``replication``  what is sent to each follower, and when
 - ``persistence``  what is written, and the messages that wait for it
-- ``handover``     a leader whose disk does not write lets another member lead
 - ``applying``     committed entries go through the state machine
 - ``compaction``   when a snapshot is taken, and what others get of it
 - ``fetching``     receives the snapshots of other nodes

@@ -10,6 +10,10 @@ cluster, and asks the others. If none of them knows, the new leader waits a mome
 told their wall clocks, and takes the middle one: the time that the cluster was down counts, and one
 wrong clock of three decides nothing. The clock never goes back behind the log.
 
+**A single member follows its clock forward.** A virtual machine that was suspended shows it only by
+a step of its wall clock, and so does one whose clock is set. Several members report such a step,
+since to follow a wrong one would end all locks early. One alone has no second opinion, as Redis.
+
 **Times that clients name** are times on the cluster's clock: ``EXAT``, ``PXAT``, ``EXPIREAT`` and
 ``EXPIRETIME`` agree with ``TIME``, on every node.
 
@@ -35,6 +39,8 @@ SLOWEST = 0.0005
 """How much the clock may run fast or slow to approach the wall clocks, as a part of the time."""
 TOLERATED_MS = 1000
 """A wall clock that differs by more is reported."""
+LONGEST_SLEEP_MS = 31 * 86_400_000
+"""A longer step is taken for a mistake."""
 RETRY_S = 0.1
 """After this time, a question that was not answered is asked again."""
 REPEAT_S = 10.0
@@ -68,6 +74,7 @@ class ClusterClock:
         self.is_known = False
         """Has another node told the time, or was it agreed when all had been down?"""
         self._adjusted_at = clock.now()
+        self._last_wall_at_0 = self._wall_at_0()
         self._give_up_at: float | None = None
         self._peers: dict[ServerId, _Peer] = {}
 
@@ -132,6 +139,11 @@ class ClusterClock:
         for peer in everyone:
             if peer != self._me:
                 self._ask_if_due(peer, now)
+        wall_at_0, before = self._wall_at_0(), self._last_wall_at_0
+        self._last_wall_at_0 = wall_at_0
+        if self.is_known and everyone == (self._me,):
+            slept_ms = min(wall_at_0 - before, wall_at_0 - self._time_at_0)
+            self._time_at_0 += slept_ms if TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS else 0
         if self.is_known:
             most = 1000 * SLOWEST * (now - self._adjusted_at)
             missing = self._middle_wall_at_0() - self._time_at_0
@@ -193,10 +205,15 @@ class ClusterClock:
             return None
         most = self._middle_wall_at_0() - self._time_at_0
         if abs(most) > TOLERATED_MS:
+            remedy = (
+                "if the machines were suspended, keys expire that much later; to set it, stop all "
+                "nodes and start them again"
+                if most > 0
+                else "to set it, save a snapshot and restore it"
+            )
             text = (
-                f"the cluster's clock is {_apart(-most)} most nodes' clocks: times to live are "
-                "right, but TIME, EXPIREAT and EXAT differ by that; to set it, save a snapshot and "
-                "restore it"
+                f"the cluster's clock is {_apart(-most)} most nodes' clocks: TIME, EXPIREAT and "
+                f"EXAT differ by that; {remedy}"
             )
         elif abs(own) > TOLERATED_MS:
             text = f"this node's clock is {_apart(own)} the cluster's: check its time service (NTP)"

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from pathlib import Path
 
@@ -23,6 +23,8 @@ from spec.state import ServerId
 
 PREFIX = b"\x00member-address\x00"
 """Every command to the book begins with this, and no command of the key-value store does."""
+NOTHING = PREFIX + msgspec.msgpack.encode({})
+"""A command that changes nothing."""
 FILE = "addresses.json"
 
 
@@ -35,6 +37,8 @@ class Place:
     """For clients; ``None`` until the member has announced it."""
     learner: bool = False
     """The leader sends it the log although it is no member."""
+    returns: bool = False
+    """It has lost its data: the leader removes it, and adds it again."""
 
 
 Book = Mapping[ServerId, Place]
@@ -107,23 +111,22 @@ class WithAddresses:
     def _learn(self, book: Book) -> None:
         for member, place in book.items():
             known = self.book.get(member)
-            clients, learner = place.clients, place.learner
-            if known is not None and clients is not None:
-                # It tells its own place, and may not have heard yet that it is a learner.
-                learner = known.learner
+            if known is not None and place.clients is not None:  # it tells its own addresses
+                place = replace(known, peers=place.peers, clients=place.clients)
             elif known is not None and known.peers == place.peers:
-                clients = known.clients
-            self.book[member] = Place(place.peers, clients, learner)
+                place = replace(place, clients=known.clients)
+            self.book[member] = place
         self.learned(self.book)
 
 
 _Plain = dict[str, tuple[str, str, bool]]
+"""By number. That of a member that returns has a plus sign, which former versions pass over."""
 
 
 def _plain(book: Book) -> _Plain:
     return {
-        str(member): (str(place.peers), str(place.clients or ""), place.learner)
-        for member, place in sorted(book.items())
+        f"{'+' * p.returns}{member}": (str(p.peers), str(p.clients or ""), p.learner)
+        for member, p in sorted(book.items())
     }
 
 
@@ -135,7 +138,10 @@ def _read(data: bytes) -> dict[ServerId, Place]:
 def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
     return {
         ServerId(int(member)): Place(
-            Address.parse(peers), Address.parse(clients) if clients else None, learner
+            Address.parse(peers),
+            Address.parse(clients) if clients else None,
+            learner,
+            "+" in member,
         )
         for member, (peers, clients, learner) in plain.items()
     }

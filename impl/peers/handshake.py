@@ -2,10 +2,9 @@
 
 1. The member that connects sends ``Hello``, and the other one answers with its own. Both have
    version 3, which every version of the program accepts.
-2. The member that connects sends ``offer()``, which names the newest messages that it understands.
+2. The member that connects sends an ``Offer``, which names the newest messages that it understands.
    Version 3 ignores it. Later versions answer with their own. Both use the older of the two.
-   An offer also says whether its sender knows the other one as a member that had data, and whether
-   it has none itself: ``Peers.heed``.
+3. It sends the offer again when that has changed, and now and then.
 
 So members of different versions work together. A new message is sent only over connections whose
 two members understand it (``Link.version``).
@@ -14,22 +13,12 @@ two members understand it (``Link.version``).
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import StrEnum
+from typing import NamedTuple
 
-from impl.peers.wire import (
-    HANDSHAKE,
-    NEWEST,
-    PEER,
-    VERSION,
-    ForwardFailed,
-    Health,
-    Hello,
-    PeerMessage,
-)
-from spec.state import ServerId
+import msgspec
 
-HAS_NONE, HAD_DATA = ", and I have no data", ", and you had data"
+from impl.peers.wire import PEER, VERSION, ForwardFailed, Health, Hello, Malformed, PeerMessage
 
 
 class Why(StrEnum):
@@ -54,50 +43,73 @@ class Handshake(Exception):
         self.why = why
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Identity:
-    """How this node introduces itself."""
-
-    cluster_id: str
-    server_id: ServerId
-    address: str = ""
-    """Where other members can connect to it."""
-
-    def hello(self, receiver: ServerId) -> bytes:
-        """The first frame to ``receiver``."""
-        return HANDSHAKE.frame(
-            Hello(
-                version=VERSION,
-                cluster_id=self.cluster_id,
-                sender=self.server_id,
-                receiver=receiver,
-                address=self.address,
-            )
-        )
-
-    def check(self, hello: Hello) -> None:
-        """Raises ``Handshake`` unless the frame is for this node and cluster."""
-        if hello.cluster_id != self.cluster_id:
-            text = f"is of cluster {hello.cluster_id!r}, not {self.cluster_id!r}: see --cluster"
-            raise Handshake(Why.CLUSTER, text)
-        if hello.receiver != self.server_id:
-            text = f"looks for n{hello.receiver}, this is n{self.server_id}: see --members"
-            raise Handshake(Why.MEMBER, text)
+def check(hello: Hello, own: Hello) -> None:
+    """Raises ``Handshake`` unless a first frame is for the node that says ``own``."""
+    if hello.cluster_id != own.cluster_id:
+        text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
+        raise Handshake(Why.CLUSTER, text)
+    if hello.receiver != own.sender:
+        text = f"looks for n{hello.receiver}, this is n{own.sender}: see --members"
+        raise Handshake(Why.MEMBER, text)
 
 
-def offer(newest: int = NEWEST, remarks: str = "") -> bytes:
-    """The frame that names the newest messages that its sender understands.
+class Mark(NamedTuple):
+    """How far a member's directory has come; ``impl.peers.marks`` compares them."""
 
-    Version 3 must be able to read and ignore it. It sees the failure of request 0, and it counts
-    its requests from 1. The ``remarks`` are those above.
-    """
-    reason = f"speaks {newest}{remarks}"
-    return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
+    origin: int
+    """Drawn when the directory is first used."""
+    born: int
+    """The index of the snapshot with which it began; 0 if it began with the first entry."""
+    process: int
+    """Drawn at each start."""
+    first: int
+    """The number of the first batch that this process writes to the journal,"""
+    last: int
+    """and of the last one that is durable."""
 
 
-def offered(message: PeerMessage | Health) -> tuple[int, str] | None:
-    """The version that an ``offer()`` names, and all it says; ``None`` for any other message."""
+class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a member tells a peer before any message. Former versions tell only ``newest``."""
+
+    newest: int = VERSION
+    """The version of the newest messages that the sender understands."""
+    own: Mark | None = None
+    is_empty: bool = False
+    """Has the sender no entries?"""
+    lost_at: int | None = None
+    """If the sender was told that it had more: the latest ``member_at`` that it has heard."""
+    yours: Mark | None = None
+    """The last mark of the receiver, if the sender counts on what that has stored."""
+    had_data: bool = False
+    """Does the sender count on that, and know from the log that it was something?"""
+    member_at: int = 0
+    """The index of a committed configuration, if the receiver is a member of it."""
+    removed_at: int = 0
+    """The index of the sender's snapshot, if that covers the receiver's removal."""
+    looks_at: str = ""
+    """Where the sender connects to the receiver."""
+    is_twin: bool = False
+    """Does another process answer there with the receiver's number?"""
+
+    @property
+    def process(self) -> int | None:
+        """Which process sends it, if that is known."""
+        return self.own and self.own.process
+
+    def frame(self) -> bytes:
+        """Version 3 ignores it: it sees the failure of request 0, and counts its own from 1."""
+        reason = f"speaks {self.newest} {msgspec.json.encode(self).decode()}"
+        return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
+
+
+def offer_in(message: PeerMessage | Health) -> Offer | None:
+    """The offer that a message is; ``None`` if it is none. Raises ``Malformed``."""
     if type(message) is not ForwardFailed or message.request_id != 0:
         return None
-    found = re.match(r"speaks (\d{1,9})\b", message.reason)
-    return int(found[1]) if found else VERSION, message.reason
+    found = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)
+    if not found or not found[2]:
+        return Offer(int(found[1]) if found else VERSION)
+    try:
+        return msgspec.json.decode(found[2], type=Offer)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise Malformed(f"no offer: {error}") from error

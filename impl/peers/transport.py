@@ -16,11 +16,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+import msgspec
+
 from impl.peers.address import Address, ConfigError
 from impl.peers.connections import Incoming, Outgoing
-from impl.peers.handshake import HAD_DATA, HAS_NONE, Handshake, Identity, Why, offer
+from impl.peers.handshake import Handshake, Offer, Why
 from impl.peers.health import SILENT
-from impl.peers.wire import NEWEST, PEER, VERSION, Health, Hello, PeerMessage
+from impl.peers.marks import Marks
+from impl.peers.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.messages import AppendEntriesMismatch
 from spec.records import replace
 from spec.state import ServerId, Term
@@ -38,6 +41,8 @@ NO_HANDSHAKE = {
     True: "did not answer the handshake: does it accept this node's certificate?",
 }
 """The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
+ONE_WAY = "does not connect to this node"
+"""The trouble with a peer that answers offers, and opens no connection of its own."""
 SAMPLES = 5
 """How many round trips are remembered; the shortest counts."""
 
@@ -103,14 +108,18 @@ class Link:
         self.heard: deque[Address] = deque(maxlen=MOST_HEARD)
         """Where the peer has said that it is. These addresses take turns with the last known one
         and that from the settings while it cannot be reached."""
-        self._address = address
+        self.address = address
         self._is_trial = is_trial
         """Is the peer to be found at this address and no other, until it was?"""
         self._connection: Outgoing | None = None
         self._queue: list[bytes] = []
         self._queued = 0
         self._sent_at = 0.0
-        self.dropped = 0
+        self._offered: Offer | None = None
+        self.answer: Offer | None = None
+        """The last offer with which the process at the peer's address has answered."""
+        self.alone_since = 0.0
+        """Since when the peer could have connected to this node, if it has not."""
 
     def hear(self, address: str) -> None:
         """The peer has connected, and says where it is."""
@@ -128,13 +137,17 @@ class Link:
         self._is_trial = False
         self.version = VERSION
         self.trouble = None
-        self._peers.empty.add(self.peer)  # until it says that it has data
-        log.info("connected to n%d at %s", self.peer, self._address)
+        self.alone_since = self._peers.now()
+        self.offer(is_due=True)
+        log.info("connected to n%d at %s", self.peer, self.address)
         self._peers.on_connected(self.peer)
 
-    def agree(self, version: int) -> None:
-        """The peer understands messages up to this version."""
-        if version != self.version:
+    def on_answer(self, offer: Offer) -> None:
+        """The peer has answered an offer with its own."""
+        self.answer = offer
+        self._peers.look_for_twins(self.peer)
+        self._peers.heed(self.peer, offer)
+        if (version := min(self._peers.newest, offer.newest)) != self.version:
             self.version = version
             self.keep_alive()
 
@@ -142,11 +155,14 @@ class Link:
     def is_open(self) -> bool:
         return self._connection is not None
 
-    @property
-    def silence_s(self) -> float:
-        """Of a peer that is reached, something arrives before so much time has passed."""
-        keep_alive_s = self._peers.limits.keep_alive_s
-        return keep_alive_s if self.version >= HEALTH_SINCE else 2 * keep_alive_s
+    def why_unheard(self, incoming: Incoming | None) -> str | None:
+        """The trouble with a peer that is reached, if nothing has come from it for too long."""
+        longest_s = self._peers.limits.keep_alive_s * (1 if self.version >= HEALTH_SINCE else 2)
+        since = self._peers.now() - longest_s
+        if (incoming.heard_at if incoming else self.alone_since) >= since:
+            return None
+        answers = self._connection is not None and self._connection.heard_at >= since
+        return ONE_WAY if answers and incoming is None else SILENT
 
     def send(self, frame: bytes) -> bool:
         """Queue a frame; ``False`` if there is no connection, or too much waits already."""
@@ -155,7 +171,6 @@ class Link:
             return False
         waiting = self._queued + connection.transport.get_write_buffer_size()
         if waiting > self._peers.limits.queued_bytes:
-            self.dropped += 1
             return False
         self._queue.append(frame)
         self._queued += len(frame)
@@ -170,19 +185,23 @@ class Link:
         self._queue.clear()
         self._queued = 0
 
-    def ask(self) -> None:
-        """Ask the peer whether it has data now."""
-        if self._connection is not None:
-            self._connection.transport.write(self._peers.offer(self.peer))
+    def offer(self, *, is_due: bool = False) -> None:
+        """Send the offer if it has changed, or is due; version 3 gets only the first one."""
+        connection = self._connection
+        if connection is None or connection.transport.is_closing():
+            return
+        offer = self._peers.offer_to(self.peer)
+        if is_due or (self.answer is not None and offer != self._offered):
+            self._offered = offer
+            connection.transport.write(offer.frame())
 
     def keep_alive(self) -> None:
         """Tell the peer how this node is; tell one of version 3 only that it is alive."""
         if self._connection is None or self._connection.transport.is_closing():
             return
-        if self._peers.ignores(self.peer):
+        if self._peers.is_cut_off:
             return
-        if self.peer in self._peers.empty and self.version > VERSION:  # or it would not answer
-            self.ask()
+        self.offer(is_due=self.answer is not None)
         idle = self._peers.now() - self._sent_at
         if self.version >= HEALTH_SINCE and (health := self._peers.health(self.peer)):
             self._connection.transport.write(PEER.frame(health))
@@ -199,8 +218,8 @@ class Link:
             was_up = await self._connect_once()
             if not was_up:
                 places = [*dict.fromkeys((*self._known, *self.heard))]
-                at = places.index(self._address) if self._address in places else -1
-                self._address = places[(at + 1) % len(places)]
+                at = places.index(self.address) if self.address in places else -1
+                self.address = places[(at + 1) % len(places)]
             pause = first if was_up else min(longest, 2 * pause)
             await asyncio.sleep(pause)
 
@@ -212,8 +231,8 @@ class Link:
             async with asyncio.timeout(self._peers.limits.handshake_s):
                 _, connection = await loop.create_connection(
                     lambda: Outgoing(self._peers, self),
-                    self._address.host,
-                    self._address.port,
+                    self.address.host,
+                    self.address.port,
                     ssl=security.connecting(),
                 )
         except OSError as error:
@@ -224,7 +243,8 @@ class Link:
         finally:
             connection.transport.abort()
         was_up = self._connection is connection
-        self._connection = None
+        self._connection = self.answer = None
+        self._peers.look_for_twins(self.peer)
         if was_up:
             self._fail(connection.refusal or "closed the connection")
             self._peers.on_disconnected(self.peer)
@@ -234,7 +254,7 @@ class Link:
 
     def _fail(self, trouble: str) -> None:
         if trouble != self.trouble:
-            log.info("cannot send to n%d at %s: %s", self.peer, self._address, trouble)
+            log.info("cannot send to n%d at %s: %s", self.peer, self.address, trouble)
         self.trouble = trouble
 
 
@@ -258,14 +278,20 @@ class Peers:
     def __init__(
         self,
         *,
-        identity: Identity,
+        cluster: str,
+        member: ServerId,
         listen: Address,
         addresses: Mapping[ServerId, Address],
         limits: PeerLimits,
         security: Security,
         given: Mapping[ServerId, Address] | None = None,
     ) -> None:
-        self.identity = identity
+        own = str((given or {}).get(member, listen))
+        self.hello = Hello(
+            version=VERSION, cluster_id=cluster, sender=member, receiver=member, address=own
+        )
+        """How this node introduces itself."""
+        self.marks: Marks | None = None
         self.addresses = dict(addresses)
         """The addresses of all members but this one."""
         self.given = given or {}
@@ -281,18 +307,7 @@ class Peers:
         self.on_refused: Callable[[Why], None] = lambda _why: None
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """For a peer: what is wrong with this node, and was the peer removed?"""
-        self.had_data: Callable[[ServerId], bool] = lambda _peer: False
-        """Is a peer known as a member that has stored something?"""
-        self.is_empty: Callable[[], bool] = lambda: False
-        """Has this node stored nothing yet?"""
-        self.empty: set[ServerId] = set()
-        """The peers that have stored nothing yet, as they said last."""
-        self.returning: set[ServerId] = set()
-        """Those that have lost their data: they begin anew, until they are members again."""
-        self.remember: set[ServerId] = set()
-        """The peers that know this node as a member with data, although it has none."""
-        self._have_let_go: set[ServerId] = set()
-        """Those that did, and have stored since that it was removed."""
+        self._unheard: Mapping[ServerId, str] = {}
         self.heard: dict[ServerId, Heard] = {}
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
@@ -300,7 +315,7 @@ class Peers:
         """See ``impl.node.node.Network``."""
         self.now = asyncio.get_running_loop().time
         self._listen = listen
-        self._links: dict[ServerId, Link] = {}
+        self.links: dict[ServerId, Link] = {}
         self._from: dict[ServerId, Incoming] = {}
         self._tasks: dict[ServerId, asyncio.Task[None]] = {}
         self._listener: asyncio.Server | None = None
@@ -326,8 +341,8 @@ class Peers:
         if peer in self._tasks:
             self._tasks[peer].cancel()
         self.addresses[peer] = address
-        before = self._links.get(peer)
-        link = self._links[peer] = Link(self, peer, address, is_trial=is_trial)
+        before = self.links.get(peer)
+        link = self.links[peer] = Link(self, peer, address, is_trial=is_trial)
         if before is not None and not is_trial:  # the peer may know better than the log where it is
             link.heard = before.heard
         self._tasks[peer] = asyncio.get_running_loop().create_task(link.run())
@@ -349,7 +364,7 @@ class Peers:
 
     def send(self, to: ServerId, message: PeerMessage) -> bool:
         """Queue a message; one that goes to several peers is encoded once."""
-        link = self._links.get(to)
+        link = self.links.get(to)
         if link is None or not link.is_open or self.ignores(to):
             return False
         if link.version < TERMS_SINCE and type(message) is AppendEntriesMismatch:
@@ -361,15 +376,14 @@ class Peers:
         return link.send(frame)
 
     def flush(self) -> None:
-        for link in self._links.values():
+        for link in self.links.values():
             link.flush()
 
     def troubles(self) -> Mapping[ServerId, str]:
         """The peers that this node cannot reach now, each with the reason."""
-        heard_s = self.heard_s()
         troubles = {
-            peer: link.trouble or (SILENT if heard_s.get(peer, 0) > link.silence_s else None)
-            for peer, link in self._links.items()
+            peer: link.trouble or self._unheard.get(peer) or link.why_unheard(self._from.get(peer))
+            for peer, link in self.links.items()
         }
         return {peer: trouble for peer, trouble in troubles.items() if trouble}
 
@@ -384,7 +398,7 @@ class Peers:
 
     def versions(self) -> Mapping[ServerId, int]:
         """The version that this node and each connected peer have agreed on."""
-        return {peer: link.version for peer, link in self._links.items() if link.is_open}
+        return {peer: link.version for peer, link in self.links.items() if link.is_open}
 
     def health(self, peer: ServerId) -> Health | None:
         """The regular message to a peer about this node."""
@@ -409,73 +423,83 @@ class Peers:
             took_s = now - (health.answers_ms + health.held_ms) / 1000
             heard.round_trips_s.append(max(0.0, took_s))
 
-    def meet(self, hello: Hello) -> None:
+    def _meet(self, hello: Hello) -> None:
         """Connect to a member that this node does not know.
 
         It may have been added while this node was down, and lead now. Then this node can learn its
         address from nobody else. Raises ``Handshake``.
         """
         is_crowded = len(self.addresses) >= self.limits.connections
-        if not hello.address or hello.sender == self.identity.server_id or is_crowded:
+        if not hello.address or hello.sender == self.hello.sender or is_crowded:
             raise Handshake(Why.MEMBER, f"n{hello.sender} is no peer of this node")
         try:
             self.add(hello.sender, Address.parse(hello.address))
         except ConfigError as error:
             raise Handshake(Why.MALFORMED, str(error)) from None
 
+    def greeting(self, peer: ServerId) -> bytes:
+        """The first frame to a peer."""
+        return HANDSHAKE.frame(replace(self.hello, receiver=peer))
+
     def welcome(self, connection: Incoming, hello: Hello) -> None:
-        """Answer a peer's new connection, and close its older one."""
-        sender = hello.sender
-        self._links[sender].hear(hello.address)
-        connection.transport.write(self.identity.hello(sender))
-        old = self._from.get(sender)
-        self._from[sender] = connection
-        if old is not None:
-            old.transport.abort()
+        """Answer a peer's new connection. Raises ``Handshake``."""
+        if hello.sender not in self.addresses:
+            self._meet(hello)
+        self.links[hello.sender].hear(hello.address)
+        connection.transport.write(self.greeting(hello.sender))
 
-    def offer(self, peer: ServerId) -> bytes:
-        """What a peer is told first."""
-        remarks = HAS_NONE if self.is_empty() else ""
-        remarks += HAD_DATA if self.had_data(peer) else ""
-        return offer(self.newest, remarks)
+    def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
+        """What a peer is told before any message."""
+        offer = self.marks.offer(peer) if self.marks else Offer()
+        place = str(self.links[peer].address)
+        return msgspec.structs.replace(offer, newest=self.newest, looks_at=place, is_twin=is_twin)
 
-    def heed(self, peer: ServerId, remarks: str) -> None:
-        """Hear only who has stored that this node was removed, once others count on what it lost.
+    def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
+        """A connection takes the place of the peer's older one, unless a twin has opened it."""
+        old = self._from.get(peer)
+        connection.is_twin |= old is not connection and self._is_twin(peer, offer)
+        if not connection.is_twin:
+            self._from[peer] = connection
+            self.spoken[peer] = offer.newest
+            self.heed(peer, offer)
+            if old is not None and old is not connection:
+                old.transport.abort()
 
-        It would vote twice in one term, and for leaders that lack what it has acknowledged. A peer
-        says what it knows before any of its messages, and again later. One that never knew of the
-        data may lag behind, and is not heard either.
-        """
-        if self.is_empty() and HAD_DATA in remarks:
-            self.remember.add(peer)
-            self._have_let_go.discard(peer)
-        elif peer in self.remember:
-            self.remember.remove(peer)
-            self._have_let_go.add(peer)
+    def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
+        """Of two processes with one number, the one counts that this node is connected to."""
+        answer = self.links[peer].answer
+        return answer is not None and answer.process != offer.process
+
+    def look_for_twins(self, peer: ServerId) -> None:
+        """Another process answers, or none: who was judged otherwise before connects anew."""
+        for each in list(self.incoming):
+            if each.peer == peer and each.offer and each.is_twin != self._is_twin(peer, each.offer):
+                each.transport.abort()
+
+    def heed(self, peer: ServerId, offer: Offer) -> None:
+        """An offer decides whether the peer is heard, and whether others are."""
+        if self.marks is not None:
+            self.marks.heed(peer, offer)
+            self._unheard = self.marks.unheard(self.links)
+
+    def offer_anew(self) -> None:
+        """Tell the peers what has changed here; call it often."""
+        if self.marks is not None and not self.is_cut_off:
+            self.marks.review()
+            self._unheard = self.marks.unheard(self.links)
+            for link in self.links.values():
+                link.offer()
 
     def ignores(self, peer: ServerId) -> bool:
-        """Does nothing go to this peer, and nothing that comes from it count?"""
-        has_lost = bool(self.remember) and self.is_empty()
-        return self.is_cut_off or (has_lost and peer not in self._have_let_go)
-
-    async def is_still_empty(self, peer: ServerId) -> bool:
-        """Has a peer no data now? What it has said may be from before it began anew."""
-        self.empty.discard(peer)
-        self._links[peer].ask()
-        await asyncio.sleep(self.limits.handshake_s)
-        return peer in self.empty
-
-    def hear_of_data(self, peer: ServerId, *, has_data: bool) -> None:
-        """The node at a peer's address says whether it has any."""
-        (self.empty.discard if has_data else self.empty.add)(peer)
-        if not has_data and self.had_data(peer):
-            self.returning.add(peer)
+        """Does no message go to this peer, and none that comes from it count?"""
+        return self.is_cut_off or peer in self._unheard
 
     def lost(self, connection: Incoming, peer: ServerId) -> None:
         """A connection is gone, and with it the answers that ``peer`` would have sent."""
         if self._from.get(peer) is connection:
             del self._from[peer]
             self.heard.pop(peer, None)
+            self.links[peer].alone_since = connection.heard_at
             self.on_disconnected(peer)
 
     def check_certificate(self, transport: asyncio.Transport, sender: ServerId) -> None:
@@ -488,7 +512,7 @@ class Peers:
     async def _keep_alive(self) -> None:
         while True:
             await asyncio.sleep(self.limits.keep_alive_s / 2)
-            for link in self._links.values():
+            for link in self.links.values():
                 link.keep_alive()
             for connection in list(self.incoming):
                 idle = self.now() - connection.heard_at

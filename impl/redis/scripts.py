@@ -167,9 +167,9 @@ class Lanes:
     So whoever gives back a lock, which is a short script, does not wait for somebody's statistics.
     """
 
-    def __init__(self, quick: Process, slow: Process) -> None:
-        self._quick = quick
-        self._slow = slow
+    def __init__(self, quick: Process | None = None, slow: Process | None = None) -> None:
+        self._quick = quick or Process()
+        self._slow = slow or Process()
         self._long: set[bytes] = set()
 
     async def compute(self, job: Job, ask: Ask) -> Computed | Failure:

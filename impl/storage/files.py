@@ -67,15 +67,17 @@ def sync_directory(path: Path) -> None:
 
 
 def publish(draft: IO[bytes], target: Path) -> None:
-    """Make a file that is written durable, and then its name; if that fails, it is not there."""
+    """Make a file durable, and then its name; if that fails, no new name is left."""
     draft.flush()
     os.fsync(draft.fileno())
     draft.close()
+    is_new = not target.exists()
     Path(draft.name).rename(target)
     try:
         sync_directory(target.parent)
     except OSError:
-        target.unlink()
+        if is_new:
+            target.unlink()
         raise
 
 
@@ -98,7 +100,8 @@ def lock(path: Path) -> int:
     except OSError as error:
         holder = os.read(descriptor, 32).decode(errors="replace").strip()
         os.close(descriptor)
-        raise DirectoryInUse(f"{path.parent} is used by process {holder or '?'}") from error
+        name = f"process {holder}" if holder.isdigit() else "another process"
+        raise DirectoryInUse(f"{path.parent} is used by {name}") from error
     return descriptor
 
 

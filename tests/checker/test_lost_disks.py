@@ -18,7 +18,7 @@ from model_check.raft.setup import Membership, Setup, Snapshots
 from spec.cluster import initial_server
 from spec.events import ChangeMembership, ClientRequest, Restart, TakeSnapshot
 from spec.log import last_index
-from spec.membership import may_return
+from spec.membership import Return, next_to_return
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.records import replace
 from spec.state import Index, Server
@@ -67,7 +67,8 @@ class Returning(RaftModel):
 
     def _may_be(self, event: Any, state: Server) -> bool:
         if isinstance(event, ChangeMembership) and self._is_careful:
-            return all(may_return(state, i) for i in event.members - state.configuration.old)
+            new = event.members - state.configuration.old
+            return all(next_to_return(state, i) is Return.ADD for i in new)
         if isinstance(event, TakeSnapshot):
             return event.last_included_index == state.commit_index
         return not isinstance(event, ClientRequest | Restart)  # elections tell enough
@@ -87,15 +88,5 @@ class Returning(RaftModel):
 @pytest.mark.parametrize("is_careful", [True, False])
 def test_a_server_comes_back_with_a_snapshot_that_covers_its_removal(is_careful: bool) -> None:
     """Otherwise it votes for S2 as if nothing had happened, and two servers lead."""
-    import time
-
-    t = time.process_time()
     found = check(Returning(removed(), is_careful=is_careful), only=SAFETY)
     assert found.result == ("exhausted" if is_careful else "violated"), found.states
-    print(
-        is_careful,
-        found.states,
-        found.depth,
-        time.process_time() - t,
-        found.trace and found.trace.clash.property.name,
-    )

@@ -21,7 +21,7 @@ class Reachable:
     def __init__(self):
         self.gone = {}
         self.addresses = {}
-        self.empty = set()
+        self.links = {4: None, 5: None}
 
     def add(self, peer, address, *, is_trial=False):
         self.addresses[peer] = address
@@ -34,7 +34,7 @@ async def ask(story, network, *words):
     """Ask the leader, while the cluster's time runs with that of the test."""
     leader = story.nodes[story.leader]
     book = SimpleNamespace(book={})
-    asked = Changes(leader, network, book, Place(Address("h", 1)))
+    asked = Changes(leader, network, book, Place(Address("h", 1)), None)
     asked.do = lambda *commands: asyncio.sleep(0, Done((), 0))
     task = asyncio.create_task(asked.ask(*words))
     while not task.done():

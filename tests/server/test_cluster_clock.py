@@ -137,6 +137,15 @@ def test_clocks_that_jump_together_are_approached_slowly(jump_ms: int) -> None:
         problem = world.nodes[number].problem
         assert problem is not None
         assert ("ahead of" in problem.text) == (jump_ms < 0)
+        assert ("stop all nodes" in problem.text) == (jump_ms > 0)
+
+
+def test_a_single_member_counts_the_time_in_which_its_machine_was_suspended() -> None:
+    world = cluster(0)
+    for wrong_hours, ahead_hours in ((8, 8), (0, 8), (8, 8), (9, 9), (100_000, 9)):
+        world.clocks[1].wrong_ms = wrong_hours * HOUR_MS
+        world.pass_time(1)
+        assert abs(world.error_ms(1) - ahead_hours * HOUR_MS) < 10
 
 
 @pytest.mark.parametrize("wrong_ms", [0, HOUR_MS, -DECADE_MS])

@@ -332,6 +332,8 @@ def test_a_node_that_stops_answers_all_at_once():
         client.data_received(500 * (encoded(b"INCR", b"a") + encoded(b"GET", b"a")))
         node.refusal = stopping
         client.fail(stopping)
+        for _ in range(1000):  # on a busy machine the replies take several turns
+            await asyncio.sleep(0)
 
     asyncio.run(send())
     assert transport.received == 1000 * b"-TRYAGAIN SHUTDOWN this node is shutting down\r\n"

@@ -7,7 +7,6 @@ from types import SimpleNamespace
 from typing import cast
 
 from impl.peers.address import Address
-from impl.peers.handshake import HAD_DATA, Identity
 from impl.peers.transport import Link, Outgoing, PeerLimits, Peers, Security
 from spec.state import ServerId
 
@@ -37,8 +36,9 @@ class Transport:
 def test_what_waits_for_a_connection_that_has_just_ended_is_lost_without_a_word() -> None:
     transport = Transport()
     peers = SimpleNamespace(
-        limits=PeerLimits(), now=lambda: 0.0, on_connected=lambda peer: None, given={}, empty=set()
+        limits=PeerLimits(), now=lambda: 0.0, on_connected=lambda peer: None, given={}
     )
+    peers.offer_to = lambda peer: SimpleNamespace(frame=lambda: b"offer")
     link = Link(cast(Peers, peers), ServerId(2), Address("127.0.0.1", 1))
     link.is_up(cast(Outgoing, SimpleNamespace(transport=transport)))
     assert link.send(b"one")
@@ -48,7 +48,7 @@ def test_what_waits_for_a_connection_that_has_just_ended_is_lost_without_a_word(
     link.flush()
     transport.has_ended = False
     link.flush()
-    assert transport.written == [b"one"]
+    assert transport.written == [b"offer", b"one"]
 
 
 def test_addresses_that_a_peer_has_said_replace_neither_each_other_nor_that_of_the_settings() -> (
@@ -58,13 +58,17 @@ def test_addresses_that_a_peer_has_said_replace_neither_each_other_nor_that_of_t
     limits = PeerLimits(reconnect_s=(0, 0))
 
     async def play() -> set[Address]:
-        identity = Identity(cluster_id="c", server_id=ServerId(1))
         peers = Peers(
-            identity=identity, listen=first, addresses={}, limits=limits, security=Security()
+            cluster="c",
+            member=ServerId(1),
+            listen=first,
+            addresses={},
+            limits=limits,
+            security=Security(),
         )
         peers.add(ServerId(2), first)
         for place in said:
-            peers._links[ServerId(2)].hear(str(place))
+            peers.links[ServerId(2)].hear(str(place))
         peers.add(ServerId(2), said[0])  # the log has an older one
         tried = set()
 
@@ -78,21 +82,3 @@ def test_addresses_that_a_peer_has_said_replace_neither_each_other_nor_that_of_t
         return tried
 
     assert asyncio.run(play()) >= {said[0], said[-1]}
-
-
-def test_an_emptied_node_hears_only_who_knows_that_it_was_removed() -> None:
-    async def play() -> list[bool]:
-        identity = Identity(cluster_id="c", server_id=ServerId(1))
-        peers = Peers(
-            identity=identity,
-            listen=Address("127.0.0.1", 1),
-            addresses={},
-            limits=PeerLimits(),
-            security=Security(),
-        )
-        peers.is_empty = lambda: True
-        for peer, remarks in ((2, HAD_DATA), (3, HAD_DATA), (4, ""), (2, "")):
-            peers.heed(ServerId(peer), remarks)
-        return [peers.ignores(ServerId(peer)) for peer in (2, 3, 4)]
-
-    assert asyncio.run(play()) == [False, True, True], "4 lags behind: it never knew of the data"

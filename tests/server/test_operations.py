@@ -334,6 +334,7 @@ def test_sighup_reads_the_log_level_again_and_tells_what_needs_a_restart(tmp_pat
         eventually(
             lambda: "'loud' is unknown" in node.log, "a mistake is told, and changes nothing"
         )
+        assert node.metric("raft_problem", kind="settings") == 1
         assert _is_ready(node)
     finally:
         cluster.stop()

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Set
+import time
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from impl.admin.problems import LASTS_S, Problems, Trial, has_removed, was_removed
+from impl.admin.problems import Problems, Trial, has_removed, was_removed
 from impl.admin.tls import Paper
+from impl.faults import LASTS_S, ProblemLog
 from impl.node.node import Node
 from impl.node.requests import Answer, Done, NotDone
 from impl.peers.book import Place
@@ -40,13 +42,12 @@ def problems(
     is_full: bool = False,
     busy_s: float = 0.0,
     clock: Problem | None = None,
-    outside_of: ServerId | None = None,
+    removed_by: ServerId | None = None,
     forgetful: frozenset[ServerId] = frozenset(),
     snapshot_trouble: str = "",
     certificate_days: float = 5,
     waits: bool = False,
     crowd: tuple[int, str, int] | None = None,
-    remember: Set[ServerId] = frozenset(),
 ) -> Problems:
     """Those of node 1 of a cluster of three, as far as they are not said here."""
     server = SimpleNamespace(server_id=ONE, configuration=Configuration(old=old), role=Follower())
@@ -57,26 +58,31 @@ def problems(
             leads=False,
             why_no_leader=lambda: "no quorum: reached 1 of 3",
             time=SimpleNamespace(problem=clock),
-            outside_of=outside_of,
+            removed_by=removed_by,
             forgetful=forgetful,
             snapshot_trouble=snapshot_trouble,
             disk_busy_s=busy_s,
+            contradicted_by=None,
+            clock=SimpleNamespace(wall_ms=lambda: 1000 * time.time()),
         ),
         peers=SimpleNamespace(
             heard=others or {},
-            remember=remember,
-            ignores=remember.__contains__,
             troubles=lambda: troubles or {},
             addresses={TWO: "", THREE: ""},
+            incoming=(),
+            links={},
         ),
-        disk=SimpleNamespace(is_full=is_full),
+        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0),
+        storage=SimpleNamespace(gone=None, lacks_snapshot=False),
+        marks=SimpleNamespace(lost={}, missed_by=None),
+        settings=SimpleNamespace(
+            member=ONE, data_dir=Path("d"), election_timeout_min=0.15, max_clients=100
+        ),
     )
     expires = datetime.now(UTC) + timedelta(days=certificate_days)
-    tls = SimpleNamespace(
-        ends_first=Paper("certificate c.crt", expires - timedelta(days=20), expires)
-    )
-    settings = SimpleNamespace(data_dir=Path("d"), election_timeout_min=0.15, max_clients=100)
-    return Problems(member, settings, SimpleNamespace(waits=waits), (None, tls), lambda: crowd)
+    paper = Paper("certificate c.crt", expires - timedelta(days=20), expires, True)
+    tls = SimpleNamespace(papers=[paper])
+    return Problems(member, SimpleNamespace(waits=waits), (None, tls), lambda: crowd)
 
 
 @pytest.mark.parametrize(
@@ -111,13 +117,12 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
         (problems(snapshot_trouble="d/taken.part: no room"), "no-snapshot", "d/taken.part", True),
         (problems(troubles={TWO: "refused", THREE: "refused"}), "no-quorum", "1 of 3", False),
         (
-            problems(outside_of=TWO),
+            problems(removed_by=TWO),
             "removed",
             "n1 was removed from the cluster, says its leader n2",
             False,
         ),
         (problems(forgetful=frozenset({THREE})), "lost-data", "n3 has lost entries", True),
-        (problems(remember={TWO}), "lost-data", "d has no data, but n2 knows", False),
         (problems(clock=Problem(kind="clock", text="NTP")), "clock", "NTP", True),
         (
             problems(troubles={TWO: "refused", THREE: "is of cluster 'x'"}, old=frozenset()),
@@ -129,6 +134,7 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
         (problems(crowd=(100, "::1", 9)), "max-clients", "(9 from ::1) and takes no more", False),
         (problems(crowd=(80, "::1", 9)), "max-clients", "or let the system allow it", False),
         (problems(certificate_days=1), "certificate", "c.crt is valid until 2", True),
+        (problems(certificate_days=-1), "certificate", "c.crt is valid until 2", False),
         (problems({TWO: heard(round_trip_s=0.2)}), "slow-link", "n2 in 0.20 s", True),
     ],
     ids=lambda v: v if isinstance(v, str) else "",
@@ -147,7 +153,7 @@ def test_each_problem_says_what_to_do(
     [
         problems(),
         problems(troubles={THREE: "refused"}),
-        problems(outside_of=TWO, old=frozenset()),
+        problems(removed_by=TWO, old=frozenset()),
     ],
     ids=["all well", "one is away", "waits to be added"],
 )
@@ -159,10 +165,9 @@ def test_a_problem_that_lasts_is_logged_once_and_so_is_its_end(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     caplog.set_level("INFO")
-    found = problems()
+    told = ProblemLog()
     for now_s, is_full in enumerate((True, False, True, True, True, True, False, False)):
-        found._member.disk.is_full = is_full
-        found.log_changes(float(now_s))
+        told.note(now_s, problems(is_full=is_full).now())
     lines = [(record.levelno, record.getMessage()[:8]) for record in caplog.records]
     assert lines == [
         (logging.ERROR, "the disk"),

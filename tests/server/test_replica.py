@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterable, Sequence
@@ -46,6 +47,28 @@ def test_a_counter_is_the_same_everywhere_and_after_a_restart(tmp_path: Path) ->
 
     asyncio.run(asyncio.wait_for(run([5, 10, 15]), PATIENCE_S))
     asyncio.run(asyncio.wait_for(run([20, 25, 30]), PATIENCE_S))
+
+
+def test_a_replica_that_has_lost_its_disk_returns_as_a_new_member(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    members = {i: f"127.0.0.1:{free_port()}" for i in NUMBERS}
+
+    def replica(number: int) -> Replica:
+        return Replica(Counter(), member=number, members=members, data_dir=tmp_path / f"{number}")
+
+    async def run() -> None:
+        async with replica(1), replica(2):
+            async with replica(3) as third:
+                total = await retried(third, b"5")
+            shutil.rmtree(tmp_path / "3")
+            async with replica(3) as third:
+                while not third.node.applied_index or 3 not in third.node.server.configuration.old:
+                    await asyncio.sleep(0.05)
+                assert third.machine.value == total
+
+    asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
+    assert "n3 has lost its data: it is removed, and added again" in caplog.text
 
 
 def test_who_waits_no_longer_disturbs_nobody(tmp_path: Path) -> None:

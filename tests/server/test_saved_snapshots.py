@@ -430,8 +430,9 @@ def test_a_state_that_cannot_be_written_lets_the_next_one_be_drawn(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = FakeNode(b"x")
+    (tmp_path / "no folder").touch()
     with pytest.raises(StorageError):
-        asyncio.run(exports_of(node, tmp_path / "missing").take())
+        asyncio.run(exports_of(node, tmp_path / "no folder").take())
     node.index = 0
     with pytest.raises(StorageError, match="nothing to save yet"):
         asyncio.run(exports_of(node, tmp_path).take())
@@ -483,13 +484,14 @@ def test_a_node_that_has_just_started_saves_no_part_of_what_it_has(tmp_path: Pat
         voted_for=None,
         log=Log(snapshot=None, entries=Entries([entry])),
     )
-    node = SimpleNamespace(server=server, outside_of=None)
+    node = SimpleNamespace(server=server, removed_by=None)
     exports = exports_of(FakeNode(b"chunk"), tmp_path)
     administration = Administration(
         node=cast(Node, node),
         network=cast(Peers, None),
         machine=state_of({}),
         own=Place(MEMBERS[ONE]),
+        returning=None,
         status=cast(Callable[[], Status], None),
         exports=exports,
         problems=cast(Problems, None),

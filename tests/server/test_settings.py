@@ -86,6 +86,22 @@ def test_quotes_that_no_shell_has_removed_are_none_of_the_value(
     assert found == Path('"data"')
 
 
+@pytest.mark.parametrize("text", ["{}/data\r", " {}/data ", '"{}/data"\r', "~/data", "'~/data'"])
+def test_a_path_means_what_it_would_in_a_shell(
+    text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    assert configured({"data_dir": text.format(tmp_path)}).settings.data_dir == tmp_path / "data"
+
+
+@pytest.mark.parametrize(
+    "text", ["$HOME/d", "/d/$POD", "/d-${POD}", "/d$(POD)", '"/d', "/d # here", "\u201c/d\u201d"]
+)
+def test_a_path_that_only_a_shell_understands_is_refused(text: str) -> None:
+    with pytest.raises(ConfigError, match="which only a shell understands"):
+        configured({"data_dir": text})
+
+
 def test_a_setting_below_the_members_is_told_where_it_stands(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text('[members]\n1 = "127.0.0.1:7101"\nlisten-http = "127.0.0.1:8001"\n')

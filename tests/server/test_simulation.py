@@ -565,8 +565,8 @@ def no_disk_writes(node: type[Node], machine: type[KeyValueStore]) -> None:
     world, leader = in_the_beginning(node, machine, Limits(open_entries=1))
     world.hanging = {*world.nodes}
     told: list[Outcome] = []
-    for is_full in (True, True, False):
-        world.disks[leader].is_full = is_full
+    for refusal in ("it is full", "it is full", ""):
+        world.disks[leader].refusal = refusal
         world.nodes[leader].write([command(b"SET", b"other", b"1")], told.append)
         world.go_well(2.0)
     under_way, full, hangs = told

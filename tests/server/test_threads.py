@@ -39,10 +39,10 @@ def test_a_batch_is_durable_once_it_is_written(
             told.append((text, len(written)))
             ended.set()
 
-        disk = DiskThread(SimpleNamespace(write=write), lambda: 0.0, failed=tell)
+        disk = DiskThread(SimpleNamespace(write=write, gone=None), lambda: 0.0, failed=tell)
         disk.write(["entry"], tell)
         await ended.wait()
-        assert not disk.is_full or ends != "durable"
+        assert not disk.refusal or ends != "durable"
         disk.close()
 
     asyncio.run(run())

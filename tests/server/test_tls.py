@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
 from impl.admin.dev_certificates import make_development_certificates
-from impl.admin.tls import Contexts, Files, names_member
+from impl.admin.tls import Contexts, Files, Paper, names_member
 from impl.cli.connection import Access, Node, Unreachable
 from impl.peers.address import Address, ConfigError
 from spec.state import ServerId
@@ -318,11 +318,15 @@ def test_what_others_would_complain_of_is_seen_at_start(tmp_path: Path, leaf, sa
     Contexts(issued(tmp_path, [authority], usages=BOTH), ("c", ONE))
 
 
+def ends_first(contexts: Contexts) -> Paper:
+    return min(contexts.papers, key=lambda paper: paper.replace_by)
+
+
 def test_a_certificate_is_replaced_when_a_tenth_of_its_time_is_left(tmp_path: Path) -> None:
     authority = Authority("the right one")
     between = Authority("between", authority)  # valid from two days ago until tomorrow
     leaf = issued(tmp_path, [authority], [between], between, days=18)
-    first = Contexts(leaf, ("c", ONE)).ends_first
+    first = ends_first(Contexts(leaf, ("c", ONE)))
     left = first.ends - datetime.datetime.now(datetime.UTC)
     assert 0.99 < left / datetime.timedelta(days=1) <= 1
     assert first.ends - first.replace_by == datetime.timedelta(days=0.3)
@@ -344,12 +348,24 @@ def revoked_by(authority: Authority, days: float) -> bytes:
 def test_all_that_ends_is_looked_at(tmp_path: Path) -> None:
     former, present = Authority("former"), Authority("present", days=30)
     own = issued(tmp_path, [former, present], signer=present, days=60)
-    assert Contexts(own).ends_first.what == f"authority {own.cacert}", "the former one may end"
+    member = "c", ONE
+    assert "CN=present in" in ends_first(Contexts(own, member)).what, "the former one may end"
+    former_one = ends_first(Contexts(own))
+    assert "CN=former in" in former_one.what, "it may sign for some clients"
+    assert not former_one.is_needed_by_clients
     with own.cacert.open("ab") as file:
-        file.write(revoked_by(present, 9) + revoked_by(former, 8))
-    assert Contexts(own).ends_first.what == f"revocation list in {own.cacert}"
+        file.write(revoked_by(present, 9))
+    assert ends_first(Contexts(own, member)).what == f"revocation list in {own.cacert}"
     short = issued(tmp_path, [present], signer=present, days=3)
-    assert Contexts(short).ends_first.what == f"certificate {own.cert}"
+    assert ends_first(Contexts(short)).what == f"certificate {own.cert}"
+    assert ends_first(Contexts(short)).is_needed_by_clients
+
+
+def test_the_authority_above_a_trusted_one_is_looked_at(tmp_path: Path) -> None:
+    root = Authority("root")
+    between = Authority("between", root, days=30)
+    own = issued(tmp_path, [root, between], signer=between, days=60)
+    assert "CN=root in" in ends_first(Contexts(own, ("c", ONE))).what
 
 
 def test_files_that_do_not_fit_are_named(certificates: Path, tmp_path: Path) -> None:

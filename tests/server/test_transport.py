@@ -23,7 +23,7 @@ from impl.admin.dev_certificates import make_development_certificates
 from impl.admin.tls import Contexts, Files
 from impl.node.node import Node
 from impl.peers.address import Address
-from impl.peers.handshake import Identity, Why, offer, offered
+from impl.peers.handshake import Offer, Why, offer_in
 from impl.peers.transport import KEEP_ALIVE, PeerLimits, Peers, Security
 from impl.peers.wire import (
     HANDSHAKE,
@@ -58,7 +58,8 @@ def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[Why]:
     async def speak() -> list[Why]:
         address = Address("127.0.0.1", free_port())
         peers = Peers(
-            identity=Identity(cluster_id="blue", server_id=ONE),
+            cluster="blue",
+            member=ONE,
             listen=address,
             addresses={TWO: NOBODY},
             limits=LIMITS,
@@ -138,7 +139,8 @@ async def first_frames(*frames: bytes) -> list[object]:
     """What a member answers to a peer that sends these, until it has nothing more to say."""
     address = Address("127.0.0.1", free_port())
     peers = Peers(
-        identity=Identity(cluster_id="blue", server_id=ONE),
+        cluster="blue",
+        member=ONE,
         listen=address,
         addresses={TWO: NOBODY},
         limits=LIMITS,
@@ -168,15 +170,15 @@ def test_a_peer_of_version_3_gets_nothing_that_it_does_not_know() -> None:
 
 
 def test_later_versions_hear_how_much_is_understood() -> None:
-    _, answer = asyncio.run(first_frames(WELCOME, offer(99)))
+    _, answer = asyncio.run(first_frames(WELCOME, Offer(99).frame()))
     assert isinstance(answer, ForwardFailed)
-    assert offered(answer) == (NEWEST, f"speaks {NEWEST}")
+    assert offer_in(answer).newest == NEWEST
 
 
 @pytest.mark.parametrize("wrong", [{"cluster_id": "red"}, {"receiver": ServerId(3)}])
 def test_who_looks_for_another_node_hears_which_one_this_is(wrong: dict[str, Any]) -> None:
     (hello,) = asyncio.run(first_frames(HANDSHAKE.frame(replace(HELLO, **wrong))))
-    assert hello == Hello(version=VERSION, cluster_id="blue", sender=ONE, receiver=TWO)
+    assert replace(hello, address="") == replace(HELLO, sender=ONE, receiver=TWO)
 
 
 def test_members_tell_each_other_how_they_are() -> None:
@@ -186,7 +188,8 @@ def test_members_tell_each_other_how_they_are() -> None:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
         both = [
             Peers(
-                identity=Identity(cluster_id="blue", server_id=me, address=str(places[me])),
+                cluster="blue",
+                member=me,
                 listen=places[me],
                 addresses={other: places[other]},
                 limits=PeerLimits(keep_alive_s=0.1),
@@ -226,7 +229,8 @@ def test_a_refusal_names_a_term_only_to_who_understands_it() -> None:
 
     async def refuse() -> None:
         peers = Peers(
-            identity=Identity(cluster_id="blue", server_id=ONE),
+            cluster="blue",
+            member=ONE,
             listen=NOBODY,
             addresses={},
             limits=PeerLimits(),
@@ -234,7 +238,7 @@ def test_a_refusal_names_a_term_only_to_who_understands_it() -> None:
         )
         for version in (VERSION, 4, NEWEST):
             link = SimpleNamespace(is_open=True, version=version, send=frames.append)
-            peers._links[TWO] = link  # type: ignore[assignment]
+            peers.links[TWO] = link  # type: ignore[assignment]
             peers.send(TWO, refusal)
 
     asyncio.run(refuse())
@@ -269,7 +273,8 @@ def troubles(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
                 )
             both.append(
                 Peers(
-                    identity=Identity(cluster_id="blue", server_id=me),
+                    cluster="blue",
+                    member=me,
                     listen=places[me],
                     addresses={other: places[other]},
                     limits=LIMITS,
@@ -318,7 +323,8 @@ def test_a_member_that_was_added_or_has_moved_meanwhile_is_answered(
         heard: asyncio.Future[ServerId] = asyncio.get_running_loop().create_future()
         both = [
             Peers(
-                identity=Identity(cluster_id="blue", server_id=me, address=str(places[me])),
+                cluster="blue",
+                member=me,
                 listen=places[me],
                 addresses=known,
                 limits=LIMITS,

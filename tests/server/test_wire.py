@@ -13,7 +13,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from impl.peers.handshake import offer, offered
+from impl.peers.handshake import Offer, offer_in
 from impl.peers.wire import (
     HANDSHAKE,
     LENGTH,
@@ -159,10 +159,13 @@ def test_what_later_versions_append_to_a_handshake_is_ignored(
 
 @given(message=values_of(PeerMessage), version=st.integers(3, 99))
 def test_an_offer_is_told_from_every_message(message: PeerMessage, version: int) -> None:
-    (body,) = Frames(LIMIT).feed(offer(version))
-    assert offered(PEER.value(body)) == (version, f"speaks {version}")
+    (body,) = Frames(LIMIT).feed(Offer(version).frame())
+    assert offer_in(PEER.value(body)) == Offer(version)
+    former = ForwardFailed(request_id=0, unknown=False, reason=f"speaks {version}")
+    assert offer_in(former) == Offer(version)
+    assert PEER.value(body).reason.startswith(f"{former.reason} "), "former versions read that"
     assume(not isinstance(message, ForwardFailed) or message.request_id)
-    assert offered(message) is None
+    assert offer_in(message) is None
 
 
 RECORDED = [

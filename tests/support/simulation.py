@@ -123,7 +123,7 @@ class FakeDisk:
 
     storage: MemoryStorage
     waiting: deque[Callable[[], None]] = field(default_factory=deque)
-    is_full: bool = False
+    refusal: str = ""
 
     def write(self, batch: Sequence[Persist], durable: Callable[[], None]) -> None:
         """Queue the batch."""

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from impl.storage.storage import WAL_BYTES
 from tests.support.replicas import state_of
+from tests.world.logs import Log
 from tests.world.network import NetworkLoop
-from tests.world.servers import Log, Node
+from tests.world.servers import Node
 
 HEALED_S = 15.0
 """So long after the last trouble, at most, all is well."""
@@ -16,7 +17,7 @@ MOST_BYTES = 3 * WAL_BYTES
 """Of a log that is often compacted: what was written last, and as much again."""
 MOST_SNAPSHOTS = 3
 """The last one, one that is written, and one that arrives."""
-SIGNS = "what no server would", "has lost entries"
+SIGNS = "what no server would", "has lost entries", "older copy", "leads without"
 """Words in a log that no trouble explains."""
 
 
@@ -59,8 +60,9 @@ def judge_bounds(nodes: Sequence[Node]) -> None:
         assert len(snapshots) <= MOST_SNAPSHOTS, f"{node} keeps {snapshots}"
 
 
-def judge_logs(log: Log) -> None:
-    """No line tells of something that should never be."""
+def judge_logs(log: Log, happened: Container[str]) -> None:
+    """No line tells of something that should never be. A twin may take a member's place."""
+    signs = SIGNS[:1] if "twin" in happened else SIGNS
     for line in log.lines:
-        is_wrong = any(sign in line.text for sign in SIGNS)
+        is_wrong = any(sign in line.text for sign in signs)
         assert not is_wrong, f"{line.machine} logs: {line.text}"

@@ -10,6 +10,7 @@ from contextvars import copy_context
 from random import Random
 from types import SimpleNamespace
 
+from tests.world.logs import Log
 from tests.world.loop import HERE, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
@@ -32,6 +33,7 @@ class NetworkLoop(Loop):
         self.connections: list[End] = []
         self._listeners: dict[tuple[str, int], tuple[Machine, Callable[[], asyncio.Protocol]]] = {}
         self._ports = 40_000
+        self.log = Log(self)
 
     def close(self) -> None:
         """The world ends, and with it all connections."""

@@ -47,6 +47,10 @@ class Operator:
     def _members(self) -> str:
         return ",".join(f"{member}={place}" for member, place in self._places.items())
 
+    def by_role(self) -> list[Node]:
+        """The nodes, the leader first."""
+        return sorted(self.nodes, key=lambda node: not node.server.node.leads)
+
     async def transfer(self, to: Node) -> None:
         """Ask for another leader; it may refuse."""
         await self._tell("TRANSFER", str(to.member))
@@ -102,13 +106,19 @@ class Operator:
         deadline = self.loop.time() + PATIENCE_S
         while not self._is_well(node):
             assert self.loop.time() < deadline, f"{node} does not come back without its data"
+            told = node.problems().get("lost-data") if node.task else None
+            if told and "or with an empty one" in told.text:
+                node.kill()
+                node.wipe()
+                node.start()
             await asyncio.sleep(PAUSE_S)
 
     def _is_well(self, node: Node) -> bool:
         """Is it a member, and has all that was committed?"""
         applied = [other.server.node.applied_index for other in self.nodes if other.task]
         is_member = ServerId(node.member) in self._members_now()
-        return bool(node.task) and is_member and node.server.node.applied_index == max(applied)
+        is_well = bool(node.task) and "lost-data" not in node.problems()
+        return is_well and is_member and node.server.node.applied_index == max(applied)
 
     async def _tell(self, *words: str) -> list[object]:
         """Ask all nodes: only one leads."""

@@ -9,7 +9,8 @@ import random
 import traceback
 import warnings
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -17,27 +18,23 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from impl.redis.scripts import Process
-from tests.support.redis_commands import InProcess
 from tests.world.claims import Claims
 from tests.world.clients import Clients
 from tests.world.disk import Disks
 from tests.world.judges import agree, judge_bounds, judge_logs, judge_replicas
+from tests.world.logs import Line
 from tests.world.network import NetworkLoop
 from tests.world.operators import Operator
 from tests.world.plan import Trouble, draw
-from tests.world.servers import Line, Log
 from tests.world.telling import judge_telling
-from tests.world.troubles import KINDS, Troubles
+from tests.world.troubles import FORGETTING, KINDS, Troubles
 
 MEMORY = Path("/dev/shm")
 WORLD_S = 10.0
 """Of troubles, in one run."""
 CLAIMS = 0.25
 """The share of runs in which the claims of ``spec`` are judged, too, which takes as long again."""
-KNOWN_S = 2.0
-"""After that, all members know each other: one that loses its disk earlier is taken for new."""
-ENDS_S = 90.0
+ENDS_S = 150.0
 """So long after the troubles, at most, the run is over."""
 
 
@@ -61,21 +58,35 @@ class Played:
         return f"{self.nodes} nodes, {self.operations} operations; {happened}"
 
 
-def play(seed: int, seconds: float = WORLD_S, only: Collection[int] | None = None) -> Played:
-    """Play what a seed stands for, with all its troubles, or with those of some numbers."""
+@contextmanager
+def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
+    """Time, a network and disks. Of this process, only what writes to disks is exchanged."""
     random.seed(seed)  # of the clients
-    loop = NetworkLoop(Random(seed))
-    log = Log(loop)
-    logging.getLogger().addHandler(log)
-    memory = MEMORY if MEMORY.is_dir() else None
+    loop, root = NetworkLoop(Random(seed)), logging.getLogger()
+    level = root.level
+    root.addHandler(loop.log)
+    root.setLevel(logging.INFO)
     with (
-        TemporaryDirectory(dir=memory) as place,
+        TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as place,
         pytest.MonkeyPatch.context() as patch,
         warnings.catch_warnings(),
     ):
         warnings.simplefilter("ignore", ResourceWarning)  # dead processes have closed no file
-        patch.setattr(Process, "compute", InProcess().compute)  # of scripts
-        run = Run(loop, Disks(Path(place), patch), log)
+        disks = Disks(Path(place), patch)
+        try:
+            yield loop, disks
+        finally:
+            loop.close()
+            gc.collect()
+            disks.close()
+            root.removeHandler(loop.log)
+            root.setLevel(level)
+
+
+def play(seed: int, seconds: float = WORLD_S, only: Collection[int] | None = None) -> Played:
+    """Play what a seed stands for, with all its troubles, or with those of some numbers."""
+    with world(seed) as (loop, disks):
+        run = Run(loop, disks)
         try:
             live = asyncio.wait_for(run.live(seconds, only), seconds + ENDS_S)
             loop.run_until_complete(live)
@@ -83,13 +94,8 @@ def play(seed: int, seconds: float = WORLD_S, only: Collection[int] | None = Non
             run.wrong = "; ".join(map(str, all_of(errors)))
         except* Exception as errors:
             run.wrong = "\n".join("".join(traceback.format_exception(e)) for e in all_of(errors))
-        finally:
-            run.wrong = "\n".join(loop.errors) or run.wrong  # what clients see may come of it
-            loop.close()
-            gc.collect()
-            run.disks.close()
-            logging.getLogger().removeHandler(log)
-    return run.told()
+        run.wrong = "\n".join(loop.errors) or run.wrong  # what clients see may come of it
+        return run.told()
 
 
 def all_of(errors: BaseExceptionGroup) -> list[BaseException]:
@@ -104,11 +110,9 @@ def all_of(errors: BaseExceptionGroup) -> list[BaseException]:
 class Run:
     """The nodes, the clients, and what befalls them."""
 
-    def __init__(self, loop: NetworkLoop, disks: Disks, log: Log) -> None:
-        self.disks = disks
+    def __init__(self, loop: NetworkLoop, disks: Disks) -> None:
         self.wrong = ""
         self._loop = loop
-        self._log = log
         self._chance = Random(loop.random.random())
         size = self._chance.choice([3, 3, 3, 5])
         operator = Operator(loop, disks, size, self._chance.choice([12, 60, 120]))
@@ -121,14 +125,13 @@ class Run:
         loop, nodes, clients = self._loop, self._nodes, self._clients
         plan = draw(self._chance, seconds, len(nodes), list(KINDS))
         claims = Claims(loop)
-        if self._chance.random() < CLAIMS and "lost_disk" not in {trouble.kind for trouble in plan}:
+        if self._chance.random() < CLAIMS and not FORGETTING & {trouble.kind for trouble in plan}:
             for node in nodes:
                 node.observe = claims.observe
         looking = asyncio.create_task(claims.go_on())
         for node in nodes:
             node.start()
         await agree(loop, nodes)
-        await asyncio.sleep(KNOWN_S)
         async with clients.working():
             drawn = [t for t in plan if only is None or t.number in only]
             await asyncio.gather(self._troubles.play(drawn), asyncio.sleep(seconds))
@@ -142,11 +145,11 @@ class Run:
         await agree(loop, nodes)
         judge_replicas(nodes)
         judge_bounds(nodes)
-        judge_logs(self._log)
+        judge_logs(loop.log, self._troubles.happened)
         looking.cancel()
         for node in nodes:
-            node.observe = node.server.node._observe = None  # what follows may break the rules
-        await judge_telling(self._troubles, self._log, self._chance)
+            node.observe = None  # what follows may break the rules
+        await judge_telling(self._troubles, self._chance)
         for node in nodes:
             await node.stop()
         assert not self._loop.errors, self._loop.errors
@@ -159,6 +162,6 @@ class Run:
             operations=self._clients.count,
             happened=troubles.happened,
             story=troubles.story,
-            log=self._log.lines,
+            log=self._loop.log.lines,
             wrong=self.wrong,
         )

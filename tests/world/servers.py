@@ -6,7 +6,6 @@ import logging
 import shutil
 from asyncio import Event, Task, TimerHandle
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
@@ -16,10 +15,13 @@ from impl.member import open_directory
 from impl.node.clock import LoopClock
 from impl.node.node import Observer
 from impl.peers.address import ConfigError
+from impl.peers.health import Problem
+from impl.redis.scripts import Lanes
 from impl.storage.files import StorageError
-from tests.soak.faults import SETTINGS
+from tests.soak.faults import SETTINGS, ask
+from tests.support.redis_commands import InProcess
 from tests.world.disk import Disk, Disks
-from tests.world.loop import HERE, Machine
+from tests.world.loop import Machine
 from tests.world.network import NetworkLoop
 
 BEGINS_MS = 1_700_000_000_000
@@ -55,37 +57,6 @@ class Clock(LoopClock):
     def wall_ms(self) -> int:
         """Milliseconds since 1970, as this machine believes."""
         return BEGINS_MS + int(1000 * self._loop.time()) + self._node.wrong_ms
-
-
-@dataclass(frozen=True, slots=True)
-class Line:
-    """Of a log."""
-
-    at: float
-    machine: str
-    level: int
-    text: str
-
-    def __str__(self) -> str:
-        """With its time."""
-        return f"{self.at:9.3f} {self.machine} {logging.getLevelName(self.level)} {self.text}"
-
-
-class Log(logging.Handler):
-    """What all servers have logged."""
-
-    def __init__(self, loop: NetworkLoop) -> None:
-        super().__init__(logging.INFO)
-        self._loop = loop
-        self.lines: list[Line] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        """Keep a line."""
-        if record.exc_info:
-            self._loop.errors.append(self.format(record))
-        machine = HERE.get()
-        name = machine.name if machine else ""
-        self.lines.append(Line(self._loop.time(), name, record.levelno, record.getMessage()))
 
 
 class Node:
@@ -126,6 +97,8 @@ class Node:
         }
         self._past: list[object] = []
         """What dead processes had in memory: kept, so that nothing more happens with it."""
+        self.is_spoilt = False
+        """Were files removed, so that it may end for that?"""
         self.is_up = False
         """Is it meant to run?"""
         self.observe: Observer | None = None
@@ -137,6 +110,15 @@ class Node:
     def __str__(self) -> str:
         """As others call it."""
         return f"n{self.member}"
+
+    def problems(self) -> dict[str, Problem]:
+        """What its status says, by kind."""
+        return {problem.kind: problem for problem in self.server.status().problems}
+
+    async def ask(self, *words: str) -> object:
+        """Its reply to a command; an error as its text, and nothing if it gives none."""
+        reply = await ask(self, *words)
+        return str(reply) if isinstance(reply, Exception) else reply
 
     # --- Its process ----------------------------------------------------------------------------
 
@@ -151,19 +133,24 @@ class Node:
             settings = configure(self.flags, {}, None).settings
             storage = open_directory(settings)
             try:
-                clock = Clock(self._loop, self)
-                self.server = Server(settings, storage, lambda: settings, clock)
+                clock, scripts = Clock(self._loop, self), Lanes(InProcess(), InProcess())
+                self.server = Server(
+                    settings, storage, lambda: settings, clock, self._on_step, scripts
+                )
             except BaseException:
                 storage.close()
                 raise
         except (ConfigError, StorageError) as error:
             self._ended(str(error))
             return
-        self.server.node._observe = self.observe
         self.storage = storage
         self._stop = Event()
         self.task = self._loop.create_task(self.server.run(self._stop))
         self.task.add_done_callback(lambda task: self._ended(task.result()))
+
+    def _on_step(self, *step: object) -> None:
+        if self.observe is not None:
+            self.observe(*step)
 
     def _ended(self, reason: str | None) -> None:
         """The process has ended by itself, or at SIGTERM: then there is no reason."""
@@ -171,7 +158,7 @@ class Node:
         machine.is_dead = True
         if reason is not None:
             logging.critical("ended: %s", reason)
-            if not any(words in reason for words in EXPLAINED):
+            if not (self.is_spoilt or any(words in reason for words in EXPLAINED)):
                 self._loop.errors.append(f"n{self.member} has ended: {reason}")
             self._loop.call_later(REST_S, self._start_again, machine, context=self._loop.outside)
 
@@ -208,7 +195,7 @@ class Node:
         self._put(left)
 
     def copy(self) -> Path:
-        """A copy of all data, as it is."""
+        """A copy of all data, as it is; the node may run."""
         copy = self.place.with_suffix(".copy")
         shutil.rmtree(copy, ignore_errors=True)
         shutil.copytree(self.place, copy)
@@ -218,9 +205,17 @@ class Node:
         """Put a copy in the place of the data."""
         self._put(copy)
 
+    def remove(self, name: str) -> None:
+        """Remove a file or a folder of its directory, for good."""
+        path = self.data / name
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+        self._disks.note_names(path.parent)
+        self.is_spoilt = True
+
     def wipe(self) -> None:
         """Remove all data."""
-        shutil.rmtree(self.data)
+        self.is_spoilt = False
+        shutil.rmtree(self.data, ignore_errors=True)
         self._disks.settle(self.place)
 
     def _put(self, content: Path) -> None:

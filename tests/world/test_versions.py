@@ -18,8 +18,8 @@ from impl.redis.actions import pack
 from impl.redis.commands import table
 from impl.store import database
 from impl.store.store import KeyValueStore
+from tests.world.judges import agree
 from tests.world.network import NetworkLoop
-from tests.world.run import agree
 from tests.world.servers import Node
 
 MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"

@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from pathlib import Path
 from random import Random
 
 import pytest
 
-from tests.soak.faults import ask
 from tests.world import run
-from tests.world.disk import Disks
-from tests.world.judges import agree
-from tests.world.network import NetworkLoop
 from tests.world.operators import Operator
 from tests.world.plan import Trouble
 from tests.world.run import play
+from tests.world.servers import Node
 from tests.world.story import fewest
+from tests.world.telling import TOLD, UNTOLD, judge_telling
+from tests.world.troubles import KINDS, Troubles
 
 
 def test_all_is_well_whatever_happens_and_a_seed_plays_the_same_again() -> None:
@@ -35,41 +32,24 @@ def test_a_full_disk_ends_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not play(1, seconds=1).wrong
 
 
-@pytest.fixture
-def live(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> Callable[[Callable[[Operator], Awaitable[None]]], None]:
-    """Let something happen to three nodes that have a leader."""
+@pytest.mark.parametrize("kind", TOLD)
+def test_the_operator_is_told_of_what_lasts(live, kind: str) -> None:
+    live(lambda operator, *_: judge_telling(Troubles(operator), Random(1), kind))
 
-    def live(tell: Callable[[Operator], Awaitable[None]]) -> None:
-        async def begin() -> None:
-            for node in operator.nodes:
-                node.start()
-            await agree(loop, operator.nodes)
-            await tell(operator)
 
-        loop, disks = NetworkLoop(Random(1)), Disks(tmp_path, monkeypatch)
-        operator = Operator(loop, disks, 3)
-        try:
-            loop.run_until_complete(begin())
-        finally:
-            loop.close()
-            disks.close()
-
-    return live
+def test_of_every_trouble_it_is_known_how_it_is_told() -> None:
+    assert KINDS.keys() <= TOLD.keys() | UNTOLD.keys()
 
 
 def test_no_key_outlives_the_time_in_which_all_nodes_were_down(live) -> None:
-    async def tell(operator: Operator) -> None:
-        one, *_ = nodes = operator.nodes
-        await ask(one, "SET", "k", "v", "EX", "50")
+    async def story(operator: Operator, *nodes: Node) -> None:
+        await nodes[0].ask("SET", "k", "v", "EX", "50")
         for node in nodes:
             node.lose_power(are_names_durable=False)
         await asyncio.sleep(60)
         for node in nodes:
             node.start()
         await asyncio.sleep(0.1)
-        answers = await asyncio.gather(*(ask(node, "EXISTS", "k") for node in nodes))
-        assert answers == [0, 0, 0]
+        assert await asyncio.gather(*(node.ask("EXISTS", "k") for node in nodes)) == [0, 0, 0]
 
-    live(tell)
+    live(story)

@@ -14,6 +14,8 @@ from tests.world.plan import Trouble
 from tests.world.servers import Node
 
 AHEAD_MS = 200, -200, -3_600_000, 3_600_000
+FORGETTING = {"lost_disk", "removed_files", "twin"}
+"""With these a member may begin anew, of which the claims of ``spec`` know nothing."""
 BAD_S = 4.0
 """So long a disk is bad."""
 
@@ -169,10 +171,13 @@ async def move(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[
 
 @kind("process")
 async def twin(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
-    twin = troubles.operator.twin(node)
-    twin.start()
-    yield f"another process says that it is {node}"
-    await twin.stop()
+    """If the member is away meanwhile, the twin may take its place, with a disk that goes."""
+    async with troubles.operator.wiping:
+        twin = troubles.operator.twin(node)
+        twin.start()
+        yield f"another process says that it is {node}"
+        await twin.stop()
+        await troubles.operator.recover(node)
 
 
 # --- Disks ---------------------------------------------------------------------------------------
@@ -229,6 +234,18 @@ async def lost_disk(troubles: Troubles, node: Node, random: Random) -> AsyncIter
         await troubles.operator.recover(node)
 
 
+@kind("process")
+async def removed_files(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
+    name = random.choice(["store/journal.db-wal", "store/watermark", "store", ""])
+    async with troubles.operator.wiping:
+        node.remove(name)
+        yield f"data/{name} of {node} is removed while it runs"
+        node.kill()
+        node.wipe()
+        node.start()
+        await troubles.operator.recover(node)
+
+
 # --- The network ---------------------------------------------------------------------------------
 
 
@@ -254,6 +271,17 @@ async def _cut(troubles: Troubles, ways: set[tuple[str, str]]) -> AsyncIterator[
     troubles.loop.cut |= new
     yield
     troubles.loop.cut -= new
+
+
+@kind("process")
+async def wrong_port(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
+    await node.stop()
+    node.flags["listen_peers"] = f"127.0.0.1:{9000 + node.member}"
+    node.start()
+    yield f"{node} listens where nobody looks for it"
+    await node.stop()
+    del node.flags["listen_peers"]
+    node.start()
 
 
 @kind("network")

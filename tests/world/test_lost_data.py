@@ -1,0 +1,330 @@
+"""A member comes back under its old number with less than it had, or loses files while it runs."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from spec.quorum import members
+from tests.world.judges import agree
+from tests.world.operators import Operator
+from tests.world.servers import Node
+
+
+def wipe(*nodes: Node) -> None:
+    """Their machines are new."""
+    for node in nodes:
+        node.kill()
+        node.wipe()
+
+
+def start(*nodes: Node) -> None:
+    for node in nodes:
+        node.start()
+
+
+def told(node: Node) -> str:
+    return node.problems()["lost-data"].text
+
+
+async def until(holds) -> None:
+    async with asyncio.timeout(30):
+        while not holds():
+            await asyncio.sleep(0.002)
+
+
+def members_at(node: Node) -> tuple[int, ...]:
+    return members(node.server.node.server.configuration)
+
+
+async def all_have(operator: Operator, value: bytes) -> None:
+    """Each node is a member by the logs of all, has this value, and no problem."""
+    nodes, everyone = operator.nodes, tuple(node.member for node in operator.nodes)
+    await asyncio.sleep(0.1)
+    await until(lambda: all(members_at(n) == everyone and not n.problems() for n in nodes))
+    await agree(operator.loop, nodes)
+    assert [await node.ask("GET", "k") for node in nodes] == [value] * len(nodes)
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_member_that_lost_its_disk_comes_back_by_itself(live, size: int) -> None:
+    async def story(operator: Operator, *nodes: Node) -> None:
+        assert await nodes[0].ask("SET", "k", "v") == b"OK"
+        for node in nodes:  # one of them leads
+            wipe(node)
+            await asyncio.sleep(1)
+            node.start()
+            await asyncio.sleep(0.1)
+            assert size == 2 or "has no data, but" in told(node)
+            await all_have(operator, b"v")
+
+    live(story, size)
+
+
+def test_an_emptied_member_does_not_vote_away_what_was_acknowledged(live) -> None:
+    """It happens right after the first start, before the log has anybody's address."""
+
+    async def story(operator: Operator, *_: Node) -> None:
+        first, second, third = operator.by_role()
+        assert await first.ask("SET", "k", "old") == b"OK"
+        third.kill()
+        assert await first.ask("SET", "k", "new") == b"OK"
+        first.kill()
+        wipe(second)
+        start(second, third)  # a quorum, and neither has what was acknowledged
+        await asyncio.sleep(5)
+        assert not any(node.server.node.leads for node in (second, third))
+        assert f"n{second.member} has lost its data" in third.problems()["no-quorum"].text
+        first.start()
+        await all_have(operator, b"new")
+
+    live(story)
+
+
+def test_it_returns_although_all_others_restart_after_its_removal(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, other, emptied = operator.by_role()
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        wipe(emptied)
+        emptied.start()
+        await until(lambda: len(members_at(leader)) == len(members_at(other)) == 2)
+        await asyncio.sleep(0.05)
+        wipe(emptied)
+        for node in (leader, other):
+            node.lose_power(are_names_durable=False)
+        start(*operator.nodes)
+        await all_have(operator, b"v")
+
+    live(story)
+
+
+def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, away, emptied, *_ = operator.by_role()
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        await away.stop()
+        wipe(emptied)
+        emptied.start()
+        await asyncio.sleep(0.1)
+        await operator.recover(emptied)
+        away.start()
+        await all_have(operator, b"v")
+
+    live(story, 5)
+
+
+def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, _, emptied = operator.by_role()
+        wipe(emptied)
+        emptied.start()
+        await until(lambda: len(members_at(leader)) == 2)
+        emptied.kill()
+        await asyncio.sleep(1)
+        assert b'"done": true' in await leader.ask("RAFT", "MEMBER", "REMOVE", f"{emptied.member}")
+        emptied.start()
+        await asyncio.sleep(5)
+        assert len(members_at(leader)) == 2
+
+    live(story)
+
+
+@pytest.mark.parametrize("runs", [True, False], ids=["copied while it runs", "while it is stopped"])
+def test_an_older_copy_does_not_vote_away_what_was_acknowledged(live, runs: bool) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        first, second, third = operator.by_role()
+        await asyncio.sleep(1)
+        if runs:
+            copy = second.copy()
+            assert await first.ask("SET", "k", "old") == b"OK"
+        else:
+            await second.stop()
+            copy = second.copy()
+            second.start()
+        await asyncio.sleep(1)
+        third.kill()
+        assert await first.ask("SET", "k", "new") == b"OK"
+        first.kill()
+        second.kill()
+        second.restore(copy)
+        third.start()
+        for _ in range(3):  # to start again does not help it
+            second.start()
+            await asyncio.sleep(2)
+            assert not any(node.server.node.leads for node in (second, third))
+            assert "it is an older copy" in told(second)
+            assert told(third).startswith(f"{second} has lost")
+            second.kill()
+        wipe(second)
+        start(first, second)
+        await all_have(operator, b"new")
+
+    live(story)
+
+
+def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        first, second, third = operator.by_role()
+        await asyncio.sleep(1)
+        third.kill()
+        copy = second.copy()
+        assert await first.ask("SET", "k", "new") == b"OK"
+        await asyncio.sleep(0.01)
+        first.kill()
+        second.kill()
+        second.restore(copy)
+        start(second, third)
+        await agree(operator.loop, [second, third])
+        first.start()
+        await asyncio.sleep(3)
+        assert "leads without acknowledged writes" in told(first)
+        assert "leads without writes that were acknowledged" in await first.ask("GET", "k")
+        assert b"new" in first.server.node.server.log.entries[-1].payload.data
+
+    live(story)
+
+
+def test_a_majority_that_has_begun_anew_is_not_mixed_with_who_has_the_data(live) -> None:
+    """Both logs have entries of the first term, which Raft would take for the same."""
+
+    async def story(operator: Operator, first: Node, *others: Node) -> None:
+        assert await first.ask("SET", "k", "former") == b"OK"
+        await asyncio.sleep(1)
+        await first.stop()
+        wipe(*others)
+        start(*others)
+        await agree(operator.loop, others)
+        for _ in range(9):
+            assert await others[0].ask("SET", "other", "new") == b"OK"
+        log = first.server.node.server.log
+        first.start()
+        await asyncio.sleep(3)
+        assert first.server.node.server.log == log
+        assert "has lost entries" in told(first)
+        assert all("or has begun anew" in told(node) for node in others)
+
+    live(story)
+
+
+def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
+    """Copies of different moments are one when nobody remembers the later ones."""
+
+    async def story(operator: Operator, *nodes: Node) -> None:
+        copies = []
+        for node in nodes:
+            assert await node.ask("SET", "k", "v") == b"OK"
+            await asyncio.sleep(1)
+            copies.append(node.copy())
+        for node, copy in zip(nodes, copies, strict=True):
+            node.kill()
+            node.restore(copy)
+            (node.data / "store" / "marks").unlink()
+        start(*nodes)
+        await all_have(operator, b"v")
+
+    live(story)
+
+
+def test_a_damaged_file_of_marks_costs_nothing(live) -> None:
+    async def story(operator: Operator, node: Node, *_: Node) -> None:
+        assert await node.ask("SET", "k", "v") == b"OK"
+        await node.stop()
+        file = node.data / "store" / "marks"
+        file.write_bytes(file.read_bytes().replace(b'"origin":', b'"origin":1'))
+        node.start()
+        await all_have(operator, b"v")
+        assert "marks is damaged" in operator.loop.log.of(node)
+
+    live(story)
+
+
+def test_a_removed_member_begins_anew_under_its_number(live) -> None:
+    async def story(operator: Operator, *nodes: Node) -> None:
+        leader, _, other = operator.by_role()
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        await asyncio.sleep(1)
+        await leader.ask("RAFT", "MEMBER", "REMOVE", f"{other.member}")
+        wipe(other)
+        other.start()
+        await asyncio.sleep(2)
+        add = "RAFT", "MEMBER", "ADD", f"{other.member}=127.0.0.1:{8000 + other.member}"
+        code, _, heir = (await leader.ask(*add)).partition(" ")
+        assert code == "NOTLEADER", "the leader counts on what the node had: another one must lead"
+        await next(node for node in nodes if heir == f"127.0.0.1:{node.clients}").ask(*add)
+        await all_have(operator, b"v")
+
+    live(story)
+
+
+def test_a_leader_alone_is_restarted_before_an_emptied_member_returns(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, second, third = operator.by_role()
+        await asyncio.sleep(1)
+        for other in (second, third):
+            await leader.ask("RAFT", "MEMBER", "REMOVE", f"{other.member}")
+        wipe(third)
+        third.start()
+        await asyncio.sleep(2)
+        add = "RAFT", "MEMBER", "ADD", f"{third.member}=127.0.0.1:{8000 + third.member}"
+        assert "no other can lead: restart it" in await leader.ask(*add)
+        await leader.stop()
+        leader.start()
+        await asyncio.sleep(2)
+        await leader.ask(*add)
+        assert set(members_at(leader)) == {leader.member, third.member}
+
+    live(story)
+
+
+def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        assert await node.ask("SET", "k", "v") == b"OK"
+        away = node.data.rename(node.place / "away")
+        await asyncio.sleep(0.5)
+        assert await node.ask("SET", "other", "v") != b"OK"
+        assert "was removed or replaced" in told(node)
+        assert b'"keys":1' in await node.ask("RAFT", "SNAPSHOT", "TAKE"), "its data can be rescued"
+        node.server.exports.close()
+        away.rename(node.data)
+        await all_have(operator, b"v")
+
+    live(story, 1)
+
+
+@pytest.mark.parametrize("what", ["the folder", "the file"])
+def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
+    async def story(operator: Operator, *nodes: Node) -> None:
+        assert await nodes[0].ask("SET", "k", "v") == b"OK"
+        await asyncio.sleep(1)
+        for node in nodes:
+            await node.ask("RAFT", "COMPACT")
+        await asyncio.sleep(0.1)
+        for node in nodes:
+            (file,) = (node.data / "snapshots").iterdir()
+            node.remove("snapshots" if what == "the folder" else f"snapshots/{file.name}")
+        await asyncio.sleep(2)
+        for node in nodes:
+            node.lose_power(are_names_durable=False)
+            node.start()
+        await all_have(operator, b"v")
+
+    live(story)
+
+
+def test_a_twin_disturbs_nobody_and_both_are_named(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, other, _ = operator.by_role()
+        await asyncio.sleep(1)
+        term, twin = leader.server.node.server.current_term, operator.twin(leader)
+        twin.restore(leader.copy())
+        twin.start()
+        await asyncio.sleep(5)
+        assert leader.server.node.leads
+        assert leader.server.node.server.current_term == term
+        both = f"they are {leader}: 127.0.0.1:{8000 + leader.member} and"
+        assert f"{both} 127.0.0.1:8004" in other.problems()["twin"].text
+        assert f"{both} this one" in twin.problems()["twin"].text
+        assert not twin.problems()["twin"].is_ready
+
+    live(story)
