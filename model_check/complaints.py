@@ -203,7 +203,7 @@ def refuse_unhashable(
             raise ModelError(told).at(beginning_of(method) if method else "") from None
 
 
-def number_of(what: str, value: Any, numbering: Numbering[Any], *place: int) -> int:
+def number_of(numbering: Numbering[Any], what: str, value: Any, *place: int) -> int:
     """The number of a state, a message or a fact, in a place if it has one.
 
     Raises ``ModelError`` if it cannot be compared by content.
@@ -214,7 +214,7 @@ def number_of(what: str, value: Any, numbering: Numbering[Any], *place: int) -> 
     except TypeError:
         refuse_unhashable(what, [value])
         raise
-    if number == new:
+    if number == new and type(value) is not tuple:
         _refuse_incomparable(value)
     return number
 

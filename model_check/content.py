@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cache
-from operator import attrgetter
+from operator import eq
 from typing import Any, Generic, TypeVar
 
 from model_check.errors import ModelError
 
 T = TypeVar("T")
-EXACT = frozenset({int, str, bytes, bool, type(None)})
-"""Types of which equal values are the same."""
+PLAIN = frozenset({int, str, bytes, type(None)})
+"""Types whose values are the same if they are equal."""
 
 
 class Content:
@@ -48,17 +48,7 @@ def same(one: Any, other: Any) -> bool:
     kind = one.__class__
     if kind is not other.__class__:
         return False
-    if kind in EXACT:
-        return bool(one == other)
-    read = _reader(kind)
-    if read is not None:
-        ours, theirs = read(one), read(other)
-        for mine, yours in zip(ours, theirs, strict=False):
-            if mine is not yours and not same(mine, yours):
-                break
-        else:
-            return len(ours) == len(theirs)
-    return read is not tuple and _are_equal(one, other) and _have_the_same(one, other)
+    return (_COMPARERS.get(kind) or _comparer(kind))(one, other)
 
 
 def among(value: Any, others: Iterable[Any]) -> bool:
@@ -111,13 +101,39 @@ def numbered(values: Iterable[Any]) -> list[int]:
     return [*map(Numbering[Any]().of, values)]
 
 
-@cache
-def _reader(kind: Any) -> Callable[[Any], tuple[Any, ...]] | None:
-    """What reads all that is in a tuple, or in several fields of a dataclass."""
-    names = [field.name for field in fields(kind)] if is_dataclass(kind) else []
-    if len(names) > 1 and kind.__eq__ is not object.__eq__:
-        return attrgetter(*names)
-    return tuple if issubclass(kind, tuple) else None
+def _comparer(kind: Any) -> Callable[[Any, Any], bool]:
+    """What says whether two values of this type are the same; for a record it is written here."""
+    found: Any = _are_tuples_same if issubclass(kind, tuple) else _are_others_same
+    if is_dataclass(kind) and kind.__eq__ is not object.__eq__ and fields(kind):
+        each = " and ".join(
+            f"(a.{f.name} is b.{f.name} or same(a.{f.name}, b.{f.name}))" for f in fields(kind)
+        )
+        found = eval(f"lambda a, b: {each} or others(a, b)", {"same": same, "others": found})
+    _COMPARERS[kind] = found
+    return _COMPARERS[kind]
+
+
+def _are_tuples_same(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
+    for mine, yours in zip(one, other):  # noqa: B905 (to say that it is not strict takes time)
+        if mine is not yours and not same(mine, yours):
+            return False
+    return len(one) == len(other)
+
+
+def _are_sets_same(one: frozenset[Any], other: frozenset[Any]) -> bool:
+    return one == other and (
+        {*map(type, one), *map(type, other)} <= PLAIN or _are_others_same(one, other)
+    )
+
+
+def _are_others_same(one: Any, other: Any) -> bool:
+    return _are_equal(one, other) and _have_the_same(one, other)
+
+
+_COMPARERS: dict[type, Callable[[Any, Any], bool]] = {
+    **dict.fromkeys((*PLAIN, bool), eq),
+    frozenset: _are_sets_same,
+}
 
 
 def _are_equal(one: Any, other: Any) -> bool:

@@ -6,14 +6,15 @@ second one. ``isinstance`` would then compare with another class of the same nam
 
 from __future__ import annotations
 
+import ast
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from importlib.machinery import ModuleSpec, NamespaceLoader, PathFinder, SourceFileLoader
 from importlib.util import find_spec, module_from_spec, spec_from_file_location
 from pathlib import Path
-from types import ModuleType
-from typing import NoReturn
+from types import CodeType, ModuleType
+from typing import Any, NoReturn
 
 from model_check.cli.imports import prefer_python
 from model_check.errors import LIBRARIES
@@ -26,6 +27,8 @@ READ: dict[str, ModuleType | None] = {}
 """The module of each file of the user's; ``None`` while it is read for the first time."""
 EDITED: dict[str, int] = {}
 """When each file that came with a model had been edited last, as it was read."""
+SETTINGS: dict[str, object] = {}
+"""Constants that have other values than the files give them."""
 
 
 class _Loader(SourceFileLoader):
@@ -34,6 +37,21 @@ class _Loader(SourceFileLoader):
     def path_stats(self, path: str) -> NoReturn:
         """Without these, nothing is kept."""
         raise OSError
+
+    def source_to_code(self, data: Any, path: Any, **_: Any) -> CodeType:  # type: ignore[override]
+        """With the settings in the place of constants, so that all follows that is made of them."""
+        tree = ast.parse(data, path)
+        classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
+        inner = [node for kind in classes for node in kind.body if isinstance(node, ast.Assign)]
+        for node in (*tree.body, *inner):
+            match node:
+                case (
+                    ast.Assign(targets=[ast.Name(id=name)], value=value)
+                    | ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value)
+                ) if name in SETTINGS:
+                    given = ast.parse(repr(SETTINGS[name]), mode="eval").body
+                    node.value = ast.copy_location(given, value)
+        return compile(tree, path, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:
         """Run the file, or let its name stand for the module that it is already."""
@@ -81,9 +99,11 @@ def _forget() -> None:
             READ[os.path.realpath(file)] = module
 
 
-def read(model: str) -> ModuleType | None:
+def read(model: str, settings: Mapping[str, object]) -> ModuleType | None:
     """The module of a file, or one that is named as in an import; ``None`` if there is none."""
     _forget()
+    SETTINGS.clear()
+    SETTINGS.update(settings)
     if _Finder not in sys.meta_path:
         sys.meta_path.insert(sys.meta_path.index(PathFinder), _Finder)
     file: str | None = model
@@ -100,6 +120,8 @@ def read(model: str) -> ModuleType | None:
         return None
     if isinstance(spec.loader, SourceFileLoader):
         spec.loader = _Loader(spec.name, spec.loader.path)
+        if settings:  # the program may have imported it as it is
+            READ.pop(os.path.realpath(spec.loader.path), None)
     module = sys.modules[spec.name] = module_from_spec(spec)
     spec.loader.exec_module(module)
     return sys.modules[spec.name]

@@ -39,12 +39,12 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
     elif not colon or not path or not name:
         raise UsageError(f"--model {place}: give a file and a name, as in FILE.py:NAME")
     try:
-        module = read(path)
+        module = read(path, values := _settings(settings))
         if module is None:
             raise UsageError(f"--model {place}: there is no Python file {path}")
         models = [n for n, value in vars(module).items() if _is_own_model(value, module)]
         name = name or (models[0] if len(models) == 1 else "")
-        model = _made(module, getattr(module, name, None), _settings(settings))
+        model = _made(module, getattr(module, name, None), values)
     except UsageError:
         raise
     except FAULTS as error:  # whatever is wrong with somebody else's file

@@ -73,7 +73,7 @@ class Values(Memory):
     def state_id(self, position: int, state: Any) -> int:
         """The number of a process's state; its renamings get theirs at the same time."""
         new = len(self.states)
-        images = [number_of("a state", state, self._states, position)]
+        images = [number_of(self._states, "a state", state, position)]
         if images[0] < new:
             return images[0]
         for renaming, names in zip(self.renamings[1:], self.names[1:], strict=True):
@@ -124,7 +124,7 @@ class Values(Memory):
     def _token(self, what: str, rename: Callable[..., Any], value: Any, *place: int) -> int:
         """The token of a message on a channel, or of a fact."""
         new = len(self.tokens)
-        images = [number_of(what, value, self._tokens, *place)]
+        images = [number_of(self._tokens, what, value, *place)]
         if images[0] < new:
             return images[0]
         for renaming, names in zip(self.renamings[1:], self.names[1:], strict=True):

@@ -9,12 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from model_check.engine.kernel import lib
+import numpy as np
+
+from model_check.engine.purity import is_repeated
 from model_check.engine.visited import Words
-from model_check.errors import ModelError, beginning_of
-from model_check.search.graph import Graph, Lines
-from model_check.search.steps import Cause
+from model_check.errors import FAULTS, ModelError, beginning_of
+from model_check.model import AnyOutcome, Outcome
+from model_check.search.graph import FLAGS, GOES_ON, MOVES_ONE, Graph, Lines
 from model_check.threads import Shared, Threads, Turn
+
+NOTHING_TOLD: AnyOutcome = Outcome(state=None)
+"""All that claims about steps see of one of a thread."""
 
 
 class Interleaving(Graph):
@@ -49,15 +54,15 @@ class Interleaving(Graph):
         """The memory with another value."""
         return self._of(*self.lines.all[line][2])
 
-    def processes_in(self, states: Words, rows: Words) -> Words:
-        return states
+    def processes_in(self, states: Words) -> Words:
+        return states[:, None]
 
     def _tokens(self, place: int, sent: Lines) -> tuple[()]:
         """Threads send nothing."""
         return ()
 
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
-        parts = self.arrays["state_of"][self.states.all()[[*numbers], :-1]]
+        parts = super().processes_in(np.fromiter(numbers, np.int64))
         *threads, memories = map(self.values_of, parts.T.tolist())
         return [*map(Shared, zip(*threads, strict=True), memories)]
 
@@ -65,23 +70,32 @@ class Interleaving(Graph):
         """What a thread can do with the memory that it finds."""
         if not line:
             return []
-        steps, row = self.steps, list[int]()
+        steps, values, row = self.steps, self.steps.values.all, list[int]()
         (thread, own, nothing), (last, _, (memory,)) = self.leaves.all[leaf], self.lines.all[line]
-        state, found = steps.values.all[own], steps.values.all[memory]
+        state, found = values[own], values[memory]
         for choice in self.model.choices(thread, state, found):
             turn = steps.number("a choice", Turn(thread, choice))
-            came = steps.came(0, Shared((state,) * (thread + 1), found), None, turn)
-            after, left = own, memory
-            if not isinstance(came, str):
-                then, written = came[0].state.threads[thread], came[0].state.memory
-                after = own if then is state else steps.number("a state", then)
-                left = memory if written is found else steps.number("the memory", written)
-            moves = (after, left) != (own, memory) or isinstance(came, str)
-            cause = steps.causes[Cause(0, None, turn, moves=moves)]
-            self.unjudged.append(
-                (self.struct.expanded, cause, came if type(came) is str else came[0])
-            )
-            flags = moves * (lib.MOVES_ONE | steps.about(None, turn)[1] * lib.GOES_ON)
-            rest = self.lines[last, thread, (left,)]
-            row += self.leaf(thread, after, nothing), rest, 0, cause << lib.FLAGS | flags
+            came = self._came(turn, thread, state, found, choice)
+            fails = type(came) is str
+            after = own if fails or came[0] is state else steps.number("a state", came[0])
+            left = memory if fails or came[1] is found else steps.number("the memory", came[1])
+            moves = fails or after != own or left != memory
+            cause = steps.causes[0, None, turn, 0, (), moves]
+            self.unjudged.append((self.struct.expanded, cause, came if fails else NOTHING_TOLD))
+            flags = moves * (MOVES_ONE | steps.about(None, turn)[1] * GOES_ON)
+            rest = line if left == memory else self.lines[last, thread, (left,)]
+            row += self.leaf(thread, after, nothing), rest, 0, cause << FLAGS | flags
         return row
+
+    def _came(self, turn: int, thread: int, own: Any, memory: Any, choice: Any) -> Any:
+        """The state and the memory after a step, or how it fails. Most need no ``act``."""
+        if not is_repeated(self.steps.count + 1):
+            try:
+                found: object = self.model.step(thread, own, memory, choice)
+            except FAULTS:  # it is taken again, to say what is wrong
+                found = None
+            if type(found) is tuple and len(found) == 2:
+                self.steps.note(None, turn)
+                return found
+        came = self.steps.came(0, Shared((own,) * (thread + 1), memory), None, turn)
+        return came if isinstance(came, str) else (came[0].state.threads[-1], came[0].state.memory)

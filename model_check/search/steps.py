@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable
+from collections import defaultdict
+from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
-from typing import Any, NamedTuple, TypeVar
+from functools import partial
+from typing import Any, TypeVar
 
 from model_check.complaints import actions_of, number_of, outcomes_of
 from model_check.content import Numbering
@@ -30,20 +31,12 @@ class Numbered(dict[Key, int]):
         return number
 
 
-class Cause(NamedTuple):
-    """What an edge stands for, whatever the state in which it begins."""
+Cause = tuple[int, int | None, int, int, tuple[tuple[int, int], ...], bool]
+"""What an edge stands for, whatever the state in which it begins.
 
-    place: int
-    source: int | None
-    """The place of the sender, if a message arrives."""
-    what: int
-    """The action, or the message."""
-    outcome: int = 0
-    """Which of those of the step."""
-    sends: tuple[tuple[int, int], ...] = ()
-    """(place of the receiver, message)."""
-    moves: bool = False
-    """Does it change the process, or fail to?"""
+The place of the process, and that of the sender if a message arrives; the action or the message;
+which of the outcomes it is; what it sends to which place; does it change the process, or fail to?
+"""
 
 
 @dataclass(slots=True)
@@ -65,20 +58,18 @@ class Steps:
         self._place_of = {process: place for place, process in enumerate(model.processes)}
         self.values = Numbering[Any]()
         """States, messages, actions and facts."""
+        self.number = partial(number_of, self.values)
+        """That of a state, a message, an action or a fact, after what it is."""
         self.sets = Numbered[tuple[int, ...]](())
         """Of facts, and of messages under way."""
-        self.causes = Numbered[Cause](Cause(-1, None, -1))
+        self.causes = Numbered[Cause]((-1, None, -1, 0, (), False))
         """The first one is that of an edge that is no step: a message is lost, or nothing."""
         self.count = 0
         """How many steps were taken."""
-        self.evaluated = Counter(dict.fromkeys(model.kinds(), 0))
+        self.evaluated = defaultdict(int, dict.fromkeys(model.kinds(), 0))
         """The same by kind."""
         self._about: dict[tuple[bool, int], tuple[str, bool]] = {}
         self._known: dict[tuple[int, ...], list[Taken]] = {}
-
-    def number(self, what: str, value: object) -> int:
-        """The number of a state, a message, an action or a fact."""
-        return number_of(what, value, self.values)
 
     def about(self, source: int | None, what: int) -> tuple[str, bool]:
         """The kind of an action or a message; and does a run go on because it is possible?"""
@@ -108,17 +99,22 @@ class Steps:
             self._known[key] = self._taken(*key)
         return self._known[key]
 
+    def note(self, source: int | None, what: int) -> str:
+        """Count a step; returns its kind."""
+        kind, _ = self.about(source, what)
+        self.count += 1
+        self.evaluated[kind] += 1
+        return kind
+
     def came(
         self, place: int, before: Any, source: int | None, what: int
     ) -> list[AnyOutcome] | str:
         """Ask the model what may come of a step."""
-        model, (kind, _) = self._model, self.about(source, what)
+        model, kind = self._model, self.note(source, what)
         process, value = model.processes[place], self.values.all[what]
         call: tuple[Any, ...] = model.act, process, before, value
         if source is not None:
             call = model.deliver, process, before, model.processes[source], value
-        self.count += 1
-        self.evaluated[kind] += 1
         outcomes = outcomes_of(model.processes, *call)
         if is_repeated(self.count) and not isinstance(outcomes, str):
             refuse_impure(model, kind, outcomes, *call)
@@ -128,13 +124,13 @@ class Steps:
         before = self.values.all[state]
         outcomes = self.came(place, before, source, what)
         if isinstance(outcomes, str):
-            return [Taken(self.causes[Cause(place, source, what, moves=True)], state, 0, outcomes)]
+            return [Taken(self.causes[place, source, what, 0, (), True], state, 0, outcomes)]
         taken, number = [], self.number
         try:
             for i, outcome in enumerate(outcomes):
                 after = state if outcome.state is before else number("a state", outcome.state)
-                sends = [(self._place_of[to], number("a message", m)) for to, m in outcome.sends]
-                cause = self.causes[Cause(place, source, what, i, tuple(sends), after != state)]
+                sends = self._numbers(outcome.sends) if outcome.sends else ()
+                cause = self.causes[place, source, what, i, sends, after != state]
                 facts = 0
                 if outcome.facts and self._with_facts:
                     facts = self.sets[(*sorted({number("a fact", f) for f in outcome.facts}),)]
@@ -143,3 +139,6 @@ class Steps:
             error.at(beginning_of(self._model.act if source is None else self._model.deliver))
             raise
         return taken
+
+    def _numbers(self, sends: Iterable[tuple[int, Any]]) -> tuple[tuple[int, int], ...]:
+        return tuple((self._place_of[to], self.number("a message", m)) for to, m in sends)

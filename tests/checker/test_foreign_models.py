@@ -397,6 +397,15 @@ def test_a_setting_that_the_model_does_not_have_is_refused(tmp_path, capsys, set
     assert complaint in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("place", ["N: int = 2\nclass M(Model):", "class M(Model):\n    N = 2"])
+def test_what_is_made_of_a_constant_follows_its_setting(tmp_path, capsys, place):
+    body = "processes = tuple(range(N))\n    initial_states = lambda self: [self.processes]"
+    (tmp_path / "made.py").write_text(f"from model_check import Model\n{place}\n    {body}")
+    for settings, size in (["--set", "N=5"], 5), ([], 2):
+        main(["--model", str(tmp_path / "made.py"), *settings])
+        assert f"M, {size} processes" in capsys.readouterr().out
+
+
 def test_a_setting_is_for_a_model_of_ones_own(capsys):
     assert main(["--set", "servers=3"]) == 2
     assert "Raft has flags" in capsys.readouterr().err

@@ -10,8 +10,23 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import product
 
-from model_check import AllStates, AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcome
-from model_check.model import AllWhere, Property
+from model_check import (
+    AllFacts,
+    AllMessages,
+    AllStates,
+    AllWhere,
+    AnyFact,
+    AnyMessage,
+    AnyState,
+    AnyStep,
+    Channel,
+    Goal,
+    Model,
+    Outcome,
+    Property,
+    Refines,
+    Sent,
+)
 
 PHASES, KINDS = (0, 1, 2), (0, 1)
 SHAPES = (
@@ -336,3 +351,72 @@ class Defined(Drawn):
     def channel(self, source, target):
         """Anything may happen, as in a model that does not say."""
         return Channel()
+
+
+class Simpler(Model):
+    """One process that goes from number to number, by some of all steps."""
+
+    processes = (0,)
+
+    def __init__(self, steps):
+        self.steps = steps
+
+    def initial_states(self):
+        return [(0,), (1,)]
+
+    def actions(self, process, state):
+        return ["on"]
+
+    def act(self, process, state, action):
+        return [Outcome(state=after) for before, after in self.steps if before == state]
+
+
+def wider(kind):
+    """Models of a kind whose steps have several outcomes or none, with claims of any shape."""
+
+    class Wider(kind):
+        def __init__(self, data):
+            self.digits = iter(data)
+            keys = [*product(PHASES, ["act", *KINDS])]
+            self.more = {key: self.one_of([1, 1, 2, 2, 1, 0]) for key in keys}
+            """How many outcomes a step has."""
+            claims = [self.wide_claim(name) for name in "xy"]
+            super().__init__(bytes(self.digits))
+            self.claims += [(claim, []) for claim in claims]
+            self.is_honest = False  # the hints know nothing of this
+
+        def step(self, process, state, cause, source, told):
+            phase = self.of(state)
+            other = replace(state, look=self.names[(phase + 1) % 3])
+            outcomes = [kind.step(self, process, s, cause, source, told) for s in (state, other)]
+            return outcomes[: self.more[phase, cause]]
+
+        def wide_claim(self, name):
+            """It is false if what it sees adds up to a certain number."""
+            if self.one_of(range(8)) == 7:
+                steps = [step for step in product(range(7), repeat=2) if self.one_of([1, 1, 1, 0])]
+                return Refines(name=name, model=Simpler(steps), mapping=lambda s: (self.weigh(s),))
+            of = self.one_of([Value, Vote, Entry])
+            one = [AnyState(), AnyFact(of), AnyState(), AnyFact(), AnyMessage(of)]
+            every = [*one, *one[:4], AllStates(), AllStates(), AllFacts(of), AllMessages(of)]
+            over = [self.one_of(every) for _ in range(self.one_of([1, 2, 2, 3]))]
+            if over[-1] in one and self.one_of([False, False, True]):
+                over.append(AllWhere(lambda value, state: self.weigh(value) <= self.of(state)))
+            wrong = self.one_of(range(2, 12))
+
+            def predicate(*values):
+                return sum(i * self.weigh(v) for i, v in enumerate(values, 1)) != wrong
+
+            return Property(name=name, over=tuple(over), predicate=predicate)
+
+        def weigh(self, value):
+            match value:
+                case Value():
+                    return self.of(value)
+                case Sent():
+                    return self.of(value.message) + value.target
+                case frozenset():
+                    return len(value)
+            return sum(map(self.weigh, value)) + len(value) * (type(value[:1] and value[0]) is Sent)
+
+    return Wider

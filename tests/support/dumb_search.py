@@ -8,9 +8,19 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from functools import cached_property
-from itertools import permutations, product
+from itertools import permutations
 
-from model_check.model import AllStates, AllWhere, AnyFact, AnyState, AnyStep
+from model_check import (
+    AllFacts,
+    AllMessages,
+    AllStates,
+    AllWhere,
+    AnyFact,
+    AnyState,
+    AnyStep,
+    Refines,
+    Sent,
+)
 
 FAILS = "fails"
 """The outcome of a step that raises an exception."""
@@ -60,20 +70,25 @@ class Dumb:
         for place, process in enumerate(self.processes):
             for method, arguments, left in self.choices(node, place, allows, down):
                 try:
-                    outcome = method(process, states[place], *arguments)
+                    found = method(process, states[place], *arguments)
                 except ArithmeticError:
                     yield (process, *arguments), FAILS, node
                     continue
-                for target, message in outcome.sends:
-                    way = self.ways.index((process, target))
-                    content = with_sent(self.channels[way], left[way], message)
-                    if content is None:
-                        break  # it has to wait
-                    left = replaced(left, way, content)
-                else:
-                    after = replaced(states, place, outcome.state)
-                    facts_then = distinct((*facts, *outcome.facts))
-                    yield (process, *arguments), outcome, (after, left, facts_then)
+                for outcome in found if isinstance(found, list) else [found]:
+                    if (lines := self.after_sending(process, left, outcome.sends)) is not None:
+                        after = replaced(states, place, outcome.state)
+                        facts_then = distinct((*facts, *outcome.facts))
+                        yield (process, *arguments), outcome, (after, lines, facts_then)
+
+    def after_sending(self, process, contents, sends):
+        """What is under way then; ``None`` if the step has to wait."""
+        for target, message in sends:
+            way = self.ways.index((process, target))
+            content = with_sent(self.channels[way], contents[way], message)
+            if content is None:
+                return None
+            contents = replaced(contents, way, content)
+        return contents
 
     def choices(self, node, place, allows, down):
         """What a process can do: the method, its arguments, and what is under way afterwards."""
@@ -93,15 +108,33 @@ class Dumb:
 
     def judge(self, depth, node):
         """Judge the claims about states and facts, and whether a run may end here."""
-        states, _, facts = node
+        states, contents, facts = node
+        sent = [Sent(*way, m) for way, line in zip(self.ways, contents, strict=True) for m in line]
         for claim in (*self.model.properties(), *self.model.witnesses()):
-            for values in combinations(claim.over, self.processes, states, facts):
+            if isinstance(claim, Refines):
+                self.judge_refinement(depth, claim, node)
+                continue
+            for _, values in combinations(claim.over, self.processes, states, facts, sent):
                 self.judge_values(depth, claim, values)
         if not self.model.may_end(states):
             least = self.after_losses(node)
             following = [(what, repr(after)) for _, what, after in self.steps(least)]
             if all(what is not FAILS and after == repr(least) for what, after in following):
                 self.note("no_deadlock", depth)
+
+    def judge_refinement(self, depth, claim, node):
+        """Does the simpler model begin like this, and take each step from here?"""
+        simpler, image = Dumb(claim.model, most=0), claim.mapping(node[0])
+        is_first = not (any(node[1]) or node[2]) and repr(node[0]) in map(
+            repr, self.model.initial_states()
+        )
+        if is_first and image not in claim.model.initial_states():
+            self.note(claim.name, depth)
+        following = [after[0] for *_, after in simpler.steps((image, (), ()))]
+        for *_, (states, _, _) in self.steps(node):
+            if claim.mapping(states) not in (image, *following):
+                self.note(claim.name, depth + 1)
+        self.verdicts[claim.name][repr(image)] = True
 
     def judge_step(self, depth, outcome):
         """Judge the claims about steps."""
@@ -163,23 +196,28 @@ class Dumb:
         return asked is None
 
 
-def combinations(over, processes, states, facts):
-    """All values that a property is judged of: facts come first, and a set of processes last."""
-    if isinstance(over[0], AllStates):
-        yield (tuple(states),)
+def combinations(over, processes, states, facts, sent):
+    """All values that a property is judged of, each after the places that they were taken from."""
+    if not over:
+        yield (), ()
         return
-    some_facts = permutations(facts, sum(isinstance(q, AnyFact) for q in over))
-    some_states = permutations(states, sum(isinstance(q, AnyState) for q in over))
-    for values in product(some_facts, some_states):
-        bound = [*values[0], *values[1]]
-        if not bound or not all(
-            isinstance(f, q.kind) for f, q in zip(values[0], over, strict=False)
-        ):
-            continue
-        if isinstance(over[-1], AllWhere):
+    *first, last = over
+    among = {AnyState: states, AllStates: states, AnyFact: facts, AllFacts: facts}.get(
+        type(last), sent
+    )
+    there = [
+        ((type(last), place), value)
+        for place, value in enumerate(among)
+        if isinstance(value.message if among is sent else value, getattr(last, "kind", object))
+    ]
+    for chosen, values in combinations(first, processes, states, facts, sent):
+        if isinstance(last, AllWhere):
             pairs = zip(processes, states, strict=True)
-            bound.append(frozenset(p for p, s in pairs if over[-1].relation(bound[-1], s)))
-        yield tuple(bound)
+            yield chosen, (*values, frozenset(p for p, s in pairs if last.relation(values[-1], s)))
+        elif isinstance(last, AllStates | AllFacts | AllMessages):
+            yield chosen, (*values, tuple(value for _, value in there))
+        elif not isinstance(last, AnyStep):
+            yield from (((*chosen, at), (*values, v)) for at, v in there if at not in chosen)
 
 
 # --- What a channel does --------------------------------------------------------------------------

@@ -13,20 +13,76 @@ struct step {
     uint32_t cause;
 };
 
-/* A step leads from one state to that in `row`. One that moves nothing leads to the same level. */
-static uint32_t meet(struct graph *g, uint32_t from, uint32_t cause)
+static const uint32_t *leaves_of(struct graph *g, word state)
 {
-    uint32_t state = number_row(&g->states, g->row), depth = g->depths[from] + (cause & MOVES_ONE);
-    if (g->first) {
-        g->after[g->edges] = state;
-        g->cause[g->edges++] = cause >> FLAGS;
-    }
-    if (g->depths[state] <= depth || (g->again && g->depths[state] != NEVER))
+    return g->states.rows + state * g->states.width;
+}
+
+static word part_of(struct graph *g, word leaf, word part)
+{
+    return g->parts[leaf * (LINES + g->processes) + part];
+}
+
+static word ask_for(struct graph *g, word what, word left, word right)
+{
+    g->question = (struct question){what, left, right};
+    return MISS;
+}
+
+/* --- The successors of one state -------------------------------------------------------------- */
+
+/* Write what a step of `p` that reads from `q` leads to, and its cause; MISS if Python is asked. */
+static word step_to(struct graph *g, const uint32_t *from, word p, word q, word line,
+                    const struct step *step, uint32_t *to)
+{
+    word n = g->processes, leaf = from[q], facts = from[n];
+    if (step->line != line && (leaf = map_find(g->leaves, join(from[q], step->line))) == MISS)
+        return ask_for(g, ASK_LEAF, from[q], step->line);
+    if (step->facts && (facts = map_find(g->unions, join(from[n], step->facts))) == MISS)
+        return ask_for(g, ASK_FACTS, from[n], step->facts);
+    memcpy(to, from, (size_t)n * sizeof *from);
+    to[q] = (uint32_t)leaf;
+    to[p] = step->leaf;
+    to[n] = (uint32_t)facts;
+    to[n + 1] = step->cause | (step->cause & MUST && facts != from[n] ? GOES_ON : 0);
+    __builtin_prefetch(first_place_of(&g->states, to));
+    return 0;
+}
+
+/* Set `next` to all successors of a state; how many there are, or MISS if Python is asked. */
+static word successors(struct graph *g, const uint32_t *from)
+{
+    word n = g->processes, count = 0;
+    for (word p = 0; p < n; p++)
+        for (word q = 0; q < n; q++) {
+            word line = part_of(g, from[q], LINES + p);
+            if (p != q && !line)
+                continue;
+            word row = map_find(g->steps, join(from[p], line));
+            if (row == MISS)
+                return ask_for(g, ASK_ROW, from[p], line);
+            if (count + low(row) > g->most)
+                return ask_for(g, ASK_ROOM, count + low(row), 0);
+            const struct step *step = (struct step *)g->written + high(row);
+            for (word i = 0; i < low(row); i++)
+                if (step_to(g, from, p, q, line, step + i, g->next + count++ * (n + 2)) == MISS)
+                    return MISS;
+        }
+    return count;
+}
+
+/* --- Breadth first ---------------------------------------------------------------------------- */
+
+/* The number of the state that a step leads to. One that moves nothing leads to the same level. */
+static uint32_t meet(struct graph *g, uint32_t from, const uint32_t *to, uint32_t cause)
+{
+    uint32_t state = number_row(&g->states, to), depth = g->depths[from] + (cause & MOVES_ONE);
+    if (g->depths[state] <= depth || (g->lost != MISS && g->depths[state] != NEVER))
         return state;
     g->depths[state] = depth;
     g->before[state] = from;
     g->by[state] = cause >> FLAGS;
-    if (cause & MOVES_ONE && !g->again)
+    if (cause & MOVES_ONE && g->lost == MISS)
         g->later[g->put_off++] = state;
     else
         g->queue[g->placed++] = state;
@@ -53,88 +109,84 @@ static void next_level(struct graph *g)
     g->put_off = 0;
 }
 
-static bool ask_for(struct graph *g, word what, word left, word right)
+/* Meet so many states of `next`. One more edge leads from the state to itself: nothing happens. */
+static void meet_all(struct graph *g, uint32_t state, word count)
 {
-    g->question = (struct question){what, left, right};
-    return false;
-}
-
-/* Set `row` to the leaves and facts after a step; false if Python must be asked. */
-static bool step_to(struct graph *g, const uint32_t *from, word line, const struct step *step)
-{
-    word n = g->processes, p = g->process, q = g->source, leaf = from[q], facts = from[n];
-    if (step->line != line && (leaf = map_find(g->leaves, join(from[q], step->line))) == MISS)
-        return ask_for(g, ASK_LEAF, from[q], step->line);
-    if (step->facts && (facts = map_find(g->unions, join(from[n], step->facts))) == MISS)
-        return ask_for(g, ASK_FACTS, from[n], step->facts);
-    memcpy(g->row, from, (size_t)(n + 1) * sizeof *from);
-    g->row[q] = (uint32_t)leaf;
-    g->row[p] = step->leaf;
-    g->row[n] = (uint32_t)facts;
-    return true;
-}
-
-/* Take the steps of one process for one line to it; false if Python must be asked first. */
-static bool expand_line(struct graph *g, uint32_t state)
-{
-    word n = g->processes, p = g->process, q = g->source;
-    const uint32_t *from = g->states.rows + state * g->states.width;
-    word line = p == q ? 0 : g->lines[from[q] * n + p];
-    if (p != q && !line)
-        return true;
-    word row = map_find(g->steps, join(from[p], line));
-    if (row == MISS)
-        return ask_for(g, ASK_ROW, from[p], line);
-    if (g->states.count + low(row) >= g->states.room)
-        return ask_for(g, ASK_ROOM, STATES, 0);
-    if (g->first && g->edges + low(row) >= g->edge_room)
-        return ask_for(g, ASK_ROOM, EDGES, 0);
-    for (; g->taken < low(row); g->taken++) {
-        const struct step *step = (struct step *)g->written + high(row) + g->taken;
-        if (!step_to(g, from, line, step))
-            return false;
-        bool records = g->row[n] != from[n];
-        uint32_t after = meet(g, state, step->cause);
-        g->goes_on |= step->cause & GOES_ON || (step->cause & MUST && records);
-        word *counts = &g->counts[2 * (step->cause >> FLAGS)];
-        counts[0] += !g->again;
-        counts[1] += !g->again && after != state;
+    word width = g->processes + 2, edge = g->first ? g->first[g->expanded] : 0, goes_on = 0;
+    for (word i = 0; i < count; i++) { /* so that the processor waits for all of them at once */
+        word known = max(*first_place_of(&g->states, g->next + i * width), 1) - 1;
+        __builtin_prefetch(leaves_of(g, known));
+        __builtin_prefetch(&g->depths[known]);
     }
-    g->taken = 0;
-    return true;
+    for (word i = 0; i <= count; i++) {
+        const uint32_t *to = g->next + i * width;
+        uint32_t cause = i < count ? to[width - 1] : 0;
+        uint32_t after = i < count ? meet(g, state, to, cause) : state;
+        goes_on |= cause & GOES_ON;
+        if (i < count && g->lost == MISS) {
+            g->counts[2 * (cause >> FLAGS)]++;
+            g->counts[2 * (cause >> FLAGS) + 1] += after != state;
+        }
+        if (g->first) {
+            g->after[edge + i] = after;
+            g->cause[edge + i] = cause >> FLAGS;
+            g->first[g->expanded + 1] = (uint32_t)(edge + i + 1);
+        }
+    }
+    if (!goes_on)
+        g->ends[g->ended++] = state;
 }
 
-/* One more edge leads to where all is lost that `without` leaves out. There is room for it. */
-static void lose_all(struct graph *g, uint32_t state)
+/* Let the last edge of one more state lead to where all is lost that may be. */
+static void lose_all(struct graph *g)
 {
-    const uint32_t *from = g->states.rows + state * g->states.width;
+    uint32_t state = g->queue[g->lost];
     for (word p = 0; p < g->processes; p++)
-        g->row[p] = g->without[from[p]];
-    g->row[g->processes] = from[g->processes];
-    meet(g, state, 0);
+        g->next[p] = (uint32_t)part_of(g, leaves_of(g, state)[p], WITHOUT);
+    g->next[g->processes] = leaves_of(g, state)[g->processes];
+    uint32_t after = meet(g, state, g->next, 0);
+    g->after[g->first[++g->lost] - 1] = after;
 }
 
 /* Expand the states in the queue up to `end`; false if Python must answer `question` first. */
 API bool expand_states(struct graph *g, word end)
 {
-    word n = g->processes;
-    while (g->expanded < min(g->placed, end)) {
-        uint32_t state = g->queue[g->expanded];
-        if (g->first && !g->process && !g->source && !g->taken)
-            g->first[g->expanded] = (uint32_t)g->edges;
-        for (; g->process < n; g->process++) {
-            for (; g->source < n; g->source++)
-                if (!expand_line(g, state))
-                    return false;
-            g->source = 0;
+    for (;;) {
+        bool loses = g->lost != MISS && g->lost < g->expanded;
+        if (!loses && g->expanded >= min(g->placed, end))
+            return true;
+        word count = loses ? 0 : successors(g, leaves_of(g, g->queue[g->expanded]));
+        if (count == MISS)
+            return false;
+        if (g->states.count + count + 1 >= g->states.room ||
+            (g->first && g->first[g->expanded] + count >= g->edge_room))
+            return ask_for(g, ASK_ROOM, count, 0) != MISS;
+        if (loses) {
+            lose_all(g);
+            continue;
         }
-        if (!g->goes_on)
-            g->ends[g->ended++] = state;
-        if (g->again)
-            lose_all(g, state);
-        g->process = g->goes_on = 0;
+        meet_all(g, g->queue[g->expanded], count);
         if (++g->expanded == g->placed)
             next_level(g);
     }
-    return true;
+}
+
+/* Set the `distances` that are MISS: the fewest allowed edges from the `count` states in `queue`.
+
+   The edges from a state are a list: its `last` one, plus one, and the `earlier` one of each. */
+API void find_distances(word edges, const uint32_t *source, const uint32_t *target,
+                        const bool *allowed, uint32_t *last, uint32_t *earlier, word *distances,
+                        uint32_t *queue, word count)
+{
+    for (word edge = 0; edge < edges; edge++)
+        if (allowed[edge]) {
+            earlier[edge] = last[source[edge]];
+            last[source[edge]] = (uint32_t)edge + 1;
+        }
+    for (word i = 0; i < count; i++)
+        for (word edge = last[queue[i]]; edge; edge = earlier[edge - 1])
+            if (distances[target[edge - 1]] == MISS) {
+                distances[target[edge - 1]] = distances[queue[i]] + 1;
+                queue[count++] = target[edge - 1];
+            }
 }

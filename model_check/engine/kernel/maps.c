@@ -144,20 +144,23 @@ API void index_pairs(struct pairs *pairs, word first)
 
 /* --- Numbered rows ---------------------------------------------------------------------------- */
 
+/* Where the search for a row begins in the index. */
+static uint32_t *first_place_of(struct numbered *all, const uint32_t *row)
+{
+    uint64_t h = 0;
+    for (word i = 0; i < all->width; i++)
+        h = h * 4417276706812531889 + row[i];
+    return &all->index[mix((word)h) & all->mask];
+}
+
 /* The place in the index where a row is, or where it belongs. */
 static uint32_t *place_of_row(struct numbered *all, const uint32_t *row)
 {
-    word h = 0, width = all->width;
-    for (word i = 0; i < width; i++)
-        h = times(h ^ row[i], 4417276706812531889);
-    for (h = mix(h);; h++) {
-        uint32_t *place = &all->index[h & all->mask];
-        word i = 0;
-        while (*place && i < width && all->rows[(*place - 1) * width + i] == row[i])
-            i++;
-        if (!*place || i == width)
-            return place;
-    }
+    uint32_t *place = first_place_of(all, row);
+    size_t size = (size_t)all->width * sizeof *row;
+    while (*place && memcmp(all->rows + (*place - 1) * all->width, row, size))
+        place = place == all->index + all->mask ? all->index : place + 1;
+    return place;
 }
 
 /* The number of a row; a new one is given the next, for which there must be room. */

@@ -1,0 +1,182 @@
+"""A step may have several outcomes, or none: in every search, run and file."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from examples.payment import Payment
+from model_check import (
+    AnyState,
+    Channel,
+    Limits,
+    Model,
+    ModelError,
+    Outcome,
+    Property,
+    Reductions,
+    check,
+    rerun,
+    small,
+)
+from model_check.engine.reductions import NONE
+from model_check.search.checkpoint import Checkpoints
+from model_check.search.path import Path
+from model_check.search.trace_text import title_of
+from model_check.search.walks import simulate
+from tests.support.dumb_search import Dumb
+from tests.support.little_memory import LIMITS, have_little_memory
+
+
+class Dice(Model):
+    """The first process asks; each other one throws a die, and tells what it shows."""
+
+    processes = (0, 1, 2)
+
+    def __init__(self, never="nothing"):
+        self.never = never
+
+    def initial_states(self):
+        return [(frozenset(), None, None)]
+
+    def actions(self, process, state):
+        return ["ask"] if process == 0 else []
+
+    def act(self, process, state, action):
+        return Outcome(state=state, sends=((1, "throw"), (2, "throw")))
+
+    def deliver(self, process, state, source, message):
+        if process == 0:
+            yield Outcome(state=state | {message})
+        elif state is None:
+            yield from (Outcome(state=eyes, sends=((0, eyes),)) for eyes in (1, 2, 3))
+
+    def interchangeable(self):
+        return [(1, 2)]
+
+    def properties(self):
+        return [Property(name="not", over=(AnyState(),), predicate=lambda s: s != self.never)]
+
+
+class Listed(Dice):
+    """The same with lists, as the dumb search needs them."""
+
+    def deliver(self, *step):
+        return [*super().deliver(*step)]
+
+
+def test_all_outcomes_are_explored():
+    found, dumb = check(Dice(), reductions=NONE), Dumb(Listed())
+    assert (found.states, found.transitions) == (len(dumb.nodes), dumb.transitions)
+    assert found.states == len(small.explore(Dice())[0])
+    reduced = check(Dice())
+    assert (reduced.holds, reduced.refuted) == (True, ())
+    assert reduced.states < found.states
+
+
+@pytest.mark.parametrize("reductions", [Reductions(), NONE], ids=str)
+def test_a_violation_may_need_the_last_outcome(reductions):
+    trace = check(Dice(never=frozenset({2, 3})), reductions=reductions).trace
+    assert sorted(step.alternative for step in trace.steps if step.process) == [2, 3]
+    assert "receives from P0: throw (outcome 3)" in str(trace)
+    assert simulate(trace.model, runs=99, depth=20, seed=1).trace.length == trace.length
+
+
+def test_outcomes_outlive_forgetting_and_checkpoints(monkeypatch, tmp_path):
+    wanted = check(Dice(), reductions=NONE)
+    saved = Checkpoints(directory=tmp_path)
+    assert check(Dice(), reductions=NONE, limits=Limits(states=9), checkpoints=saved).reason
+    resumed = check(Dice(), reductions=NONE, checkpoints=replace(saved, resume=True))
+    have_little_memory(monkeypatch)
+    forgetful = check(Dice(), reductions=NONE, limits=LIMITS)
+    assert "forgot what steps do" in forgetful.economy
+    for found in (resumed, forgetful):
+        assert (found.states, found.transitions) == (wanted.states, wanted.transitions)
+
+
+@pytest.mark.parametrize("hint", ["interchangeable", "is_obsolete"])
+def test_a_hint_must_be_true_of_every_outcome(hint):
+    class Loaded(Dice):
+        def deliver(self, process, state, source, message):
+            yield Outcome(state=state)
+            if process and state is None:
+                yield Outcome(state=process + 4 if hint == "interchangeable" else 6)
+
+        def is_obsolete(self, *_):
+            return hint == "is_obsolete"
+
+    found = check(Loaded(never=6))
+    assert (found.result, len(found.refuted)) == ("violated", 1)
+
+
+def test_a_saved_run_takes_the_same_outcomes():
+    model = Payment()
+    model.remembers = False
+    steps = [title_of(model, step) for step in check(model).trace.steps]
+    flags = "--model examples/payment.py:Payment --set remembers=False"
+    assert rerun(flags, steps) == {"paid_once"}
+    assert Payment.remembers, "a setting changes no class that the program has"
+    assert not rerun(flags, [step.replace("outcome 2", "outcome 1") for step in steps])
+
+
+@pytest.mark.parametrize("in_order", [False, True])
+def test_a_message_without_an_outcome_waits(in_order):
+    class Picky(Model):
+        """The second process takes 2 before 1."""
+
+        processes = (0, 1)
+
+        def channel(self, source, target):
+            return Channel(in_order=in_order, loses=False, repeats=False)
+
+        def initial_states(self):
+            return [("sends", 2)]
+
+        def actions(self, process, state):
+            return ["send"] if state == "sends" else []
+
+        def act(self, process, state, action):
+            return Outcome(state="done", sends=((1, 1), (1, 2)))
+
+        def deliver(self, process, wanted, source, message):
+            return [Outcome(state=wanted - 1)] if message == wanted else []
+
+        def may_end(self, states):
+            return states == ("done", 0)
+
+    assert check(Picky()).result == ("violated" if in_order else "exhausted")
+    path = Path(Picky())
+    path.take(path.choices()[0].step)
+    assert [step.message for step, _ in path.choices()] == ([] if in_order else [2])
+    assert ("no_deadlock" in path.clashes) == in_order
+
+
+def test_a_run_that_sends_again_and_again_does_not_end():
+    class Stubborn(Dice):
+        def deliver(self, *_):
+            return []
+
+        def may_end(self, states):
+            return False
+
+    assert check(Stubborn()).result == "exhausted"
+    assert simulate(Stubborn(), runs=1, depth=5, seed=1).trace is None
+
+
+@pytest.mark.parametrize(
+    ("returned", "complaint"),
+    [
+        (lambda: [Outcome(state=1), 2], "must return an Outcome, not 2"),
+        (tuple, r"must return an Outcome, not \(\)"),
+        (lambda: [Outcome(state=n) for n in range(20_000)], "more than 16384"),
+    ],
+)
+@pytest.mark.parametrize("method", ["act", "deliver"])
+def test_what_is_no_outcome_or_too_many_is_refused(method, returned, complaint):
+    with pytest.raises(ModelError, match=complaint):
+        check(
+            type(
+                "Wrong", (Listed,), {method: lambda *_: returned(), "interchangeable": lambda _: []}
+            )()
+        )

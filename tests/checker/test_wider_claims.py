@@ -1,0 +1,141 @@
+"""Claims about messages under way, about all facts, and that one model refines another."""
+
+from __future__ import annotations
+
+import pytest
+
+from examples.filter_lock import Filter
+from examples.payment import Payment
+from examples.register import Chain, Register
+from examples.timed_lock import Fischer
+from examples.token_ring import TokenRing
+from model_check import (
+    AllFacts,
+    AllMessages,
+    AllStates,
+    AnyMessage,
+    AnyState,
+    Limits,
+    ModelError,
+    Outcome,
+    Property,
+    Refines,
+    Sent,
+    check,
+)
+from model_check.cli.command_line import main
+from model_check.search.walks import simulate
+from tests.support.dumb_search import Dumb
+
+
+def changed(model, *claims, **attributes):
+    """The model with other attributes, and perhaps other claims."""
+    vars(model).update(attributes, **({"properties": lambda: claims} if claims else {}))
+    return model
+
+
+@pytest.mark.parametrize(
+    ("model", "claim"),
+    [
+        (TokenRing(), None),
+        (TokenRing(loses=True), "one_token"),
+        (Payment(), None),
+        (changed(Payment(), remembers=False), "paid_once"),
+        (Chain(), None),
+        (changed(Chain(), in_order=False), "one_register"),
+        (Filter(2), None),
+        (Fischer(), None),
+        (changed(Fischer(), waits=1), "one_inside"),
+    ],
+    ids=lambda value: getattr(value, "name", value),
+)
+def test_examples_are_as_a_dumb_search_finds_them(model, claim):
+    found, dumb = check(model), Dumb(model)
+    walked = simulate(model, runs=99 if claim else 5, depth=40, seed=1).trace
+    assert [*dumb.wrong] == [claim] * bool(claim)
+    if claim:
+        assert (found.trace.clash.property.name, found.depth) == (claim, dumb.wrong[claim])
+        assert walked.clash.property.name == claim
+    else:
+        assert (found.holds, walked) == (True, None)
+        assert (found.states, found.transitions) == (len(dumb.nodes), dumb.transitions)
+
+
+def test_a_counterexample_says_what_was_lost():
+    values = check(TokenRing(loses=True)).trace.clash.values
+    assert (values["under_way"], values["lost on the way"]) == ((), (Sent(0, 1, "token"),))
+
+
+@pytest.mark.parametrize("in_order", [True, False])
+def test_messages_stand_as_they_will_arrive_or_else_sorted(in_order):
+    class Down(Chain):
+        def act(self, replica, version, action):
+            return Outcome(state=9, sends=((2, 7), (1, 3), (1, 1), (1, 3)))
+
+    claim = Property(name="few", over=(AllMessages(),), predicate=lambda sent: len(sent) < 4)
+    model = changed(Down(), claim, in_order=in_order)
+    line = [Sent(0, 1, message) for message in ((3, 1, 3) if in_order else (1, 3, 3))]
+    for trace in (check(model).trace, simulate(model, runs=9, depth=1, seed=1).trace):
+        assert trace.clash.values == {"sent": (*line, Sent(0, 2, 7))}
+    twice = Property(
+        name="once", over=(AnyMessage(), AnyMessage(int)), predicate=lambda a, b: a != b
+    )
+    assert check(changed(model, twice)).trace.length == 1
+
+
+def refining(mapping, model=None, **more):
+    return changed(Chain(), Refines(name="r", model=model or Register(), mapping=mapping, **more))
+
+
+def test_the_simpler_model_must_begin_alike():
+    trace = check(refining(lambda states: (states[-1] + 1,))).trace
+    assert (trace.steps, trace.clash.values) == ((), {"before": None, "after": (1,)})
+
+
+def test_a_mapping_may_read_history():
+    def mapping(states, charges):
+        return (2 * len(charges),)
+
+    over = AllStates(), AllFacts()
+    assert (
+        check(
+            changed(Payment(), Refines(name="r", model=Register(), mapping=mapping, over=over))
+        ).depth
+        == 1
+    )
+    once = Refines(name="r", model=Register(), mapping=lambda _, facts: (len(facts),), over=over)
+    assert check(changed(Payment(), once)).holds
+
+
+def test_a_model_without_an_end_is_refuted_all_the_same():
+    model = changed(
+        refining(lambda states: states[-1:]),
+        in_order=False,
+        actions=lambda p, _: ["write"] * (p == 0),
+    )
+    assert check(model, limits=Limits(states=100_000)).result == "violated"
+
+
+@pytest.mark.parametrize(
+    ("model", "complaint"),
+    [
+        (lambda: refining(lambda states: states[-1]), "a tuple with one state for each process"),
+        (lambda: refining(lambda states: ([],)), "not hashable"),
+        (lambda: refining(lambda states: states[9]), "the mapping of r raised IndexError"),
+        (lambda: refining(lambda: 1), "the mapping of r must take as many values"),
+        (lambda: refining(lambda states: states, Chain()), "a step of Chain sends a message"),
+        (lambda: refining(tuple, over=(AnyState(),)), "a mapping is over"),
+        (lambda: refining(tuple, Register), "give an instance"),
+    ],
+)
+def test_a_mistake_in_a_refinement_is_told(model, complaint):
+    with pytest.raises(ModelError, match=complaint):
+        check(model())
+
+
+def test_a_run_says_what_it_does_without(capsys):
+    flags = ["--model", "examples/payment.py:Payment"]
+    assert main(flags) == 0
+    assert "one worker, no checkpoints" in capsys.readouterr().out
+    with pytest.warns(UserWarning, match="of all facts: one worker"):
+        assert main([*flags, "--quiet", "--workers", "2"]) == 0
