@@ -27,29 +27,18 @@ class Entries(Sequence[T_co], Generic[T_co]):
 
     __slots__ = ("_chunks", "_length", "_skipped", "_tail")
 
-    def __init__(self, items: Iterable[T_co] = ()) -> None:
-        """The sequence of these items."""
-        chunks, tail = _cut(tuple(items))
-        self._become(chunks, tail, 0)
-
-    def _become(
-        self, chunks: tuple[tuple[T_co, ...], ...], tail: tuple[T_co, ...], skipped: int
+    def __init__(
+        self,
+        items: Iterable[T_co] = (),
+        chunks: tuple[tuple[T_co, ...], ...] = (),
+        skipped: int = 0,
     ) -> None:
-        self._chunks = chunks
-        self._tail = tail
-        self._skipped = skipped
-        self._length = len(chunks) * CHUNK + len(tail) - skipped
-
-    @classmethod
-    def _of(
-        cls, chunks: tuple[tuple[T_co, ...], ...], tail: tuple[T_co, ...], skipped: int
-    ) -> Entries[T_co]:
-        made: Entries[T_co] = cls.__new__(cls)
-        made._become(chunks, tail, skipped)
-        return made
-
-    def _chunk(self, number: int) -> tuple[T_co, ...]:
-        return self._chunks[number] if number < len(self._chunks) else self._tail
+        """The sequence of these items, after those of some ``chunks`` from ``skipped`` on."""
+        tail = tuple(items)
+        if end := len(tail) - len(tail) % CHUNK:
+            chunks += tuple(tail[at : at + CHUNK] for at in range(0, end, CHUNK))
+        self._chunks, self._tail, self._skipped = chunks, tail[end:], skipped
+        self._length = len(chunks) * CHUNK + len(tail) - end - skipped
 
     def __len__(self) -> int:
         """How many items there are."""
@@ -72,27 +61,23 @@ class Entries(Sequence[T_co], Generic[T_co]):
         if not 0 <= position < self._length:
             raise IndexError(f"no item {at} of {self._length}")
         chunk, place = divmod(self._skipped + position, CHUNK)
-        return self._chunk(chunk)[place]
+        return self._chunks[chunk][place]
 
     def _between(self, start: int, stop: int) -> Entries[T_co]:
         if stop - start == self._length:
             return self
         if start >= stop:
-            return self._of((), (), 0)
+            return Entries()
         first, skipped = divmod(self._skipped + start, CHUNK)
         last, end = divmod(self._skipped + stop, CHUNK)
-        tail = self._chunk(last)[:end]
+        tail = (self._chunks[last] if last < len(self._chunks) else self._tail)[:end]
         if first == last:
-            return self._of((), tail[skipped:], 0)
-        return self._of(self._chunks[first:last], tail, skipped)
+            return Entries(tail[skipped:])
+        return Entries(tail, self._chunks[first:last], skipped)
 
     def __add__(self, items: tuple[T_co, ...]) -> Entries[T_co]:
         """The sequence with more items after its last one."""
-        tail = self._tail + items
-        if len(tail) < CHUNK:
-            return self._of(self._chunks, tail, self._skipped)
-        chunks, tail = _cut(tail)
-        return self._of(self._chunks + chunks, tail, self._skipped)
+        return Entries(self._tail + items, self._chunks, self._skipped)
 
     def __iter__(self) -> Iterator[T_co]:
         """All items in order."""
@@ -137,9 +122,3 @@ def in_common(
     if one[:end] == other[:end]:
         return start + end
     return start + next(i for i, (x, y) in enumerate(zip(one, other, strict=False)) if x != y)
-
-
-def _cut(items: tuple[T_co, ...]) -> tuple[tuple[tuple[T_co, ...], ...], tuple[T_co, ...]]:
-    """The items in chunks, and those that are left over."""
-    end = len(items) - len(items) % CHUNK
-    return tuple(items[at : at + CHUNK] for at in range(0, end, CHUNK)), items[end:]
