@@ -39,11 +39,10 @@ class Disk:
     """If there is one, some files cannot be synchronised, and it is called then."""
     _looked_at: set[Stored] = field(default_factory=set)
 
-    def use(self, call: Callable[[], object]) -> None:
+    def while_full(self, call: Callable[[], object]) -> None:
         """Run something on this machine."""
-        if self.is_full:
-            self.room = self.random.randint(0, self.frees)
-        if self.is_full and not self.room:
+        self.room = self.random.randint(0, self.frees)
+        if not self.room:
             with no_room():
                 call()
         else:

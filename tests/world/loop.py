@@ -8,9 +8,11 @@ but takes a while.
 from __future__ import annotations
 
 import asyncio
-import heapq
+import math
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
+from functools import partial
+from heapq import heappop, heappush
 from itertools import count
 from random import Random
 from typing import TYPE_CHECKING
@@ -34,7 +36,8 @@ class Machine:
         self.is_dead = False
         self.slept_s = 0.0
         """So much later is whatever waits for a clock that stands still meanwhile."""
-        self._held: list[asyncio.Handle] | None = None
+        self.postponed: list[Call] | None = None
+        """What is due while it is paused."""
 
     def begin(self, call: Callable[[], object]) -> None:
         """Call on this machine."""
@@ -45,12 +48,6 @@ class Machine:
 
         copy_context().run(on_it)
 
-    def may_run(self, handle: asyncio.Handle) -> bool:
-        """Now? If the machine is paused, its turn comes when that is over."""
-        if self._held is not None:
-            self._held.append(handle)
-        return self._held is None and not self.is_dead
-
     def abort(self, reason: str) -> None:
         """The system ends the process, which no program should let happen."""
         self.is_dead = True
@@ -58,11 +55,11 @@ class Machine:
 
     def pause(self) -> None:
         """Do nothing until ``resume``; time goes on."""
-        self._held = []
+        self.postponed = []
 
     def resume(self) -> None:
         """Do what was due."""
-        held, self._held = self._held or [], None
+        held, self.postponed = self.postponed or [], None
         self.loop.ready(held)
 
 
@@ -70,34 +67,25 @@ HERE: ContextVar[Machine | None] = ContextVar("HERE", default=None)
 """The machine of a call; ``None`` for the clients, which have no troubles of their own."""
 
 
-class _Call(asyncio.Handle):
-    _context: Context
+class Call:
+    """What the loop will do: an ``asyncio.Handle`` with no more than this world needs."""
 
-    def _run(self) -> None:
-        machine = self._context.get(HERE)
-        if machine is None:
-            super()._run()
-        elif machine.may_run(self):
-            machine.disk.use(super()._run)
+    __slots__ = ("arguments", "context", "function", "machine", "slept_s", "when")
 
+    def __init__(self, function: Callable, arguments: tuple, context: Context) -> None:
+        self.function: Callable | None = function
+        self.arguments = arguments
+        self.context = context
+        self.machine = context.get(HERE)
+        self.slept_s = math.inf
+        """For a timer: how long its machine had slept. It is as much later as that sleeps more."""
 
-class Timer(_Call, asyncio.TimerHandle):
-    """A call at its time, and as much later as its machine has slept since it was asked for."""
+    def cancel(self) -> None:
+        """Do not call."""
+        self.function = None
 
-    def __init__(self, *args: object, context: Context) -> None:
-        super().__init__(*args, context)
-        machine = context.get(HERE)
-        self.slept_s = machine.slept_s if machine else 0.0
-
-    def _run(self) -> None:
-        machine = self._context.get(HERE)
-        late_s = machine.slept_s - self.slept_s if machine else 0.0
-        if late_s > 0:
-            self.slept_s += late_s
-            self._when += late_s
-            self._loop.add(self)
-        else:
-            super()._run()
+    def cancelled(self) -> bool:
+        return self.function is None
 
 
 class Loop(asyncio.SelectorEventLoop):
@@ -107,7 +95,7 @@ class Loop(asyncio.SelectorEventLoop):
         super().__init__()
         self.now = 1000.0
         self.random = random
-        self._timers: list[tuple[float, int, Timer]] = []
+        self._timers: list[tuple[float, int, Call]] = []
         """Of those at one time, the first that was asked for comes first."""
         self._numbers = count()
         self.set_exception_handler(self._wrong)
@@ -120,44 +108,74 @@ class Loop(asyncio.SelectorEventLoop):
         if not isinstance(context.get("exception"), StorageError | None):
             self.errors.append(f"{context['message']}: {context['exception']!r}")
 
+    def call_soon_threadsafe(self, callback, *args, context=None) -> Call:
+        """There are no threads."""
+        return self.call_soon(callback, *args, context=context)
+
     def time(self) -> float:
         """The time of this world, in seconds."""
         return self.now
 
-    def ready(self, handles: list[asyncio.Handle]) -> None:
+    def ready(self, handles: list[Call]) -> None:
         """Run these in the next turn."""
         self._ready.extend(handles)
 
-    def call_soon(self, callback, *args, context=None) -> asyncio.Handle:
+    def call_soon(self, callback, *args, context=None) -> Call:
         """In the next turn."""
-        handle = _Call(callback, args, self, context or copy_context())
-        self._ready.append(handle)
-        return handle
+        call = Call(callback, args, context or copy_context())
+        self._ready.append(call)
+        return call
 
-    def call_at(self, when, callback, *args, context=None) -> asyncio.TimerHandle:
+    def call_later(self, delay, callback, *args, context=None) -> Call:
+        """When so much time has passed on its machine."""
+        call = Call(callback, args, context or copy_context())
+        if call.machine is not None:
+            call.slept_s, call.when = call.machine.slept_s, self.now + delay
+        heappush(self._timers, (self.now + delay, next(self._numbers), call))
+        return call
+
+    def call_at(self, when, callback, *args, context=None) -> Call:
         """When it is time."""
-        timer = Timer(when, callback, args, self, context=context or copy_context())
-        self.add(timer)
-        return timer
+        return self.call_later(when - self.now, callback, *args, context=context)
 
-    def add(self, timer: Timer) -> None:
-        """Run it when it is time."""
-        heapq.heappush(self._timers, (timer.when(), next(self._numbers), timer))
+    def arrive_at(self, when: float, callback: Callable[[], None], context: Context) -> Call:
+        """When it is time in the world: a machine that wakes up takes at once what has come."""
+        call = Call(callback, (), context)
+        heappush(self._timers, (when, next(self._numbers), call))
+        return call
 
     def _run_once(self) -> None:
-        """Do all that is due; if nothing is, go on to what comes next."""
+        """Do one thing after the other; if nothing is due, go on to what comes next."""
         ready, timers = self._ready, self._timers
-        while timers and timers[0][2]._cancelled:
-            heapq.heappop(timers)
-        if not ready:
-            assert timers, "nothing will ever happen again"
-            self.now = max(self.now, timers[0][0])
-        while timers and timers[0][0] <= self.now:
-            ready.append(heapq.heappop(timers)[2])
-        for _ in range(len(ready)):
-            handle = ready.popleft()
-            if not handle._cancelled:
-                handle._run()
+        while not self._stopping:
+            if not ready:
+                assert timers, "nothing will ever happen again"
+                self.now = max(self.now, timers[0][0])
+            while timers and timers[0][0] <= self.now:
+                ready.append(heappop(timers)[2])
+            for _ in range(len(ready)):
+                call = ready.popleft()
+                if call.function is not None:
+                    self._do(call)
+
+    def _do(self, call: Call) -> None:
+        machine = call.machine
+        try:
+            if machine is None:
+                call.context.run(call.function, *call.arguments)
+            elif machine.is_dead:
+                pass
+            elif machine.postponed is not None:
+                machine.postponed.append(call)
+            elif (late_s := machine.slept_s - call.slept_s) > 0:
+                call.slept_s, call.when = machine.slept_s, call.when + late_s
+                heappush(self._timers, (call.when, next(self._numbers), call))
+            elif machine.disk.is_full:
+                machine.disk.while_full(partial(call.context.run, call.function, *call.arguments))
+            else:
+                call.context.run(call.function, *call.arguments)
+        except Exception as error:
+            self._wrong(self, {"message": f"{call.function} has raised", "exception": error})
 
     def run_in_executor(self, executor, work, *args) -> asyncio.Future:
         """No thread: the work is done in one go, and nobody knows of it before a while is over."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
@@ -11,7 +10,7 @@ from random import Random
 from types import SimpleNamespace
 
 from tests.world.logs import Log
-from tests.world.loop import HERE, Loop, Machine
+from tests.world.loop import HERE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
 GIVES_UP_S = 10.0
@@ -105,7 +104,7 @@ class End(asyncio.Transport):
         self._context.run(HERE.set, machine)
         self._coming: deque[tuple[float, float, bytes | None]] = deque()
         """What is on its way here, each with the times when it was sent and when it is here."""
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer: Call | None = None
         self._on_its_way = 0
         """Bytes that the other end has not read yet."""
         self.hangs = False
@@ -119,7 +118,7 @@ class End(asyncio.Transport):
         if data and not self._is_closing:
             self._on_its_way += len(data)
             self.other._expect(bytes(data))
-            if self.get_write_buffer_size() > WINDOW and not self._is_held_up:
+            if self._on_its_way > 2 * WINDOW and not self._is_held_up:
                 self._is_held_up = True
                 self.protocol.pause_writing()
 
@@ -155,11 +154,17 @@ class End(asyncio.Transport):
 
     def _expect(self, data: bytes | None) -> None:
         """Something was sent to this end."""
-        now = self._loop.time()
-        way = name_of(self.other.machine), name_of(self.machine)
-        due = now + self._random.uniform(*LATENCY_S) + self._loop.slow_s.get(way, 0)
-        self._coming.append((now, max(due, self._coming[-1][1] if self._coming else 0), data))
-        self._look()
+        loop, coming = self._loop, self._coming
+        due = loop.now + LATENCY_S[0] + self._random.random() * (LATENCY_S[1] - LATENCY_S[0])
+        if loop.slow_s:
+            due += loop.slow_s.get(self._way, 0)
+        coming.append((loop.now, due, data))
+        if self._timer is None:
+            self._look()
+
+    @property
+    def _way(self) -> Way:
+        return name_of(self.other.machine), name_of(self.machine)
 
     def _look(self, at: float = 0) -> None:
         """Take what comes next when it is there."""
@@ -167,19 +172,19 @@ class End(asyncio.Transport):
             self._timer.cancel()
             self._timer = None
         if self._coming and not self._is_paused and not self._has_ended:
-            at = max(at, self._coming[0][1], self._loop.time())
-            self._timer = self._loop.call_at(at, self._arrive, context=self._context)
-            self._timer.slept_s = math.inf  # a machine that wakes up takes at once what has come
+            at = max(at, self._coming[0][1])
+            self._timer = self._loop.arrive_at(at, self._arrive, self._context)
 
     def _arrive(self) -> None:
         """Take it; while the way is cut, the system sends it again and again."""
-        now = self._loop.time()
-        way = name_of(self.other.machine), name_of(self.machine)
-        if self.hangs or self.other.hangs or way in self._loop.cut:
-            if now - self._coming[0][0] > GIVES_UP_S:
+        loop, self._timer = self._loop, None
+        if self._is_paused or self._has_ended:
+            return
+        if self.hangs or self.other.hangs or (loop.cut and self._way in loop.cut):
+            if loop.now - self._coming[0][0] > GIVES_UP_S:
                 self.break_off()
             else:
-                self._look(now + 0.2)
+                self._look(loop.now + 0.2)
             return
         _, _, data = self._coming.popleft()
         if data is None:
@@ -187,7 +192,8 @@ class End(asyncio.Transport):
             return
         self.other._was_read(len(data))
         self.protocol.data_received(data)
-        self._look()
+        if self._coming:
+            self._look()
 
     def _was_read(self, size: int) -> None:
         self._on_its_way -= size

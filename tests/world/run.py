@@ -18,6 +18,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from impl.cli.nodes import GC_THRESHOLDS
 from tests.world.claims import Claims
 from tests.world.clients import Clients
 from tests.world.disk import Disks
@@ -64,6 +65,9 @@ def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
     random.seed(seed)  # of the clients
     loop, root = NetworkLoop(Random(seed)), logging.getLogger()
     level = root.level
+    thresholds = gc.get_threshold()
+    gc.set_threshold(*GC_THRESHOLDS)  # as in a node
+    gc.freeze()
     root.addHandler(loop.log)
     root.setLevel(logging.INFO)
     with (
@@ -78,6 +82,8 @@ def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
         finally:
             loop.close()
             gc.collect()
+            gc.unfreeze()
+            gc.set_threshold(*thresholds)
             disks.close()
             root.removeHandler(loop.log)
             root.setLevel(level)

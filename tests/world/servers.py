@@ -46,7 +46,7 @@ class Clock(LoopClock):
 
     def now(self) -> float:
         """Seconds, which may be longer or shorter than those of others."""
-        looked, self._looked = self._looked, self._loop.time()
+        looked, self._looked = self._looked, self._loop.now
         self._passed += (self._looked - looked) * self._node.speed
         return self._passed
 
