@@ -18,8 +18,6 @@ from tests.world.loop import HERE
 
 TAKES_S = 0.001, 0.004
 """What is written and synchronised in one go."""
-BAD = 0.5
-"""The share of files on a bad part of the disk."""
 
 
 @dataclass(eq=False)
@@ -37,7 +35,9 @@ class Disk:
     """For so many pages there is room now."""
     on_failure: Callable[[], None] | None = None
     """If there is one, some files cannot be synchronised, and it is called then."""
-    _looked_at: set[Stored] = field(default_factory=set)
+    bad_share: float = 0.5
+    """Of files, those on a bad part of the disk."""
+    looked_at: set[Stored] = field(default_factory=set)
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run something on this machine."""
@@ -55,10 +55,10 @@ class Disk:
 
     def fails(self, stored: Stored) -> bool:
         """Does the synchronisation of a file fail? Never twice: then it is written elsewhere."""
-        if self.on_failure is None or stored in self._looked_at:
+        if self.on_failure is None or stored in self.looked_at:
             return False
-        self._looked_at.add(stored)
-        is_bad = self.random.random() < BAD
+        self.looked_at.add(stored)
+        is_bad = self.random.random() < self.bad_share
         if is_bad:
             self.on_failure()
         return is_bad

@@ -130,6 +130,7 @@ class Run:
         """Raises ``AssertionError``."""
         loop, nodes, clients = self._loop, self._nodes, self._clients
         plan = draw(self._chance, seconds, len(nodes), list(KINDS))
+        lasting = Random(self._chance.random())  # the same, whichever troubles are left out
         claims = Claims(loop)
         if self._chance.random() < CLAIMS and not FORGETTING & {trouble.kind for trouble in plan}:
             for node in nodes:
@@ -155,7 +156,7 @@ class Run:
         looking.cancel()
         for node in nodes:
             node.observe = None  # what follows may break the rules
-        await judge_telling(self._troubles, self._chance)
+        await judge_telling(self._troubles, lasting)
         for node in nodes:
             await node.stop()
         assert not self._loop.errors, self._loop.errors

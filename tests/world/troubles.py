@@ -218,8 +218,9 @@ async def bad_disk(troubles: Troubles, node: Node, random: Random) -> AsyncItera
 
     def heal() -> None:
         node.disk.on_failure = None
+        node.disk.looked_at.clear()
 
-    node.disk.on_failure = fail
+    node.disk.on_failure, node.disk.bad_share = fail, random.choice([0.5, 0.5, 1])
     troubles.loop.call_later(BAD_S, heal)
     yield f"for {BAD_S} s, {node} cannot synchronise some files, and may lose its power after that"
 
