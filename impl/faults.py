@@ -107,9 +107,10 @@ def of_addresses(member: Member) -> Iterator[Problem]:
     """Two processes have one number, or the others look for this one elsewhere."""
     peers, settings = member.peers, member.settings
     twins = {
-        each.peer: (str(peers.links[each.peer].address), each.place)
+        each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
         for each in peers.incoming
-        if each.is_twin and each.peer is not None
+        if each.is_twin and each.peer and each.offer
+        for host in each.transport.get_extra_info("peername", ("an unknown host",))[:1]
     }
     answers = {i: link.answer for i, link in peers.links.items() if link.answer is not None}
     for answer in answers.values():

@@ -86,6 +86,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """The index of a committed configuration, if the receiver is a member of it."""
     removed_at: int = 0
     """The index of the sender's snapshot, if that covers the receiver's removal."""
+    listens_at: str = ""
     looks_at: str = ""
     """Where the sender connects to the receiver."""
     is_twin: bool = False

@@ -451,8 +451,8 @@ class Peers:
     def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
         """What a peer is told before any message."""
         offer = self.marks.offer(peer) if self.marks else Offer()
-        place = str(self.links[peer].address)
-        return msgspec.structs.replace(offer, newest=self.newest, looks_at=place, is_twin=is_twin)
+        places = {"listens_at": str(self._listen), "looks_at": str(self.links[peer].address)}
+        return msgspec.structs.replace(offer, newest=self.newest, is_twin=is_twin, **places)
 
     def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
         """A connection takes the place of the peer's older one, unless a twin has opened it."""
