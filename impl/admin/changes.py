@@ -53,7 +53,7 @@ class _Change:
 
 
 @dataclass(eq=False)
-class Changes:
+class MembershipChanges:
     """Carries out changes of the membership at one node."""
 
     node: Node

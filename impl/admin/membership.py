@@ -23,7 +23,7 @@ from typing import Any
 
 import msgspec
 
-from impl.admin.changes import Changes, Refusal, must_be_done, soon
+from impl.admin.changes import MembershipChanges, Refusal, must_be_done, soon
 from impl.admin.exports import Exports
 from impl.admin.problems import Problems
 from impl.admin.status import Status
@@ -68,7 +68,9 @@ class Administration:
     remember: Callable[[Book], None] = lambda book: None
 
     def __post_init__(self) -> None:
-        self._changes = Changes(self.node, self.network, self.machine, self.own, self.returning)
+        self._changes = MembershipChanges(
+            self.node, self.network, self.machine, self.own, self.returning
+        )
         self._is_taking = False
         self._committed_at_start = self.node.server.commit_index
         self.machine.learned = self.learn

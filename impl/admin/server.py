@@ -127,7 +127,7 @@ class Server:
             sentinel=self._sentinel,
             interpreter=interpreter or Lanes(),
         )
-        self.metrics.observe(self, self.listener.asked)
+        self.metrics.observe(self, self.listener.commands)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """See ``Peers.report``. A new leader does not know its learners yet, the book does."""
@@ -345,7 +345,7 @@ class Server:
             "Memory": {"used_memory": resident_bytes()},
             "Stats": {
                 "total_connections_received": self.listener.admitted,
-                "total_commands_processed": sum(self.listener.asked.values()),
+                "total_commands_processed": sum(self.listener.commands.values()),
             },
             "Persistence": {"loading": 0, "aof_enabled": 1},
             "Replication": self._sentinel.replication(),

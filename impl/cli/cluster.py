@@ -14,7 +14,7 @@ import hiredis
 from impl.cli.connection import (
     FAILURES,
     Access,
-    Node,
+    Endpoint,
     Refused,
     Row,
     Unreachable,
@@ -37,9 +37,9 @@ def _ask(access: Access, *words: bytes | str) -> Any:
     return asyncio.run(ask_any(access, *words))
 
 
-def _tell(access: Access, *words: bytes | str, patience_s: float = 0.0) -> Any:
+def _tell(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
     """Ask for a change, once."""
-    return asyncio.run(ask_any(access, *words, changes=True, patience_s=patience_s))
+    return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
 
 
 # --- Looking ------------------------------------------------------------------------------------
@@ -92,7 +92,7 @@ async def _status_of_all(access: Access) -> list[Row]:
 
 async def _status_of(access: Access, address: Address) -> dict[str, Any] | str:
     try:
-        with contextlib.closing(await Node.open(access, address)) as node:
+        with contextlib.closing(await Endpoint.open(access, address)) as node:
             answer: dict[str, Any] = json.loads(await node.ask("RAFT", "STATUS"))
     except (Unreachable, hiredis.ReplyError) as error:
         return str(error)
@@ -145,7 +145,7 @@ def member_list(form: str, **options: Any) -> None:
 
 def _change(access: Access, words: Sequence[str], dry_run: bool, form: str) -> None:
     dry = ["DRYRUN"] if dry_run else []
-    answer = _tell(access, "RAFT", "MEMBER", *words, *dry, patience_s=CATCH_UP_S)
+    answer = _tell(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
     show([json.loads(answer)], form)
 
 
@@ -269,7 +269,7 @@ async def _watch(access: Access, prefix: str, after: str) -> None:
         causes: list[str] = []
         for address in access.endpoints:
             try:
-                with contextlib.closing(await Node.open(access, address)) as node:
+                with contextlib.closing(await Endpoint.open(access, address)) as node:
                     while True:
                         after = await _watch_once(node, prefix, after)
                         said, causes = "", []
@@ -285,13 +285,13 @@ async def _watch(access: Access, prefix: str, after: str) -> None:
         await asyncio.sleep(0.5)
 
 
-async def _watch_once(node: Node, prefix: str, after: str) -> str:
+async def _watch_once(node: Endpoint, prefix: str, after: str) -> str:
     """Wait for changes and print them; return the revision to go on after."""
     now = str(await node.ask("REVISION"))
     reply = await node.ask(
         *("XREAD", "COUNT", "1000", "BLOCK", str(WATCH_MS)),
         *("STREAMS", f"watch:{prefix}", after),
-        patience_s=WATCH_MS / 1000,
+        extra_s=WATCH_MS / 1000,
     )
     for _, entries in reply or ():
         for revision, fields in entries:
@@ -350,8 +350,10 @@ async def _compact(access: Access, member: dict[str, Any]) -> Row:
     try:
         if not member["client"]:
             raise Unreachable("it has not said where its clients connect")
-        with contextlib.closing(await Node.open(access, Address.parse(member["client"]))) as node:
-            answer = await node.ask("RAFT", "COMPACT", patience_s=CATCH_UP_S)
+        with contextlib.closing(
+            await Endpoint.open(access, Address.parse(member["client"]))
+        ) as node:
+            answer = await node.ask("RAFT", "COMPACT", extra_s=CATCH_UP_S)
     except (Unreachable, hiredis.ReplyError) as error:
         return {**row, "problem": str(error)}
     return {**row, "snapshot": json.loads(answer)["snapshot_index"], "problem": ""}

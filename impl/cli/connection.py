@@ -75,7 +75,7 @@ class Access:
     timeout_s: float = 5.0
 
 
-class Node:
+class Endpoint:
     """A connection to one node, for commands one after another."""
 
     def __init__(self, access: Access, connection: Connection) -> None:
@@ -83,7 +83,7 @@ class Node:
         self._connection = connection
 
     @classmethod
-    async def open(cls, access: Access, address: Address) -> Node:
+    async def open(cls, access: Access, address: Address) -> Endpoint:
         """Connect, authenticate, and see that a node answers.
 
         Raises ``Unreachable``, or ``hiredis.ReplyError`` if the node refuses.
@@ -107,23 +107,23 @@ class Node:
             raise
         return node
 
-    async def ask(self, *words: bytes | str, patience_s: float = 0.0) -> Any:
-        """Send one command and wait for its reply; ``patience_s`` beyond the usual timeout.
+    async def ask(self, *words: bytes | str, extra_s: float = 0.0) -> Any:
+        """Send one command and wait for its reply; ``extra_s`` beyond the usual timeout.
 
         Raises ``Unreachable`` if the connection fails, ``hiredis.ReplyError`` for an error reply.
         """
-        (reply,) = await self.ask_all([words], patience_s=patience_s)
+        (reply,) = await self.ask_all([words], extra_s=extra_s)
         if isinstance(reply, hiredis.ReplyError):
             raise reply
         return reply
 
     async def ask_all(
-        self, commands: Sequence[Sequence[Word]], *, patience_s: float = 0.0
+        self, commands: Sequence[Sequence[Word]], *, extra_s: float = 0.0
     ) -> list[Any]:
         """Send commands at once; their replies, errors too. Raises ``Unreachable``."""
         data = b"".join(encode([_bytes(word) for word in words]) for words in commands)
         try:
-            async with asyncio.timeout(self._access.timeout_s + patience_s):
+            async with asyncio.timeout(self._access.timeout_s + extra_s):
                 return await asyncio.gather(*self._connection.request(data, len(commands)))
         except ConnectionResetError:
             raise _NoAnswer("it closed the connection") from None
@@ -163,7 +163,7 @@ def why_unreachable(error: OSError) -> str:
 
 
 async def ask_any(
-    access: Access, *words: bytes | str, changes: bool = False, patience_s: float = 0.0
+    access: Access, *words: bytes | str, changes: bool = False, extra_s: float = 0.0
 ) -> Any:
     """Ask the endpoints in turn until one answers; follow it to the leader if it names one.
 
@@ -175,14 +175,14 @@ async def ask_any(
     while waiting:
         address = waiting.pop(0)
         try:
-            node = await Node.open(access, address)
+            node = await Endpoint.open(access, address)
         except Unreachable as error:
             causes.append(f"{address}: {error}")
             continue
         except hiredis.ReplyError as error:
             raise_refusal(str(error))
         try:
-            return await node.ask(*words, patience_s=patience_s)
+            return await node.ask(*words, extra_s=extra_s)
         except Unreachable as error:
             if changes:
                 text = f"{address}: {error}; whether it was done is not known"

@@ -45,11 +45,11 @@ class LocalCluster:
         directory: Path,
         cluster_id: str,
         ports: dict[int, Ports],
-        held: int,
+        locked: int,
         removed: frozenset[int] = frozenset(),
     ) -> None:
         self.directory = directory
-        self._held = held
+        self._lock = locked
         self.cluster_id = cluster_id
         self.ports = ports
         self.removed = removed
@@ -99,8 +99,8 @@ class LocalCluster:
         damaged.
         """
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        held = lock(directory / "lock")
-        sign(held)
+        locked = lock(directory / "lock")
+        sign(locked)
         file = directory / "cluster.json"
         if file.exists():
             cluster_id, ports, removed = _read(file)
@@ -108,12 +108,12 @@ class LocalCluster:
                 raise ValueError(
                     f"has a cluster of {len(ports)}: leave -n out, or name another one"
                 )
-            return cls(directory, cluster_id, ports, held, removed)
+            return cls(directory, cluster_id, ports, locked, removed)
         if (directory / "n1").exists():
             raise ValueError(f"has nodes, but {file.name} is missing, which says where they listen")
         size = size or SIZE
         ports = dict(zip(range(1, size + 1), choose_ports(size, port), strict=True))
-        cluster = cls(directory, uuid.uuid4().hex, ports, held)
+        cluster = cls(directory, uuid.uuid4().hex, ports, locked)
         cluster._save()
         return cluster
 
@@ -208,9 +208,9 @@ class LocalCluster:
         """Stop every node and release the directory."""
         self._stop(list(self.processes.values()))
         self.processes.clear()
-        if self._held >= 0:
-            os.close(self._held)
-            self._held = -1
+        if self._lock >= 0:
+            os.close(self._lock)
+            self._lock = -1
 
     def _stop(self, processes: list[subprocess.Popen[bytes]]) -> None:
         """SIGTERM to each, and SIGKILL to one that does not end in time."""

@@ -23,7 +23,7 @@ import hiredis
 from impl.admin.settings import read_password
 from impl.cli.connection import (
     Access,
-    Node,
+    Endpoint,
     NotReached,
     OutcomeUnknown,
     Refused,
@@ -44,7 +44,7 @@ from impl.store.store import DATABASES
 KEYS_AT_ONCE = 500
 BYTES_AT_ONCE = 4 << 20
 """Of values that are under way together."""
-PATIENCE_S = 60.0
+AWAY_S = 60.0
 """How long Redis or the cluster may be away."""
 SAME_TIME_MS = 2_000
 """Keys that expire so shortly one after the other are taken for equal."""
@@ -59,7 +59,7 @@ class Place:
     name: str
     access: Access
     database: int
-    node: Node | None = None
+    node: Endpoint | None = None
     was_reached: bool = False
 
     async def ask(self, commands: Sequence[tuple[Word, ...]], may_be: str = "-") -> list[Any]:
@@ -67,13 +67,13 @@ class Place:
 
         Raises ``hiredis.ReplyError``, unless the error ``may_be`` one with this code.
         """
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + AWAY_S
         while commands:
             try:
                 if self.node is None:
                     await self._open()
                 assert self.node is not None, "it is open"
-                replies = await self.node.ask_all(commands, patience_s=PATIENCE_S)
+                replies = await self.node.ask_all(commands, extra_s=AWAY_S)
                 errors = [reply for reply in replies if isinstance(reply, hiredis.ReplyError)]
                 wrong = [error for error in errors if not str(error).startswith(may_be)]
                 if not wrong:
@@ -94,7 +94,7 @@ class Place:
         problems = []
         for address in self.access.endpoints:
             try:
-                self.node = await Node.open(self.access, address)
+                self.node = await Endpoint.open(self.access, address)
                 if self.database:
                     await self.node.ask("SELECT", str(self.database))
                 self.was_reached = True

@@ -19,7 +19,7 @@ import uvloop
 from impl.admin.dev_certificates import make_development_certificates
 from impl.admin.logs import start_logging
 from impl.admin.server import serve
-from impl.admin.settings import Configuration, Settings, configure, parse_cluster
+from impl.admin.settings import Configured, Settings, configure, parse_cluster
 from impl.admin.settings import show as shown
 from impl.admin.tls import for_clients, for_members
 from impl.cli.connection import Refused
@@ -99,7 +99,7 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     ends with exit code 0; 1 means that the node could not start, or that its disk failed.
     """
 
-    def read() -> Configuration:
+    def read() -> Configured:
         return configure(flags, os.environ, config)
 
     try:

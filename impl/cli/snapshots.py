@@ -22,7 +22,7 @@ from impl.admin.settings import parse_cluster
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
-    Node,
+    Endpoint,
     NotReached,
     Refused,
     Unreachable,
@@ -98,13 +98,13 @@ async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
     node = await _first_reachable(access)
     try:
         words = ["RAFT", "SNAPSHOT", "TAKE", *(["SERIAL"] if serial else [])]
-        answer = await node.ask(*words, patience_s=CATCH_UP_S)
+        answer = await node.ask(*words, extra_s=CATCH_UP_S)
         about = _about(answer)
         file.write(head(about))
         offset = 0
         while offset < about.size:
-            asked = ("RAFT", "SNAPSHOT", "READ", about.sha256, str(offset))
-            piece = await node.ask(*asked)
+            read = ("RAFT", "SNAPSHOT", "READ", about.sha256, str(offset))
+            piece = await node.ask(*read)
             if not piece or len(piece) > about.size - offset:
                 raise Refused("the node sends something else than it said: try again")
             file.write(piece)
@@ -124,11 +124,11 @@ def _about(answer: bytes) -> About:
         raise Refused(f"the node seems to run another version: {error}") from None
 
 
-async def _first_reachable(access: Access) -> Node:
+async def _first_reachable(access: Access) -> Endpoint:
     causes = []
     for address in access.endpoints:
         try:
-            return await Node.open(access, address)
+            return await Endpoint.open(access, address)
         except Unreachable as error:
             causes.append(f"{address}: {error}")
         except hiredis.ReplyError as error:

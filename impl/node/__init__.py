@@ -12,7 +12,7 @@ Begin with ``node``, the loop that all else hangs on. Each of the others is one 
 - ``compaction``   when a snapshot is taken, and what others get of it
 - ``fetching``     receives the snapshots of other nodes
 - ``clock``        time and timeouts
-- ``patience``     how long others may be silent because they apply much
+- ``grace``        how long others may be silent because they apply much
 - ``cluster_clock``  the time in the log, by which keys expire
 - ``limits``       bounds of queues and messages
 

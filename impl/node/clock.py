@@ -81,23 +81,23 @@ class ElectionTimer:
 
     The clock's timer is set once, and looks again if this one was reset in the meantime: that is
     cheaper, since each heartbeat resets it. Messages may have arrived while the thread was held up:
-    they are handled first. If the others may be held up, they get ``patience`` seconds more.
+    they are handled first. If the others may be held up, they get ``grace`` seconds more.
     """
 
     clock: Clock
     timing: Timing
     random: Random
     on_timeout: Callable[[], None]
-    patience: Callable[[], float] = lambda: 0.0
+    grace: Callable[[], float] = lambda: 0.0
 
     def __post_init__(self) -> None:
-        self._was_patient = False
+        self._had_grace = False
         self._deadline = 0.0
         self._is_stopped = False
 
     def reset(self) -> None:
         """Begin a new timeout, of random length."""
-        self._was_patient = False
+        self._had_grace = False
         timeout_s = self.random.uniform(*self.timing.election_timeout_s)
         self._deadline = self.clock.now() + timeout_s
 
@@ -119,10 +119,10 @@ class ElectionTimer:
 
     def _expire(self) -> None:
         if self.clock.now() >= self._deadline and not self._is_stopped:
-            patience_s = 0.0 if self._was_patient else self.patience()
-            if patience_s:
-                self._was_patient = True
-                self._deadline = self.clock.now() + patience_s
+            grace_s = 0.0 if self._had_grace else self.grace()
+            if grace_s:
+                self._had_grace = True
+                self._deadline = self.clock.now() + grace_s
             else:
                 self.reset()
                 self.on_timeout()

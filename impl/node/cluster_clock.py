@@ -29,7 +29,7 @@ from dataclasses import dataclass
 from impl.machine import decode_result, encode_result
 from impl.node.clock import Clock
 from impl.peers.health import Problem
-from impl.peers.wire import Courier, Forward, ForwardDone, ForwardFailed
+from impl.peers.wire import Forward, ForwardDone, ForwardFailed, NodeMessage
 from spec.quorum import is_quorum, members
 from spec.state import Configuration, Index, ServerId
 
@@ -45,7 +45,7 @@ RETRY_S = 0.1
 """After this time, a question that was not answered is asked again."""
 REPEAT_S = 10.0
 """After this time, a question that was answered is asked again: clocks may be set."""
-PATIENCE_S = 1.0
+WAIT_FOR_ALL_S = 1.0
 """How long a leader waits for all wall clocks before those of a majority are enough."""
 
 
@@ -64,7 +64,7 @@ class ClusterClock:
     """The cluster's clock as one node knows it."""
 
     def __init__(
-        self, clock: Clock, me: ServerId, send: Callable[[ServerId, Courier], object]
+        self, clock: Clock, me: ServerId, send: Callable[[ServerId, NodeMessage], object]
     ) -> None:
         self._clock = clock
         self._me = me
@@ -111,7 +111,7 @@ class ClusterClock:
             return True
         now = self._clock.now()
         if self._give_up_at is None:
-            self._give_up_at = now + PATIENCE_S
+            self._give_up_at = now + WAIT_FOR_ALL_S
         answered = {self._me, *(i for i, peer in self._peers.items() if peer.has_answered)}
         is_late = now >= self._give_up_at
         if not is_quorum(configuration, answered) or not (

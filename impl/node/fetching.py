@@ -45,11 +45,11 @@ class Fetch:
     receiver: SnapshotFileReceiver
     size: int
     heard_at: float
-    patience_s: float
+    lost_after_s: float
     """If no piece comes for so long, what was asked for is assumed lost."""
     piece_bytes: int = 0
     """What the sender puts into a piece; known from the first one."""
-    asked: deque[tuple[int, float]] = field(default_factory=deque)
+    in_flight: deque[tuple[int, float]] = field(default_factory=deque)
     """Where each piece begins that is on its way, and when it was asked for."""
     at_once: int = 1
     fastest_s: float = float("inf")
@@ -63,7 +63,7 @@ class Fetching:
     receive: Callable[[bytes], SnapshotFileReceiver]
     finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
     clock: Clock
-    patience_s: float
+    lost_after_s: float
     send: Callable[[ServerId, FetchSnapshot], object]
     install: Callable[[ServerId, InstallSnapshot], None]
 
@@ -91,7 +91,7 @@ class Fetching:
             is_same = snapshot.data == fetch.snapshot.data
             fetch.message = message
             fetch.source = source if is_same else fetch.source
-            if fetch.is_finishing or self.clock.now() - fetch.heard_at <= fetch.patience_s:
+            if fetch.is_finishing or self.clock.now() - fetch.heard_at <= fetch.lost_after_s:
                 return
             if is_same:
                 self._begin_again(fetch)
@@ -106,7 +106,7 @@ class Fetching:
             self._fail(error)
             return
         now = self.clock.now()
-        self._fetch = Fetch(source, snapshot, message, receiver, size, now, self.patience_s)
+        self._fetch = Fetch(source, snapshot, message, receiver, size, now, self.lost_after_s)
         self._go_on(self._fetch)
 
     def on_piece(self, piece: SnapshotPiece) -> None:
@@ -132,11 +132,11 @@ class Fetching:
         """Have more pieces on their way while that makes none of them slower."""
         now = fetch.heard_at = self.clock.now()
         fetch.piece_bytes = fetch.piece_bytes or len(piece.data)
-        while fetch.asked and fetch.asked[0][0] <= piece.offset:
-            _, asked_at = fetch.asked.popleft()
+        while fetch.in_flight and fetch.in_flight[0][0] <= piece.offset:
+            _, asked_at = fetch.in_flight.popleft()
             took_s = now - asked_at
             fetch.fastest_s = min(fetch.fastest_s, took_s)
-            fetch.patience_s = max(fetch.patience_s, 4 * took_s)
+            fetch.lost_after_s = max(fetch.lost_after_s, 4 * took_s)
             if took_s <= fetch.fastest_s + QUEUE_S:
                 fetch.at_once = min(fetch.at_once + 1, MOST_PIECES)
             elif fetch.at_once > 1:
@@ -149,18 +149,22 @@ class Fetching:
                 fetch.is_finishing = True
                 self.finish(fetch.receiver, lambda is_whole: self._on_finished(fetch, is_whole))
             return
-        while len(fetch.asked) < fetch.at_once:
-            last = fetch.asked[-1][0] + fetch.piece_bytes if fetch.asked else fetch.receiver.offset
+        while len(fetch.in_flight) < fetch.at_once:
+            last = (
+                fetch.in_flight[-1][0] + fetch.piece_bytes
+                if fetch.in_flight
+                else fetch.receiver.offset
+            )
             if last >= fetch.size:
                 return
-            fetch.asked.append((last, self.clock.now()))
+            fetch.in_flight.append((last, self.clock.now()))
             self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=last))
 
     def _begin_again(self, fetch: Fetch) -> None:
         """Nothing came for a while: what was asked for is lost."""
-        fetch.asked.clear()
+        fetch.in_flight.clear()
         fetch.at_once = 1
-        fetch.patience_s *= 2
+        fetch.lost_after_s *= 2
         fetch.heard_at = self.clock.now()
         self._go_on(fetch)
 

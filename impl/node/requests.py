@@ -49,7 +49,7 @@ async def outcome_of(ask: Callable[[Answer], object]) -> Outcome:
     return await answered
 
 
-class Write(msgspec.Struct, eq=False):
+class PendingWrite(msgspec.Struct, eq=False):
     """Commands that one client, or a peer for its clients, asks for together."""
 
     commands: Sequence[bytes]
@@ -61,7 +61,7 @@ class Write(msgspec.Struct, eq=False):
     """Bytes of its commands, once it is in the queue."""
 
 
-class Read(msgspec.Struct, eq=False):
+class PendingRead(msgspec.Struct, eq=False):
     """Queries that one client asks together; they are answered by the node that they came to."""
 
     queries: Sequence[object]
@@ -75,4 +75,4 @@ class Batch:
 
     term: Term
     index: Index
-    writes: Sequence[Write]
+    writes: Sequence[PendingWrite]

@@ -411,7 +411,7 @@ class Peers:
             problems=problems,
             is_removed=is_removed,
             answers_ms=heard.health.sent_ms if heard else 0,
-            held_ms=int(1000 * (self.now() - heard.at)) if heard else 0,
+            age_ms=int(1000 * (self.now() - heard.at)) if heard else 0,
         )
 
     def hear(self, peer: ServerId, health: Health) -> None:
@@ -420,7 +420,7 @@ class Peers:
         heard = self.heard.setdefault(peer, Heard(health, now))
         heard.health, heard.at = health, now
         if health.answers_ms:
-            took_s = now - (health.answers_ms + health.held_ms) / 1000
+            took_s = now - (health.answers_ms + health.age_ms) / 1000
             heard.round_trips_s.append(max(0.0, took_s))
 
     def _meet(self, hello: Hello) -> None:

@@ -118,13 +118,13 @@ class Health:
     """Was the receiver removed from the cluster? Only a leader says so."""
     answers_ms: int
     """``sent_ms`` of the last such message from the receiver; 0 if there was none."""
-    held_ms: int
+    age_ms: int
     """How long ago that message arrived."""
 
 
-Courier = Forward | ForwardDone | ForwardFailed | FetchSnapshot | SnapshotPiece
+NodeMessage = Forward | ForwardDone | ForwardFailed | FetchSnapshot | SnapshotPiece
 """What members send each other besides Raft's messages."""
-PeerMessage = Message | Courier
+PeerMessage = Message | NodeMessage
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ import msgspec
 from impl.machine import Result
 from impl.redis.commands import Operation, unchanged
 from impl.redis.replies import NO_ARRAY, OK, encode
-from impl.redis.watch import Asked, found
-from impl.store.conditions import asked, since
+from impl.redis.watch import Xread, found
+from impl.store.conditions import conditional, since
 
 pack = msgspec.msgpack.Encoder().encode
 """An operation as the log has it."""
@@ -168,7 +168,7 @@ class Execute(Write):
         command = self._pack(("exec", condition, operations))
         missing = [(*key, at) for key, (revision, at) in watched if revision == 0 <= at]
         otherwise = self._pack(("echo", None))
-        return asked(command, since(operations), self.longest, missing, otherwise)
+        return conditional(command, since(operations), self.longest, missing, otherwise)
 
     def _pack(self, operation: Operation) -> bytes:
         return pack(operation if self.call is None else ("session_call", *self.call, operation))
@@ -191,10 +191,10 @@ class Execute(Write):
         return b"*%d\r\n%b" % (len(replies), b"".join(replies))
 
 
-class Changes(Read):
+class ReadChanges(Read):
     """XREAD: the changes there are."""
 
-    asked: Asked
+    xread: Xread
 
     def render(self, result: Result) -> bytes:
         """The changes by stream, or nil if there are none."""
@@ -204,8 +204,8 @@ class Changes(Read):
         """The reply, or None if there are no changes yet."""
         if not isinstance(result, list):
             return super().render(result)
-        changes = found(self.asked, result)
-        self.query = ("exec", [], self.asked.operations)
+        changes = found(self.xread, result)
+        self.query = ("exec", [], self.xread.operations)
         if isinstance(changes, dict) and self.protocol == 2:
             return encode([list(item) for item in changes.items()]) if changes else None
         return encode(changes, self.protocol) if changes else None
@@ -215,10 +215,10 @@ class Changes(Read):
         return NO_ARRAY if self.protocol == 2 else b"_\r\n"
 
 
-class Wait(Changes):
+class Wait(ReadChanges):
     """XREAD with BLOCK: if there are no changes, to be asked again when there are.
 
-    ``take`` instead of ``render``: None means to wait for a change of what is ``asked``, at most
+    ``take`` instead of ``render``: None means to wait for a change of what is ``xread``, at most
     for ``timeout_ms`` (0: without end) since the beginning, and then to ``take`` what the query
     finds; or to reply ``nothing`` when the time is over.
     """
@@ -226,7 +226,7 @@ class Wait(Changes):
     @property
     def timeout_ms(self) -> int:
         """How long to wait; 0 without end."""
-        return self.asked.block_ms or 0
+        return self.xread.block_ms or 0
 
 
 Action: TypeAlias = Write | Read | Local | Admin | Script

@@ -43,7 +43,7 @@ _FIXED = {
 }
 
 
-class Configuration:
+class RedisConfig:
     """Of one node; ``fixed`` are further settings that cannot be changed."""
 
     def __init__(self, **fixed: object) -> None:
@@ -53,8 +53,8 @@ class Configuration:
     def get(self, patterns: Sequence[bytes]) -> dict[bytes, bytes]:
         """``CONFIG GET pattern...``."""
         known = {name.encode(): value.encode() for name, value in (self._fixed | self._set).items()}
-        asked = [pattern.lower() for pattern in patterns]
-        return {name: known[name] for name in known if any(matches(p, name) for p in asked)}
+        lowered = [pattern.lower() for pattern in patterns]
+        return {name: known[name] for name in known if any(matches(p, name) for p in lowered)}
 
     def set(self, words: Sequence[bytes]) -> str:
         """``CONFIG SET name value ...``: all or nothing."""

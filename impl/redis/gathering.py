@@ -48,7 +48,7 @@ class Gathering:
         """Of each client: how many commands there were with its own."""
         self._commands: list[bytes] = []
         self._cost = 0
-        self._hasty = 0
+        self._prompt_clients = 0
         """How many of the clients had asked at once."""
         self._expected = 0
         """For so many clients the next request waits."""
@@ -67,7 +67,7 @@ class Gathering:
         self._commands += commands
         self._ends.append(len(self._commands))
         self._cost += cost
-        self._hasty += idle_s <= self._took_s
+        self._prompt_clients += idle_s <= self._took_s
         if self._cost > LARGE:
             self._begin()
         elif not self._is_due:
@@ -89,24 +89,26 @@ class Gathering:
         self._expected = 0
         if not self._clients:
             return
-        answer = partial(self._answer, self._clients, self._ends, self._hasty, self._clock.now())
+        answer = partial(
+            self._answer, self._clients, self._ends, self._prompt_clients, self._clock.now()
+        )
         commands = self._commands
         self._clients, self._ends, self._commands = [], [], []
-        self._returning += self._hasty
-        self._cost = self._hasty = 0
+        self._returning += self._prompt_clients
+        self._cost = self._prompt_clients = 0
         self._ask(commands, answer)
 
     def _answer(
         self,
         clients: Sequence[Asker],
         ends: Sequence[int],
-        hasty: int,
+        prompt_clients: int,
         began_at: float,
         outcome: Outcome,
     ) -> None:
-        self._returning -= hasty
+        self._returning -= prompt_clients
         self._took_s = min(max(LEAST_S, self._clock.now() - began_at), MOST_S)
-        self._expected = min(len(self._clients) + hasty, ENOUGH)
+        self._expected = min(len(self._clients) + prompt_clients, ENOUGH)
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

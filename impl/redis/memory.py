@@ -18,19 +18,19 @@ class ClientMemory:
     def __init__(self, most: int) -> None:
         self.most = most
         self.total = 0
-        self._held: dict[Callable[[int], None], int] = {}
+        self._sizes: dict[Callable[[int], None], int] = {}
         """By what closes a connection: it gets the number of bytes that were too many."""
 
     def note(self, close: Callable[[int], None], size: int) -> int:
         """A connection holds so much now; how much of it is counted."""
-        before = self._held.pop(close, 0)
+        before = self._sizes.pop(close, 0)
         if size <= UNCOUNTED:
             size = 0
         if size:
-            self._held[close] = size
+            self._sizes[close] = size
         self.total += size - before
         while self.total > self.most:
-            greediest = max(self._held, key=self._held.__getitem__)
-            self.total -= self._held.pop(greediest)
+            greediest = max(self._sizes, key=self._sizes.__getitem__)
+            self.total -= self._sizes.pop(greediest)
             greediest(self.most)
-        return self._held.get(close, 0)
+        return self._sizes.get(close, 0)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
 from impl.redis import catalogue
-from impl.redis.actions import Action, Admin, Changes, Local, Script, Told, Wait
+from impl.redis.actions import Action, Admin, Local, ReadChanges, Script, Told, Wait
 from impl.redis.commands import (
     COMMANDS,
     Command,
@@ -194,8 +194,8 @@ def _find_leader(session: Session, words: list[bytes]) -> Action:
 
 def _info(session: Session, words: list[bytes]) -> Action:
     """INFO. Who asks for the leader, too, notes the answer until the connection is closed."""
-    asked = {word.lower().decode(errors="replace") for word in words[1:]}
-    is_whole = not asked or asked & {"all", "default", "everything"}
+    sections = {word.lower().decode(errors="replace") for word in words[1:]}
+    is_whole = not sections or sections & {"all", "default", "everything"}
     follows = "sentinel" in session.said
 
     def told() -> object:
@@ -211,7 +211,7 @@ def _info(session: Session, words: list[bytes]) -> Action:
         texts = [
             "\r\n".join([f"# {name}", *(f"{k}:{v}" for k, v in fields.items()), ""])
             for name, fields in about.items()
-            if is_whole or name.lower() in asked
+            if is_whole or name.lower() in sections
         ]
         return "\r\n".join(texts).encode()
 
@@ -227,9 +227,9 @@ def _wait(session: Session, words: list[bytes]) -> object:
 
 
 def _xread(session: Session, words: list[bytes]) -> Action:
-    asked = parse(session.database, words)
-    kind = Changes if asked.block_ms is None else Wait
-    return kind(session.identity.protocol, ("exec", [], asked.operations), asked)
+    xread = parse(session.database, words)
+    kind = ReadChanges if xread.block_ms is None else Wait
+    return kind(session.identity.protocol, ("exec", [], xread.operations), xread)
 
 
 def _script(session: Session, words: list[bytes]) -> Action:

@@ -44,7 +44,7 @@ class Parked:
             return
         reply = self.wait.take(self.source.query(self.wait.query))
         if reply is None:
-            self._forget = self.source.watchers.add(self.wait.asked, self._wake)
+            self._forget = self.source.watchers.add(self.wait.xread, self._wake)
         else:
             self._end(reply)
 

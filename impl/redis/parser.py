@@ -54,7 +54,7 @@ class Parser:
     def __init__(self, *, is_known: bool = True) -> None:
         self._exact = ExactParser(is_known=is_known)
         self._is_exact = not is_known
-        self.held = 0
+        self.kept_bytes = 0
         """Bytes of a command whose end has not arrived."""
 
     @property
@@ -102,7 +102,7 @@ class Parser:
 
     def _note_rest(self) -> None:
         self._is_exact = self._exact.is_busy or not self._exact.is_known
-        self.held = self._exact.held
+        self.kept_bytes = self._exact.kept_bytes
 
     def _parse(self, data: bytes, commands: list[list[bytes]]) -> bool:
         """Parse ``data`` if it ends where a command does: all of it or nothing."""
@@ -151,7 +151,7 @@ class ExactParser:
         return bool(self._rest or self._missing or self._skip)
 
     @property
-    def held(self) -> int:
+    def kept_bytes(self) -> int:
         """Bytes that are kept of it."""
         return len(self._rest) + self._size + WORD_COST * len(self._words)
 

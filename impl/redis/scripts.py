@@ -30,7 +30,7 @@ from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_
 from impl.redis.actions import Script
 from impl.redis.commands import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
-from impl.store.conditions import asked, since
+from impl.store.conditions import conditional, since
 from spec.state import Index
 
 log = logging.getLogger(__name__)
@@ -41,7 +41,7 @@ ATTEMPTS = 100
 """How often it is run again because others have changed its keys."""
 LONG_S = 0.05
 """What takes longer is kept apart from the other scripts."""
-PATIENCE_S = 5.0
+WAIT_FOR_KEY_S = 5.0
 """How long it waits for others that use the same key."""
 LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 """Of ``redis.log``."""
@@ -223,7 +223,7 @@ class Scripts:
             return _done(refused.failure)
         turn = self._turns.setdefault(b"".join(words[3:4]), asyncio.Lock())
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(WAIT_FOR_KEY_S):
                 await turn.acquire()
         except TimeoutError:
             return NotDone("too many scripts wait for the same key", "TRYAGAIN")
@@ -267,7 +267,7 @@ class Scripts:
                 if call is not None:
                     change = ("session_call", *call, change)
                 version = since([*map(msgspec.msgpack.decode, computed.changes)])
-                command = asked(_encode(("exec", condition, [change])), version)
+                command = conditional(_encode(("exec", condition, [change])), version)
                 written = await outcome_of(partial(self.write, [command]))
                 match written:
                     case Done(results=[[[bytes(reply), *_]]]):

@@ -37,7 +37,7 @@ class Cursor:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class Xread:
     """What an XREAD asks."""
 
     database: int
@@ -60,7 +60,7 @@ class Asked:
         return [(self.database, c.stream.removeprefix(STREAM)) for c in self.cursors]
 
 
-def parse(database: int, words: list[bytes]) -> Asked:
+def parse(database: int, words: list[bytes]) -> Xread:
     """``XREAD [COUNT n] [BLOCK ms] STREAMS watch:PREFIX ... position ...``; raises ``Refused``.
 
     A position is ``revision-number``; a revision alone stands behind all changes of it, ``$`` for
@@ -87,7 +87,7 @@ def parse(database: int, words: list[bytes]) -> Asked:
     if not all(stream.startswith(STREAM) for stream in rest[:half]):
         raise Refused(_ONLY_STREAMS)
     cursors = [Cursor(s, _position(p)) for s, p in zip(rest[:half], rest[half:], strict=True)]
-    return Asked(database, cursors, count, block_ms)
+    return Xread(database, cursors, count, block_ms)
 
 
 def _position(word: bytes) -> Position | None:
@@ -100,10 +100,10 @@ def _position(word: bytes) -> Position | None:
     return first, second
 
 
-def found(asked: Asked, results: list[Result]) -> dict[bytes, list[object]] | Failure:
+def found(xread: Xread, results: list[Result]) -> dict[bytes, list[object]] | Failure:
     """The changes by stream, as XREAD gives them; the cursors move behind them."""
     by_stream: dict[bytes, list[object]] = {}
-    for cursor, result in zip(asked.cursors, results, strict=True):
+    for cursor, result in zip(xread.cursors, results, strict=True):
         if isinstance(result, Failure):
             return result
         (revision, rank), changes = cast(tuple[Position, list[Change]], result)
@@ -146,15 +146,15 @@ class Watchers:
         is_wanted = self._waiting or self._follower
         self._store.on_change = self.notify if is_wanted else None
 
-    def add(self, asked: Asked, wake: Callable[[], None]) -> Callable[[], None]:
-        """Call ``wake`` at the next change that ``asked`` is about, once; there is none yet.
+    def add(self, xread: Xread, wake: Callable[[], None]) -> Callable[[], None]:
+        """Call ``wake`` at the next change that ``xread`` is about, once; there is none yet.
 
         Returns what takes that back. ``wake`` is called while a batch is applied.
         """
-        prefixes = asked.prefixes
+        prefixes = xread.prefixes
 
         def cancel() -> None:
-            for prefix, cursor in zip(prefixes, asked.cursors, strict=True):
+            for prefix, cursor in zip(prefixes, xread.cursors, strict=True):
                 waiting = self._waiting.get(prefix, set())
                 if once in waiting:
                     waiting.discard(once)

@@ -54,7 +54,7 @@ def since(operation: object) -> int:
     return WRITES.get(operation) or READS.get(operation, FIRST)
 
 
-def asked(
+def conditional(
     command: bytes,
     version: int,
     longest: int = 0,

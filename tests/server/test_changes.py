@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from impl.admin import changes
-from impl.admin.changes import Changes, Refusal
+from impl.admin.changes import MembershipChanges, Refusal
 from impl.node.requests import Done
 from impl.peers.address import Address
 from impl.peers.book import Place
@@ -34,7 +34,7 @@ async def ask(story, network, *words):
     """Ask the leader, while the cluster's time runs with that of the test."""
     leader = story.nodes[story.leader]
     book = SimpleNamespace(book={})
-    asked = Changes(leader, network, book, Place(Address("h", 1)), None)
+    asked = MembershipChanges(leader, network, book, Place(Address("h", 1)), None)
     asked.do = lambda *commands: asyncio.sleep(0, Done((), 0))
     task = asyncio.create_task(asked.ask(*words))
     while not task.done():

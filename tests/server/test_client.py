@@ -106,7 +106,7 @@ class Cluster:
                 if reply := action.take(self.server.store.query(0, action.query)):
                     return reply
                 self.watchers.add(
-                    action.asked, lambda: transport.write(self.carry_out(action, transport))
+                    action.xread, lambda: transport.write(self.carry_out(action, transport))
                 )
                 return b""
             case Write() | Read() | Local():

@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from impl.node.clock import Clock, LoopClock
-from impl.node.cluster_clock import PATIENCE_S, ClusterClock
+from impl.node.cluster_clock import WAIT_FOR_ALL_S, ClusterClock
 from impl.peers.wire import Forward, ForwardDone, ForwardFailed
 from spec.state import Configuration, Index, ServerId
 
@@ -210,7 +210,7 @@ def test_a_leader_waits_long_for_a_majority_only() -> None:
     second = world.nodes.pop(2)
     del world.nodes[3]
     assert not world.nodes[1].can_stamp(world.members)
-    world.pass_time(2 * PATIENCE_S)
+    world.pass_time(2 * WAIT_FOR_ALL_S)
     assert not world.nodes[1].can_stamp(world.members)
     world.nodes[2] = second
     world.pass_time(0.5)

@@ -111,7 +111,7 @@ def listener_of(node, **limits):
 async def until_all_is_answered(client):
     """Every command has its reply."""
     async with asyncio.timeout(10):
-        while client._asked or client._backlog or client._unread:
+        while client._running or client._backlog or client._unread:
             await asyncio.sleep(0)
 
 
@@ -206,7 +206,7 @@ def test_a_pipeline_is_answered_before_anything_is_read_or_is_too_much(monkeypat
         for _ in range(300):
             client.data_received(10 * encoded(b"GET", b"a"))
         async with asyncio.timeout(20):
-            while (client._asked or client._backlog) and not transport.is_closing():
+            while (client._running or client._backlog) and not transport.is_closing():
                 await asyncio.sleep(0.001)
         return transport.received.count(b"$1000"), transport.is_closing()
 

@@ -29,7 +29,7 @@ from spec.state import (
     Snapshot,
     Term,
 )
-from tests.support.cluster import S1, S2, S3, follower
+from tests.support.cluster import S1, S3, follower
 from tests.support.memory_storage import MemoryReceiver, MemoryStorage
 from tests.support.simulation import World
 
@@ -187,14 +187,14 @@ def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows() -> Non
         limits=CompactionLimits(entries=4, trailing_entries=0),
         send=lambda to, piece: None,
     )
-    everyone = IndexOf.of({S2: Index(4), S3: Index(4)})
-    late = everyone.put(S2, Index(3))
+    everyone = IndexOf.of({S1: Index(4), S3: Index(4)})
+    late = everyone.put(S3, Index(3))
     one = replace(
         follower(term=1, log=(1, 1, 1, 1)),
         role=Leader(next_index=everyone, match_index=late),
     )
     assert compaction.next_event(one, Index(4)) is None
-    compaction.on_fetch(S2, FetchSnapshot(reference=b"", offset=0))
+    compaction.on_fetch(S3, FetchSnapshot(reference=b"", offset=0))
     now[0] += 2 * GIVING_S
     assert compaction.next_event(one, Index(4)) is None
     one = replace(one, role=Leader(next_index=everyone, match_index=everyone))
@@ -242,7 +242,7 @@ def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(
         receive=receiver.receive_snapshot,
         finish=finish,
         clock=SimpleNamespace(now=lambda: 0.0),
-        patience_s=1.0,
+        lost_after_s=1.0,
         send=lambda to, wanted: asked.append(wanted),
         install=lambda source, message: installed.append(message.snapshot),
     )

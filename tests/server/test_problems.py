@@ -28,7 +28,7 @@ ALL = frozenset({ONE, TWO, THREE})
 
 
 def heard(round_trip_s: float = 0.001) -> Heard:
-    health = Health(sent_ms=0, problems=(), is_removed=False, answers_ms=0, held_ms=0)
+    health = Health(sent_ms=0, problems=(), is_removed=False, answers_ms=0, age_ms=0)
     found = Heard(health, 0.0)
     found.round_trips_s.append(round_trip_s)
     return found

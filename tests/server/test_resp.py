@@ -49,7 +49,7 @@ def test_commands_arrive_whole_in_any_pieces(commands: list[list[bytes]], cuts: 
     for parser in (Parser(), ExactParser()):
         found = [words for piece in pieces(data, cuts) for words in parser.feed(piece)]
         assert found == commands
-        assert parser.held == 0
+        assert parser.kept_bytes == 0
 
 
 @given(st.lists(st.integers(0, 100), max_size=4))
@@ -143,7 +143,7 @@ def test_a_command_that_is_too_large_is_read_and_dropped(cuts: list[int], has_ma
         replies = b"".join(client.send(piece) for piece in pieces(data, [50, *cuts]))
     error = b"-ERR the command is too long: at most 100 bytes\r\n"
     assert replies == b"$1\r\n1\r\n" + error + b"$1\r\n2\r\n"
-    assert client.session.held == 0
+    assert client.session.kept_bytes == 0
 
 
 @pytest.mark.parametrize(
@@ -161,9 +161,9 @@ def test_what_a_connection_keeps_is_counted(keep: tuple[str, ...], forget: tuple
     client = Server().connect()
     for _ in range(2):
         client.send(encoded(*(word.format("+" * 1000).encode() for word in keep)))
-        assert 1000 <= client.session.held < 2400
+        assert 1000 <= client.session.kept_bytes < 2400
     client.send(encoded(*(word.format("+" * 1000).encode() for word in forget)))
-    assert client.session.held == 0
+    assert client.session.kept_bytes == 0
 
 
 def test_a_command_with_too_many_words_is_read_and_dropped(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,12 +9,11 @@ from pathlib import Path
 import pytest
 
 from impl.admin.server import listening
-from impl.admin.settings import Configuration, configure, read_password
+from impl.admin.settings import Configured, configure, read_password
 from impl.member import check_first_members, first_members
 from impl.peers.address import Address, ConfigError
 from impl.storage.journal import Stored
-from spec.state import Configuration as Configured
-from spec.state import ServerId, Term
+from spec.state import Configuration, ServerId, Term
 
 NEEDED = {"member": "1", "data_dir": "/d", "members": "1=127.0.0.1:7001,2=127.0.0.1:7002"}
 
@@ -23,7 +22,7 @@ def configured(
     flags: dict[str, str] | None = None,
     environment: dict[str, str] | None = None,
     file: Path | None = None,
-) -> Configuration:
+) -> Configured:
     return configure({**NEEDED, **(flags or {})}, environment or {}, file)
 
 
@@ -264,7 +263,7 @@ def test_loopback_is_told_from_the_rest() -> None:
 def test_other_first_members_are_noticed_before_anything_happened() -> None:
     """A directory that a failed start has left behind would make a cluster of its own."""
     settings = configured().settings
-    begun = Stored(configuration=Configured(old=frozenset({ServerId(1)})))
+    begun = Stored(configuration=Configuration(old=frozenset({ServerId(1)})))
     with pytest.raises(
         ConfigError, match=r"begun with \[1\] as first members, now they are \[1, 2\]"
     ):

@@ -30,7 +30,7 @@ from impl.node.persistence import STUCK_S, Persistence
 from impl.node.reads import Reads
 from impl.node.requests import Done, NotDone, Outcome, Unknown
 from impl.peers.wire import Forward, Impossible
-from impl.store.conditions import asked
+from impl.store.conditions import conditional
 from impl.store.store import KeyValueStore
 from spec.disk import durable_up_to, is_about_the_log
 from spec.events import ReadReady, ReadRefused, ReadRequest
@@ -138,7 +138,7 @@ class NodesUnderTest(RuleBasedStateMachine):
         at = data.draw(st.integers(0, len(packets) - 1))
         if is_lost:
             del packets[at]
-        elif not packets[at].is_courier:
+        elif not packets[at].is_of_nodes:
             packets.append(packets[at])
 
     @rule(server=SERVERS)
@@ -889,7 +889,7 @@ def test_a_condition_counts_after_all_that_is_in_the_log_before_it() -> None:
     unseen = (0, b"b", world.machines[leader].timeline.revision)
     first, late = (command(b"SET", b"b", value) for value in (b"first", b"late"))
     refused = command(b"SET", b"c", b"refused")
-    for written in (first, asked(late, 0, missing=[unseen], otherwise=refused)):
+    for written in (first, conditional(late, 0, missing=[unseen], otherwise=refused)):
         world.nodes[leader].write([written], lambda outcome: None)
         world.settle(leader)
     world.go_well(0.1)

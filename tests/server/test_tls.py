@@ -20,7 +20,7 @@ from cryptography.x509.oid import NameOID
 
 from impl.admin.dev_certificates import make_development_certificates
 from impl.admin.tls import Contexts, Files, Paper, names_member
-from impl.cli.connection import Access, Node, Unreachable
+from impl.cli.connection import Access, Endpoint, Unreachable
 from impl.peers.address import Address, ConfigError
 from spec.state import ServerId
 
@@ -134,7 +134,7 @@ async def refused(server: ssl.SSLContext, client: ssl.SSLContext) -> str:
     port = listener.sockets[0].getsockname()[1]
     access = Access(endpoints=(), tls=client)
     with pytest.raises(Unreachable) as raised:
-        await Node.open(access, Address("127.0.0.1", port))
+        await Endpoint.open(access, Address("127.0.0.1", port))
     listener.close()
     return str(raised.value)
 

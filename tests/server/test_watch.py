@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from impl.machine import restore_at_once
 from impl.redis.actions import Wait
-from impl.redis.watch import Asked, Watchers, parse
+from impl.redis.watch import Watchers, Xread, parse
 from impl.store import timeline
 from impl.store.store import KeyValueStore
 from tests.support.redis_commands import Connection, Server, encoded, parsed
@@ -141,7 +141,7 @@ def test_waiting_for_a_change() -> None:
     other.call("SET", "a", "old")
     (wait,) = client.session.feed(encoded(b"XREAD", b"BLOCK", b"0", b"STREAMS", b"watch:a", b"$"))
     assert isinstance(wait, Wait)
-    assert (wait.asked.prefixes, wait.timeout_ms) == ([(0, b"a")], 0)
+    assert (wait.xread.prefixes, wait.timeout_ms) == ([(0, b"a")], 0)
     assert wait.take(server.store.query(0, wait.query)) is None
     assert parsed(wait.nothing()) is None
     other.call("SET", "b", "not watched")
@@ -153,7 +153,7 @@ def test_waiting_for_a_change() -> None:
     assert parsed(reply) == [[b"watch:a", [[b"3-0", fields]]]]
 
 
-def asked(database: int, prefixes: list[bytes], position: bytes = b"$") -> Asked:
+def xread(database: int, prefixes: list[bytes], position: bytes = b"$") -> Xread:
     """What an XREAD with BLOCK asks, after a first look that found nothing."""
     streams = [b"watch:" + prefix for prefix in prefixes]
     found = parse(database, [b"XREAD", b"STREAMS", *streams, *[position] * len(streams)])
@@ -178,7 +178,7 @@ def test_those_are_woken_for_whom_something_changed(
     watchers = Watchers(server.store)
     woken: list[int] = []
     for number, streams in enumerate(waiting):
-        cancel = watchers.add(asked(*streams), lambda number=number: woken.append(number))  # type: ignore[misc]
+        cancel = watchers.add(xread(*streams), lambda number=number: woken.append(number))  # type: ignore[misc]
         if number in cancelled:
             cancel()
     expected: set[int] = set()
@@ -200,7 +200,7 @@ def test_everybody_is_woken_when_changes_were_missed(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(timeline, "MAX_EVENTS", 1)
     machine = KeyValueStore()
     watchers, woken = Watchers(machine), []
-    watchers.add(asked(0, [b"a"]), lambda: woken.append(1))
+    watchers.add(xread(0, [b"a"]), lambda: woken.append(1))
     machine.apply(1, [b"\x93\xa3set\xc4\x01b\xc4\x01v"] * 3)
     assert woken == [1]
 
@@ -216,19 +216,19 @@ def test_changes_of_other_keys_take_nothing_from_a_watcher(monkeypatch: pytest.M
             client.call("SET", key, "x")
 
     change("a")
-    give_up = watchers.add(asked(0, [b"a"], b"1-0"), lambda: None)
+    give_up = watchers.add(xread(0, [b"a"], b"1-0"), lambda: None)
     change("b", 5)
     give_up()
     change("b")
     assert read(client, "watch:a", "1-0") == []
-    watchers.add(asked(0, [b"a"], b"1-0"), lambda: None)
+    watchers.add(xread(0, [b"a"], b"1-0"), lambda: None)
     change("b", 5)
     change("a")
     assert [place for place, _ in read(client, "watch:a", "1-0")] == [b"13-0"]
     change("b", 3)
     assert str(client.call("XREAD", "STREAMS", "watch:a", "1-0")).startswith("TRIMMED")
 
-    was_woken = watchers.add(asked(0, [b"a"], b"16-0"), lambda: None)
+    was_woken = watchers.add(xread(0, [b"a"], b"16-0"), lambda: None)
     change("a", 2)
     was_woken()
     assert [place for place, _ in read(client, "watch:a", "16-0")] == [b"17-0", b"18-0"]
@@ -252,7 +252,7 @@ def test_a_watcher_that_was_spared_old_changes_gets_what_others_get(
         if not isinstance(reply, hiredis.ReplyError):
             assert reply == all_of_them.connect().call(*ask)
             if reply is None:
-                waits = asked(0, [prefix.encode()], b"%d-0" % place)
+                waits = xread(0, [prefix.encode()], b"%d-0" % place)
                 cancel.append(watchers.add(waits, lambda: None))
         if cancel and data.draw(st.booleans()):
             cancel.pop(0)()

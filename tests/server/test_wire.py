@@ -19,11 +19,11 @@ from impl.peers.wire import (
     LENGTH,
     PEER,
     VERSION,
-    Courier,
     ForwardFailed,
     Frames,
     Hello,
     Malformed,
+    NodeMessage,
     PeerMessage,
     codec,
     hello_in,
@@ -72,7 +72,7 @@ def test_every_message_comes_out_as_it_went_in(kind: type, data: st.DataObject) 
 
 
 def test_all_messages_of_spec_are_on_the_wire() -> None:
-    assert set(get_args(PeerMessage)) == {*get_args(Message), *get_args(Courier)}
+    assert set(get_args(PeerMessage)) == {*get_args(Message), *get_args(NodeMessage)}
 
 
 @given(messages=st.lists(values_of(PeerMessage), max_size=5), data=st.data())

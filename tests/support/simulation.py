@@ -19,7 +19,7 @@ from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node
 from impl.node.requests import Done, NotDone, Outcome, Unknown
-from impl.peers.wire import LENGTH, NEWEST, PEER, Courier, PeerMessage
+from impl.peers.wire import LENGTH, NEWEST, PEER, NodeMessage, PeerMessage
 from impl.redis.session import Session
 from impl.storage.files import StorageError
 from impl.storage.snapshots import SnapshotFileReceiver
@@ -53,7 +53,7 @@ LIMITS = Limits(
         pause_s=0.05,
         slice_s=0,
         turn_s=0.001,
-        patience_s=0.01,
+        lost_after_s=0.01,
     ),
 )
 """Each is reached again and again: one that does not let go stops the cluster."""
@@ -191,7 +191,7 @@ class Packet:
     message: PeerMessage
     number: int
     """Packets of one node to another are numbered in the order in which they were sent."""
-    is_courier: bool
+    is_of_nodes: bool
     """Raft's own messages may arrive twice and in any order. The others depend on connections,
     which repeat nothing and keep the order."""
 
@@ -212,9 +212,9 @@ class FakeNetwork:
         """Put a packet on its way, unless nobody is there."""
         if to not in self.world.nodes:
             return False
-        is_courier = isinstance(message, Courier)
+        is_of_nodes = isinstance(message, NodeMessage)
         frame, number = PEER.frame(message), self.world.number()
-        self.world.packets.append(Packet(self.me, to, frame, message, number, is_courier))
+        self.world.packets.append(Packet(self.me, to, frame, message, number, is_of_nodes))
         return True
 
     def flush(self) -> None:
@@ -434,7 +434,7 @@ class World:
         if (
             node is not None
             and way not in self.blocked
-            and not (packet.is_courier and is_overtaken)
+            and not (packet.is_of_nodes and is_overtaken)
         ):
             self._arrived[way] = max(packet.number, self._arrived.get(way, 0))
             node.receive(packet.source, PEER.value(packet.frame[LENGTH.size :]))

@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.node import patience
+from impl.node import grace
 from impl.node.applying import Applying
 from impl.node.limits import Limits
 from spec.state import Server, ServerId
 from tests.support.simulation import World
 
 LARGE = bytes(4 << 20)
-APPLIED_S = 0.9 * len(LARGE) * patience.APPLY_S_PER_BYTE
+APPLIED_S = 0.9 * len(LARGE) * grace.APPLY_S_PER_BYTE
 
 
 def leading(world: World) -> ServerId | None:
@@ -37,7 +37,7 @@ def test_a_leader_that_applies_a_large_entry_stays(
     is_patient: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not is_patient:
-        monkeypatch.setattr(patience.Patience, "left_s", lambda *_: 0.0)
+        monkeypatch.setattr(grace.Grace, "left_s", lambda *_: 0.0)
     world, leader = with_a_large_entry()
     clock = world.clocks[leader]
     links = {way for other in world.nodes for way in ((leader, other), (other, leader))}
@@ -61,7 +61,7 @@ def test_a_leader_that_has_failed_is_replaced_all_the_same() -> None:
 
 def test_a_leader_waits_for_followers_that_apply_what_it_has_applied() -> None:
     now = [0.0]
-    waiting = patience.Patience(SimpleNamespace(now=lambda: now[0]))
+    waiting = grace.Grace(SimpleNamespace(now=lambda: now[0]))
     world = World()
     world.go_well(1.0)
     server = world.nodes[leading(world)].server
@@ -76,7 +76,7 @@ def test_a_leader_sends_heartbeats_while_it_waits_for_the_others() -> None:
     world = World()
     world.go_well(1.0)
     leader = leading(world)
-    world.nodes[leader]._patience.applied_in(0.2)
+    world.nodes[leader]._grace.applied_in(0.2)
     world.blocked = {(other, leader) for other in world.nodes}
     world.go_well(0.6)
     assert [node.leader_id for node in world.nodes.values()] == [leader] * 3

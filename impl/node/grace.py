@@ -20,7 +20,7 @@ LATEST = 100
 """Entries that are looked at."""
 
 
-class Patience:
+class Grace:
     """See the module."""
 
     def __init__(self, clock: Clock) -> None:
