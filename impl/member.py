@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from impl.admin import tls
 from impl.admin.settings import Settings
@@ -18,7 +19,7 @@ from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.peers.address import ConfigError
-from impl.peers.book import NOTHING, WithAddresses, load
+from impl.peers.book import NOTHING, Book, WithAddresses, load, save
 from impl.peers.marks import Marks
 from impl.peers.transport import PeerLimits, Peers, Security
 from impl.recording import Recorder
@@ -103,6 +104,8 @@ class Member:
         self.node.committed_before = self.marks.committed
         self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
         self._tending: asyncio.Task[None] | None = None
+        if self._book is not None:
+            self._book.learned = self._learn
         self.peers.deliver = self.node.receive
         self.peers.on_connected = self.node.connected
         self.peers.on_disconnected = self.node.disconnected
@@ -112,6 +115,13 @@ class Member:
         await self.peers.start()
         self.node.start()
         self._tending = asyncio.create_task(self._tend())
+
+    def _learn(self, book: Book) -> None:
+        """Connect to every member at the address in the book, now and after the next start."""
+        for member, place in book.items():
+            if member != self.settings.member and self.peers.addresses.get(member) != place.peers:
+                self.peers.add(member, place.peers)
+        self.files.keep(partial(save, self.settings.data_dir, dict(book)))
 
     def _has_served(self, peer: ServerId) -> bool:
         """Has the peer told its address through the log, so that it has stored something?"""

@@ -90,14 +90,11 @@ class MembershipChanges:
 
     async def must_lead(self) -> None:
         """Refuse unless this node leads; during an election, wait for its end."""
-        deadline = asyncio.get_running_loop().time() + ELECTION_S
-        while not isinstance(self.node.server.role, Leader):
-            address = self.leader_address()
-            if address is not None:
+        await soon(lambda: self.node.leads or self.leader_address(), ELECTION_S)
+        if not self.node.leads:
+            if address := self.leader_address():
                 raise Refusal("NOTLEADER", address.decode())
-            if asyncio.get_running_loop().time() > deadline:
-                raise Refusal("NOLEADER", self.node.why_no_leader())
-            await asyncio.sleep(POLL_S)
+            raise Refusal("NOLEADER", self.node.why_no_leader())
 
     def leader_address(self) -> bytes | None:
         """Where clients reach the leader, as far as it is known."""
@@ -111,13 +108,10 @@ class MembershipChanges:
     def teach(self) -> None:
         """If this node leads, let it send the log to the learners in the book."""
         role = self.node.server.role
-        if isinstance(role, Leader) and role.learners != (wanted := self._wanted_learners()):
+        learners = frozenset(m for m, place in self.machine.book.items() if place.learner)
+        wanted = learners.difference(members(self.node.server.configuration))
+        if isinstance(role, Leader) and role.learners != wanted:
             self.node.handle(ChangeLearners(learners=wanted))
-
-    def _wanted_learners(self) -> frozenset[ServerId]:
-        there = set(members(self.node.server.configuration))
-        learners = {m for m, p in self.machine.book.items() if p.learner}
-        return frozenset(learners - there)
 
     async def do(self, *commands: bytes) -> Outcome:
         """Have commands applied."""
@@ -184,17 +178,9 @@ class MembershipChanges:
         for member, address in change.new.items():
             if self.network.addresses.get(member) != address:
                 self.network.add(member, address, is_trial=True)
-        deadline = asyncio.get_running_loop().time() + CONNECT_S
-        while causes := [
-            f"n{m} {t}" for m, t in self.network.troubles().items() if m in change.new
-        ]:
-            if asyncio.get_running_loop().time() > deadline:
-                raise Refusal(
-                    "REFUSED",
-                    f"{', '.join(causes)}: start it with --join and check its address; nothing "
-                    "was changed",
-                )
-            await asyncio.sleep(POLL_S)
+        if not await soon(lambda: not self.node.reach(change.new)[1], CONNECT_S):
+            remedy = "start it with --join and check its address; nothing was changed"
+            raise Refusal("REFUSED", f"{self.node.reach(change.new)[1]}: {remedy}")
         for member in change.new:
             place, link = self.machine.book.get(member), self.network.links[member]
             if place is not None and place.clients and await _is_empty(link):
@@ -216,10 +202,8 @@ class MembershipChanges:
             await self.must_lead()
 
     def _must_be_wise(self, change: _Change) -> None:
-        troubles = self.network.troubles()
-        reached = {m for m in change.after if m not in troubles}
+        reached, causes = self.node.reach(change.after)
         if not is_quorum(Configuration(old=change.after), reached):
-            causes = ", ".join(f"n{m} {t}" for m, t in troubles.items() if m in change.after)
             raise Refusal(
                 "REFUSED",
                 f"of the {len(change.after)} members there would be, only {len(reached)} can be "
@@ -254,11 +238,10 @@ class MembershipChanges:
                     if refusal and server.role.target is None:
                         raise Refusal("REFUSED", f"{refusal}; nothing was changed")
                 causes = [FORGETFUL.format(member) for member in new & node.forgetful]
-                troubles = self.network.troubles()
-                if not new & troubles.keys():
+                if not (unreached := node.reach(new)[1]):
                     reached_at = now()
                 elif now() - reached_at > CONNECT_S:
-                    causes += [f"n{m} {t}" for m, t in troubles.items() if m in new]
+                    causes.append(unreached)
                 if causes and not node.change_membership(current.old):
                     raise Refusal("REFUSED", f"{', '.join(causes)}; nothing was changed")
             await asyncio.sleep(POLL_S)

@@ -31,14 +31,14 @@ from impl.node.node import Node
 from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.peers.address import ConfigError, parse_member, whole
-from impl.peers.book import Book, Place, WithAddresses, note
+from impl.peers.book import Place, WithAddresses, note
 from impl.peers.transport import Peers
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
 from impl.returning import Returning
 from impl.storage.files import StorageError
 from spec.log import base_index, entry_at, last_index
-from spec.quorum import is_quorum, members
+from spec.quorum import members
 from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
 
 log = logging.getLogger(__name__)
@@ -65,7 +65,6 @@ class Administration:
     status: Callable[[], Status]
     exports: Exports
     problems: Problems
-    remember: Callable[[Book], None] = lambda book: None
 
     def __post_init__(self) -> None:
         self._changes = MembershipChanges(
@@ -73,34 +72,20 @@ class Administration:
         )
         self._is_taking = False
         self._committed_at_start = self.node.server.commit_index
-        self.machine.learned = self.learn
 
     # --- The book -------------------------------------------------------------------------------
-
-    def learn(self, book: Book) -> None:
-        """Connect to every member at the address in the book."""
-        for member, place in book.items():
-            if member == self.node.server.server_id:
-                continue
-            if self.network.addresses.get(member) != place.peers:
-                self.network.add(member, place.peers)
-        self.remember(book)
 
     async def tend(self) -> None:
         """Keep the book and the learners up to date, and log problems, until cancelled."""
         told_at = Index(0)
         while True:
             await asyncio.sleep(TEND_S)
-            own = self.node.server.server_id
-            known = self.machine.book.get(own)
-            is_told = known is not None and (known.peers, known.clients) == (
-                self.own.peers,
-                self.own.clients,
-            )
+            me, own = self.node.server.server_id, self.own
+            known = self.machine.book.get(me)
+            is_told = known and (known.peers, known.clients) == (own.peers, own.clients)
             may_know = self.node.applied_index >= told_at
             if not is_told and may_know and self.node.leader_id is not None:
-                place = dataclasses.replace(self.own, learner=bool(known and known.learner))
-                outcome = await self._changes.do(note(own, place))
+                outcome = await self._changes.do(note(me, own))
                 told_at = outcome.index if isinstance(outcome, Done) else told_at
             self._changes.teach()
             self.exports.close_idle()
@@ -136,12 +121,10 @@ class Administration:
                     )
         except UnicodeDecodeError:
             return b"-ERR a word of the command is no text\r\n"
-        except ConfigError as error:
+        except (ConfigError, StorageError) as error:
             return error_reply("ERR", str(error))
         except Refusal as error:
             return error_reply(str(error))
-        except StorageError as error:
-            return error_reply("ERR", str(error))
         except Exception:  # the administrator gets one line, the log has the rest
             log.exception("RAFT %s failed", words[0] if words else "")
             return b"-ERR an internal error, see this node's log\r\n"
@@ -155,22 +138,20 @@ class Administration:
         }
 
     def _row(self, member: ServerId, place: Place) -> dict[str, Any]:
-        configuration = self.node.server.configuration
-        is_member = member in members(configuration)
-        role = "member" if is_member else "learner" if place.learner else "removed"
-        trouble = self.network.troubles().get(member, "")
+        is_member = member in members(self.node.server.configuration)
+        role = "member" if is_member else "learner" if place.is_coming else "removed"
         return {
             "member": member,
             "role": "leader" if member == self.node.leader_id else role,
             "peer": str(place.peers),
             "client": str(place.clients or ""),
-            "problem": trouble,
+            "problem": self.network.troubles().get(member, ""),
         }
 
     async def _member(self, what: str, words: list[str]) -> Any:
         if what == "LIST" and not words:
             await self._must_belong()
-            if self._reaches_quorum(set(members(self.node.server.configuration))):
+            if self.node.reaches_quorum:
                 await self._confirm()  # or else a follower may lack the last change
             # A new cluster has a leader a moment before its log has the addresses of its members.
             await soon(lambda: self.machine.book, TRANSFER_S)
@@ -182,10 +163,6 @@ class Administration:
         """What a node knows that was removed, or not added yet, is not how the cluster is."""
         if self.node.removed_by is not None or not members(self.node.server.configuration):
             must_be_done(await self._confirm())
-
-    def _reaches_quorum(self, wanted: set[ServerId]) -> bool:
-        reached = wanted - self.network.troubles().keys()
-        return is_quorum(Configuration(old=frozenset(wanted)), reached)
 
     async def _snapshot(self, what: str, words: list[str]) -> bytes:
         match what, [word.upper() for word in words[:1]], words[1:]:

@@ -21,10 +21,12 @@ from typing import TYPE_CHECKING, Any
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import CounterMetricFamily, Metric
+from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
-from impl.admin.status import PeerStatus, Status
+from impl.admin.problems import why_not_ready
+from impl.admin.status import PeerStatus
 from impl.peers.address import Address
 from spec.state import ServerId, Term
 
@@ -105,21 +107,23 @@ class Metrics(Collector):
     def collect(self) -> Iterable[Metric]:
         """Those that are taken from the node when they are asked for."""
         status = self._node.status()
-        yield _gauge("raft_has_leader", "Is a leader known?", status.leader is not None)
-        yield _gauge("raft_is_leader", "Is it this node?", status.role == "leader")
-        yield _gauge("raft_term", "Current term", status.term)
-        yield _gauge("raft_commit_index", "Highest committed entry known", status.commit_index)
-        yield _gauge("raft_applied_index", "Highest applied entry", status.applied_index)
-        yield _gauge("raft_last_index", "Last entry of the log", status.last_index)
-        yield _gauge("raft_snapshot_index", "Last entry in the snapshot", status.snapshot_index)
-        yield _gauge("raft_members", "Members of the cluster", len(status.members))
-        yield _gauge("raft_log_bytes", "Size of the data directory", status.log_bytes)
-        yield _gauge("raft_clients", "Connected clients", status.clients)
-        yield _gauge("raft_queued_commands", "Commands that wait for an answer", status.queued)
-        yield _gauge("raft_uptime_seconds", "Time since the start", status.uptime_s)
+        yield Gauge("raft_has_leader", "Is a leader known?", value=status.leader is not None)
+        yield Gauge("raft_is_leader", "Is it this node?", value=status.role == "leader")
+        yield Gauge("raft_term", "Current term", value=status.term)
+        yield Gauge("raft_commit_index", "Highest committed entry known", value=status.commit_index)
+        yield Gauge("raft_applied_index", "Highest applied entry", value=status.applied_index)
+        yield Gauge("raft_last_index", "Last entry of the log", value=status.last_index)
+        yield Gauge(
+            "raft_snapshot_index", "Last entry in the snapshot", value=status.snapshot_index
+        )
+        yield Gauge("raft_members", "Members of the cluster", value=len(status.members))
+        yield Gauge("raft_log_bytes", "Size of the data directory", value=status.log_bytes)
+        yield Gauge("raft_clients", "Connected clients", value=status.clients)
+        yield Gauge("raft_queued_commands", "Commands without an answer", value=status.queued)
+        yield Gauge("raft_uptime_seconds", "Time since the start", value=status.uptime_s)
         if status.clock_ahead_s is not None:
             text = "How far this node's wall clock is ahead of the cluster's"
-            yield _gauge("raft_clock_ahead_seconds", text, status.clock_ahead_s)
+            yield Gauge("raft_clock_ahead_seconds", text, value=status.clock_ahead_s)
         kinds = sorted({problem.kind for problem in status.problems})
         text = "1 for each kind of problem that the node has now"
         yield _gauges("raft_problem", text, "kind", dict.fromkeys(kinds, 1))
@@ -137,13 +141,9 @@ class Metrics(Collector):
         yield _gauges("raft_peer_round_trip_seconds", text, "member", times)
 
 
-def _gauge(name: str, text: str, value: float) -> GaugeMetricFamily:
-    return GaugeMetricFamily(name, text, value=value)
-
-
-def _gauges(name: str, text: str, label: str, values: Mapping[Any, float]) -> GaugeMetricFamily:
+def _gauges(name: str, text: str, label: str, values: Mapping[Any, float]) -> Gauge:
     """One for each value of a label."""
-    family = GaugeMetricFamily(name, text, labels=[label])
+    family = Gauge(name, text, labels=[label])
     for key, value in values.items():
         family.add_metric([str(key)], value)
     return family
@@ -153,26 +153,6 @@ def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
     """What is known of members, by their numbers."""
     found = {peer.member: getattr(peer, name) for peer in peers}
     return {member: value for member, value in found.items() if value is not None}
-
-
-def why_not_ready(status: Status, contact_within_s: float, serial: bool) -> str:
-    """Why clients should go to another node; empty if they need not."""
-    if status.stopped:
-        return status.stopped
-    if serial:
-        return ""
-    unready = [problem.text for problem in status.problems if not problem.is_ready]
-    if unready:
-        return "; ".join(unready)
-    if not status.members:
-        return "this node waits to be added to the cluster"
-    if status.quorum_contact_s is None:
-        return "no contact with a quorum yet"
-    if status.quorum_contact_s > contact_within_s:
-        return f"no contact with a quorum for {status.quorum_contact_s:.1f} s"
-    if status.leader is None:
-        return "no leader is known"
-    return ""
 
 
 def application(

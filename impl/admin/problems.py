@@ -1,4 +1,8 @@
-"""What is wrong with a node, as it and the other members see it."""
+"""What is wrong with a node, and whether clients should come to it.
+
+The node itself decides what becomes of a request (``Node.refusal``). All that operators, load
+balancers and Sentinel's clients are told beforehand is decided here.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from datetime import UTC, datetime
 from functools import partial
 from itertools import chain
 
+from impl.admin.status import Status
 from impl.admin.tls import Contexts
 from impl.faults import LASTS_S, ProblemLog, of_addresses, of_data
 from impl.member import Member
@@ -17,7 +22,7 @@ from impl.peers.book import Book
 from impl.peers.health import Problem
 from impl.peers.marks import LOST, MISSES
 from impl.peers.transport import Heard
-from spec.quorum import is_quorum, members
+from spec.quorum import members
 from spec.state import Leader, Server, ServerId
 
 TRIAL_S = 1.0
@@ -30,6 +35,7 @@ class Trial:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._now = asyncio.get_running_loop().time
+        self._began_at = self._now()
         self._waits_since: float | None = float("-inf")
         """Since when no read was answered; a node that has just started knows nothing yet."""
 
@@ -46,6 +52,11 @@ class Trial:
     def waits(self) -> bool:
         """Would a client have to wait?"""
         return self._waits_since is not None and self._now() - self._waits_since > LASTS_S
+
+    @property
+    def has_failed(self) -> bool:
+        """The same, but not in the first moments after a start."""
+        return self.waits and self._now() - self._began_at > LASTS_S
 
 
 class Problems:
@@ -86,10 +97,10 @@ class Problems:
         heard = self._member.peers.heard.get(peer)
         return "; ".join(heard.health.problems) if heard else ""
 
-    def tell(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
-        """For ``peer``: what is wrong here, and was the peer removed from the cluster?"""
-        texts = tuple(problem.text for problem in self.now())
-        return texts, has_removed(self._member.node.server, peer)
+    @property
+    def is_lost(self) -> bool:
+        """Is more wrong than that an election is under way, as after a start?"""
+        return self._trial.has_failed or not all(problem.is_ready for problem in self.now())
 
     def log_changes(self) -> None:
         """See ``ProblemLog``. That one member is away is no problem of this node, but is logged."""
@@ -137,34 +148,44 @@ class Problems:
 
     def _quorum(self) -> Iterator[Problem]:
         """Too few members can be reached, each for a reason that the text has."""
-        node, peers = self._member.node, self._member.peers
-        troubles, configuration = peers.troubles(), node.server.configuration
-        everyone = members(configuration)
-        if everyone and not is_quorum(configuration, set(everyone) - troubles.keys()):
-            yield Problem(kind="no-quorum", text=node.why_no_leader(), is_ready=False)
-        elif (
-            not everyone and troubles and not self._member.peers.addresses.keys() - troubles.keys()
-        ):
-            causes = ", ".join(f"n{member} {cause}" for member, cause in troubles.items())
+        node = self._member.node
+        reached, causes = node.reach(self._member.peers.addresses)
+        if members(node.server.configuration):
+            if not node.reaches_quorum:
+                yield Problem(kind="no-quorum", text=node.why_no_leader(), is_ready=False)
+        elif causes and not reached:
             text = f"no member can be reached: {causes}"
             yield Problem(kind="no-quorum", text=text, is_ready=False)
 
 
-def has_removed(server: Server, peer: ServerId) -> bool:
-    """Does this server lead a cluster to which ``peer`` neither belongs nor is being added?"""
-    role = server.role
-    if not isinstance(role, Leader):
-        return False
-    coming = (role.target or frozenset()) | role.learners
-    return peer not in members(server.configuration) and peer not in coming
+def why_not_ready(status: Status, contact_within_s: float, serial: bool) -> str:
+    """Why clients should go to another node; empty if they need not."""
+    if status.stopped:
+        return status.stopped
+    if serial:
+        return ""
+    unready = [problem.text for problem in status.problems if not problem.is_ready]
+    if unready:
+        return "; ".join(unready)
+    if not status.members:
+        return "this node waits to be added to the cluster"
+    if status.quorum_contact_s is None:
+        return "no contact with a quorum yet"
+    if status.quorum_contact_s > contact_within_s:
+        return f"no contact with a quorum for {status.quorum_contact_s:.1f} s"
+    if status.leader is None:
+        return "no leader is known"
+    return ""
 
 
 def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
-    """Is it known, and belongs no more? Whoever waits to be added knows of no members."""
-    everyone, place = members(server.configuration), book.get(peer)
-    if not everyone or place is None or isinstance(server.role, Leader):
-        return has_removed(server, peer)
-    return peer not in everyone and not place.learner
+    """Does a peer belong no more? Only a leader says so of one that is not in the book."""
+    everyone, place, role = members(server.configuration), book.get(peer), server.role
+    if peer in everyone or (place is not None and place.is_coming):
+        return False
+    if isinstance(role, Leader):
+        return peer not in (role.target or frozenset()) | role.learners
+    return bool(everyone) and place is not None  # whoever waits to be added knows of no members
 
 
 def _removed(node: Node) -> Iterator[Problem]:

@@ -13,7 +13,6 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
-from functools import partial
 from typing import Any
 
 from aiohttp.web import AppRunner
@@ -26,12 +25,11 @@ from impl.admin.metrics import Metrics, application, serve_http
 from impl.admin.problems import Problems, Trial, was_removed
 from impl.admin.settings import Settings, read_password
 from impl.admin.status import PeerStatus, Status, resident_bytes, version
-from impl.faults import LASTS_S
 from impl.member import Member, limits_of, open_directory
 from impl.node.clock import LoopClock
 from impl.node.node import Observer, Probes
 from impl.peers.address import Address, ConfigError
-from impl.peers.book import Place, WithAddresses, save
+from impl.peers.book import Place, WithAddresses
 from impl.redis.identity import VERSION
 from impl.redis.listener import ClientLimits, ClientListener, room_for_clients
 from impl.redis.scripts import Lanes
@@ -107,7 +105,6 @@ class Server:
             returning=member.returning,
             status=self.status,
             exports=self.exports,
-            remember=lambda book: member.files.keep(partial(save, settings.data_dir, dict(book))),
             problems=self.problems,
         )
         self._sentinel = Sentinel(settings.cluster, self._where_clients_go)
@@ -130,10 +127,9 @@ class Server:
         self.metrics.observe(self, self.listener.commands)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
-        """See ``Peers.report``. A new leader does not know its learners yet, the book does."""
-        problems, is_removed = self.problems.tell(peer)
-        place = self.machine.book.get(peer)
-        return problems, is_removed and not (place is not None and (place.learner or place.returns))
+        """See ``Peers.report``."""
+        is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
+        return tuple(problem.text for problem in self.problems.now()), is_removed
 
     async def run(self, stop: asyncio.Event) -> str | None:
         """Serve until ``stop`` is set, or something breaks: then the reason."""
@@ -182,19 +178,31 @@ class Server:
         log.warning("%s the other members", "cut off from" if is_cut_off else "reaches")
 
     def reload(self) -> None:
-        """Read what can be read again; the rest needs a restart, and is told."""
+        """Read again what new connections need; the rest needs a restart, and is told."""
         self.problems.unusable = ""
-        self._reload_certificates()
-        self._reload_password()
+        if used := [contexts for contexts in self._tls if contexts is not None]:
+            with self._or_former("certificates stay"):
+                for contexts in used:
+                    contexts.reload()
+                log.info("certificates were read again")
+        if (file := self._settings.password_file) is not None:
+            with self._or_former("password stays"):
+                self.listener.password = read_password(file)
+                log.info("the password was read again")
+        with self._or_former("settings stay"):
+            self._use(self._read_again())
+
+    @contextmanager
+    def _or_former(self, what: str) -> Iterator[None]:
         try:
-            settings = self._read_again()
+            yield
         except ConfigError as error:
-            self._keep_former("the former settings stay", error)
-            return
-        before, self._settings = (
-            self._settings,
-            replace(self._settings, log_level=settings.log_level),
-        )
+            log.error("the former %s in use: %s", what, error)
+            self.problems.unusable = str(error)
+
+    def _use(self, settings: Settings) -> None:
+        before = self._settings
+        self._settings = replace(before, log_level=settings.log_level)
         if settings.log_level != before.log_level:
             set_level(settings.log_level)
             log.warning("log-level is %s, it was %s", settings.log_level, before.log_level)
@@ -205,33 +213,6 @@ class Server:
         ]
         if waiting:
             log.warning("what has changed in %s needs a restart", ", ".join(waiting))
-
-    def _keep_former(self, what: str, error: ConfigError) -> None:
-        log.error("%s in use: %s", what, error)
-        self.problems.unusable = str(error)
-
-    def _reload_certificates(self) -> None:
-        """New connections are made with them."""
-        used = [contexts for contexts in self._tls if contexts is not None]
-        try:
-            for contexts in used:
-                contexts.reload()
-        except ConfigError as error:
-            self._keep_former("the former certificates stay", error)
-        else:
-            if used:
-                log.info("certificates were read again")
-
-    def _reload_password(self) -> None:
-        """Who connects from now on has to give it."""
-        if (file := self._settings.password_file) is None:
-            return
-        try:
-            self.listener.password = read_password(file)
-        except ConfigError as error:
-            self._keep_former("the former password stays", error)
-        else:
-            log.info("the password was read again")
 
     def _fail(self, reason: str) -> None:
         if not self._failure.done():
@@ -313,16 +294,9 @@ class Server:
         if leader in self.peers.troubles():
             leader = None
         where = found.get(leader, own) if leader else own
-        if leader is None and self._is_lost:
+        if leader is None and self.problems.is_lost:
             return Members(own, None, tuple(found.values()))
         return Members(own, where, tuple(found.values()))
-
-    @property
-    def _is_lost(self) -> bool:
-        """Is more wrong than that an election is under way, as after a start?"""
-        has_started = self._loop.time() - self._started_at > LASTS_S
-        is_ready = all(problem.is_ready for problem in self.problems.now())
-        return (has_started and self.trial.waits) or not is_ready
 
     def about(self) -> About:
         """What INFO tells; the names that Redis has too mean the same there."""

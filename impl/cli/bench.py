@@ -7,7 +7,6 @@ import random
 import time
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import Any
 
 import click
 import hiredis
@@ -18,7 +17,6 @@ from impl.cli.connection import (
     NotReached,
     Refused,
     Row,
-    access_of,
     ask_any,
     reaches_cluster,
     show,
@@ -142,7 +140,7 @@ def bench(
     prefix: str,
     spread: bool,
     form: str,
-    **options: Any,
+    access: Access,
 ) -> None:
     """Put a load on a running cluster for a while, and show how fast it answers.
 
@@ -152,7 +150,6 @@ def bench(
     process, whose own time is part of the result. Writes are durable on a majority when they are
     answered, reads are linearizable. Exit 1 if any request failed.
     """
-    access = access_of(options)
     names = [f"{prefix}{number}".encode() for number in range(keys)]
     load = Load(reads, names, bytes(value_size), seconds, access.password)
     asyncio.run(_must_be_free(access, names))

@@ -18,12 +18,13 @@ from impl.cli.connection import (
     Refused,
     Row,
     Unreachable,
-    access_of,
     ask_any,
+    ask_one,
     raise_refusal,
     reaches_cluster,
     show,
     shows_rows,
+    usage,
 )
 from impl.connection import cause_of
 from impl.peers.address import Address, ConfigError, parse_members
@@ -48,9 +49,9 @@ def _tell(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
 @click.command()
 @reaches_cluster
 @shows_rows
-def status(form: str, **options: Any) -> None:
+def status(form: str, access: Access) -> None:
     """Ask every node how it is; those that cannot be reached are shown with the reason."""
-    rows = asyncio.run(_status_of_all(access_of(options)))
+    rows = asyncio.run(_status_of_all(access))
     show(rows, form)
     if all(row["node"] is None for row in rows):
         raise SystemExit(3)
@@ -61,7 +62,7 @@ async def _status_of_all(access: Access) -> list[Row]:
     found: dict[str, dict[str, Any] | str] = {}
     waiting = list(access.endpoints)
     while waiting:
-        answers = await asyncio.gather(*(_status_of(access, address) for address in waiting))
+        answers = await asyncio.gather(*(ask_one(access, at, "RAFT", "STATUS") for at in waiting))
         found.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
         told = {
             member["client"]
@@ -88,15 +89,6 @@ async def _status_of_all(access: Access) -> list[Row]:
         key = answer["member"] if isinstance(answer, dict) else endpoint
         by_node.setdefault(key, _status_row(endpoint, answer, running))
     return [by_node[key] for key in sorted(by_node, key=str)]
-
-
-async def _status_of(access: Access, address: Address) -> dict[str, Any] | str:
-    try:
-        with contextlib.closing(await Endpoint.open(access, address)) as node:
-            answer: dict[str, Any] = json.loads(await node.ask("RAFT", "STATUS"))
-    except (Unreachable, hiredis.ReplyError) as error:
-        return str(error)
-    return answer
 
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
@@ -138,9 +130,9 @@ def member() -> None:
 @member.command("list")
 @reaches_cluster
 @shows_rows
-def member_list(form: str, **options: Any) -> None:
+def member_list(form: str, access: Access) -> None:
     """The members, and those that are catching up to become one."""
-    show(json.loads(_ask(access_of(options), "RAFT", "MEMBER", "LIST")), form)
+    show(json.loads(_ask(access, "RAFT", "MEMBER", "LIST")), form)
 
 
 def _change(access: Access, words: Sequence[str], dry_run: bool, form: str) -> None:
@@ -158,11 +150,9 @@ def _changes_members(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _one_member(text: str) -> str:
-    try:
+    with usage():
         if len(parse_members(text)) != 1:
             raise ConfigError("give one member, as in 4=10.0.0.4:7001")
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from None
     return text
 
 
@@ -170,47 +160,47 @@ def _one_member(text: str) -> str:
 @click.argument("new", metavar="N=HOST:PORT")
 @click.option("--learner", is_flag=True, help="Let it catch up, and leave it at that for now.")
 @_changes_members
-def member_add(new: str, learner: bool, dry_run: bool, form: str, **options: Any) -> None:
+def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access) -> None:
     """Let node N at its peer address catch up, then make it a member.
 
     Start the node first, with --join. It has no vote before it has caught up, so that adding it
     cannot cost the cluster its quorum.
     """
     words = ["LEARN" if learner else "ADD", _one_member(new)]
-    _change(access_of(options), words, dry_run, form)
+    _change(access, words, dry_run, form)
 
 
 @member.command("promote")
 @_NUMBER
 @_changes_members
-def member_promote(number: int, dry_run: bool, form: str, **options: Any) -> None:
+def member_promote(number: int, dry_run: bool, form: str, access: Access) -> None:
     """Make the learner N a member when it has caught up."""
-    _change(access_of(options), ["PROMOTE", str(number)], dry_run, form)
+    _change(access, ["PROMOTE", str(number)], dry_run, form)
 
 
 @member.command("remove")
 @_NUMBER
 @_changes_members
-def member_remove(number: int, dry_run: bool, form: str, **options: Any) -> None:
+def member_remove(number: int, dry_run: bool, form: str, access: Access) -> None:
     """Remove member N; the leader may remove itself."""
-    _change(access_of(options), ["REMOVE", str(number)], dry_run, form)
+    _change(access, ["REMOVE", str(number)], dry_run, form)
 
 
 @member.command("replace")
 @click.argument("number", metavar="OLD", type=click.IntRange(min=1))
 @click.argument("new", metavar="N=HOST:PORT")
 @_changes_members
-def member_replace(number: int, new: str, dry_run: bool, form: str, **options: Any) -> None:
+def member_replace(number: int, new: str, dry_run: bool, form: str, access: Access) -> None:
     """Replace member OLD, dead or alive, by node N in one change."""
-    _change(access_of(options), ["REPLACE", str(number), _one_member(new)], dry_run, form)
+    _change(access, ["REPLACE", str(number), _one_member(new)], dry_run, form)
 
 
 @click.command()
 @_NUMBER
 @reaches_cluster
-def transfer(number: int, **options: Any) -> None:
+def transfer(number: int, access: Access) -> None:
     """Hand leadership over to member N."""
-    _tell(access_of(options), "RAFT", "TRANSFER", str(number))
+    _tell(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} leads")
 
 
@@ -220,9 +210,9 @@ def transfer(number: int, **options: Any) -> None:
 @click.command("get")
 @click.argument("key")
 @reaches_cluster
-def get_command(key: str, **options: Any) -> None:
+def get_command(key: str, access: Access) -> None:
     """Print the value of KEY; exit 1 if there is none."""
-    value = _ask(access_of(options), "GET", key)
+    value = _ask(access, "GET", key)
     if value is None:
         raise Refused(f"there is no key {key!r}")
     click.echo(value)
@@ -232,32 +222,32 @@ def get_command(key: str, **options: Any) -> None:
 @click.argument("key")
 @click.argument("value")
 @reaches_cluster
-def set_command(key: str, value: str, **options: Any) -> None:
+def set_command(key: str, value: str, access: Access) -> None:
     """Set KEY to VALUE."""
-    _tell(access_of(options), "SET", key, value)
+    _tell(access, "SET", key, value)
     click.echo("OK")
 
 
 @click.command("del")
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
 @reaches_cluster
-def del_command(keys: tuple[str, ...], **options: Any) -> None:
+def del_command(keys: tuple[str, ...], access: Access) -> None:
     """Delete keys; print how many there were."""
-    click.echo(_tell(access_of(options), "DEL", *keys))
+    click.echo(_tell(access, "DEL", *keys))
 
 
 @click.command()
 @click.argument("prefix")
 @click.option("--after", default="$", show_default=True, help="Revision to go on after; 0: oldest.")
 @reaches_cluster
-def watch(prefix: str, after: str, **options: Any) -> None:
+def watch(prefix: str, after: str, access: Access) -> None:
     """Print every change of the keys that begin with PREFIX, one JSON object a line, until Ctrl-C.
 
     The keys are those of database 0. Nothing is left out and nothing comes twice; the revision of
     the last line goes on from there, on any node.
     """
     with contextlib.suppress(KeyboardInterrupt):
-        asyncio.run(_watch(access_of(options), prefix, after))
+        asyncio.run(_watch(access, prefix, after))
 
 
 async def _watch(access: Access, prefix: str, after: str) -> None:
@@ -319,22 +309,22 @@ def log() -> None:
 @click.option("--count", type=click.IntRange(1, 10_000), default=100, show_default=True)
 @reaches_cluster
 @shows_rows
-def log_dump(first: int | None, count: int, form: str, **options: Any) -> None:
+def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
     """Show entries of the log of the first node that can be reached."""
     words = ["RAFT", "LOG", str(first or 0), str(count)]
-    show(json.loads(_ask(access_of(options), *words)), form)
+    show(json.loads(_ask(access, *words)), form)
 
 
 @click.command()
 @reaches_cluster
 @shows_rows
-def compact(form: str, **options: Any) -> None:
+def compact(form: str, access: Access) -> None:
     """Let every node replace its log by a snapshot now, instead of when it is due.
 
     The nodes go on serving, and use again the memory and the disk space that this frees. A member
     that is away is sent the whole state when it comes back, instead of the entries that it lacks.
     """
-    rows = asyncio.run(_compact_all(access_of(options)))
+    rows = asyncio.run(_compact_all(access))
     show(rows, form)
     if any(row["problem"] for row in rows):
         raise SystemExit(3 if all(row["snapshot"] is None for row in rows) else 1)
@@ -347,13 +337,10 @@ async def _compact_all(access: Access) -> list[Row]:
 
 async def _compact(access: Access, member: dict[str, Any]) -> Row:
     row: Row = {"node": member["member"], "endpoint": member["client"], "snapshot": None}
-    try:
-        if not member["client"]:
-            raise Unreachable("it has not said where its clients connect")
-        with contextlib.closing(
-            await Endpoint.open(access, Address.parse(member["client"]))
-        ) as node:
-            answer = await node.ask("RAFT", "COMPACT", extra_s=CATCH_UP_S)
-    except (Unreachable, hiredis.ReplyError) as error:
-        return {**row, "problem": str(error)}
-    return {**row, "snapshot": json.loads(answer)["snapshot_index"], "problem": ""}
+    answer: Any = "it has not said where its clients connect"
+    if member["client"]:
+        address = Address.parse(member["client"])
+        answer = await ask_one(access, address, "RAFT", "COMPACT", extra_s=CATCH_UP_S)
+    if isinstance(answer, str):
+        return {**row, "problem": answer}
+    return {**row, "snapshot": answer["snapshot_index"], "problem": ""}

@@ -10,8 +10,10 @@ import asyncio
 import json
 import os
 import ssl
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import reduce, wraps
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
 
@@ -37,6 +39,11 @@ class NotReached(click.ClickException):
     """No node, or no leader, can be reached; nothing was changed."""
 
     exit_code = 3
+
+    @classmethod
+    def of(cls, causes: list[str]) -> NotReached:
+        """No endpoint answers, each for its cause."""
+        return cls(f"no endpoint answers ({'; '.join(causes)})")
 
 
 class OutcomeUnknown(click.ClickException):
@@ -81,6 +88,7 @@ class Endpoint:
     def __init__(self, access: Access, connection: Connection) -> None:
         self._access = access
         self._connection = connection
+        self.address = connection.address
 
     @classmethod
     async def open(cls, access: Access, address: Address) -> Endpoint:
@@ -170,24 +178,16 @@ async def ask_any(
     A command that ``changes`` something is sent again only if it was certainly not carried out.
     Ends the process with an exit code if no endpoint answers.
     """
-    causes, refusals = [], []
-    waiting, hops = list(access.endpoints), MAX_HOPS
-    while waiting:
-        address = waiting.pop(0)
-        try:
-            node = await Endpoint.open(access, address)
-        except Unreachable as error:
-            causes.append(f"{address}: {error}")
-            continue
-        except hiredis.ReplyError as error:
-            raise_refusal(str(error))
+    causes: list[str] = []
+    refusals, waiting, hops = [], list(access.endpoints), MAX_HOPS
+    while node := await open_next(access, waiting, causes):
         try:
             return await node.ask(*words, extra_s=extra_s)
         except Unreachable as error:
             if changes:
-                text = f"{address}: {error}; whether it was done is not known"
+                text = f"{node.address}: {error}; whether it was done is not known"
                 raise OutcomeUnknown(text) from None
-            causes.append(f"{address}: {error}")
+            causes.append(f"{node.address}: {error}")
         except hiredis.ReplyError as error:
             text = cause_of(str(error))
             code, _, leader = text.partition(" ")
@@ -202,7 +202,29 @@ async def ask_any(
             node.close()
     if refusals:
         raise_refusal(refusals[0])
-    raise NotReached(f"no endpoint answers ({'; '.join(causes)})")
+    raise NotReached.of(causes)
+
+
+async def open_next(access: Access, waiting: list[Address], causes: list[str]) -> Endpoint | None:
+    """The first of the ``waiting`` that answers. Why those before it do not goes to ``causes``."""
+    while waiting:
+        address = waiting.pop(0)
+        try:
+            return await Endpoint.open(access, address)
+        except Unreachable as error:
+            causes.append(f"{address}: {error}")
+        except hiredis.ReplyError as error:
+            raise_refusal(str(error))
+    return None
+
+
+async def ask_one(access: Access, address: Address, *words: str, extra_s: float = 0.0) -> Any:
+    """The JSON with which one node answers, or in words why it does not."""
+    try:
+        with closing(await Endpoint.open(access, address)) as node:
+            return json.loads(await node.ask(*words, extra_s=extra_s))
+    except (Unreachable, hiredis.ReplyError) as error:
+        return str(error)
 
 
 def raise_refusal(text: str) -> NoReturn:
@@ -257,11 +279,40 @@ def _cell(value: object) -> str:
 Command = TypeVar("Command", bound=Callable[..., object])
 
 
-def reaches_cluster(command: Command) -> Command:
-    """Add the options for reaching a cluster; ``access_of`` reads them."""
-    for option in reversed(_ACCESS):
-        command = option(command)
-    return command
+def reaches_cluster(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options for reaching a cluster, which the command gets as ``access``."""
+
+    @wraps(command)
+    def with_access(
+        *,
+        endpoints: str,
+        tls_cacert: Path | None,
+        tls_cert: Path | None,
+        tls_key: Path | None,
+        tls_password_file: Path | None,
+        timeout: float,
+        **others: object,
+    ) -> None:
+        with usage():
+            access = Access(
+                endpoints=tuple(Address.parse(part.strip()) for part in endpoints.split(",")),
+                tls=tls_context(tls_cacert, tls_cert, tls_key),
+                has_certificate=tls_cert is not None,
+                password=read_password(tls_password_file).encode() if tls_password_file else None,
+                timeout_s=timeout,
+            )
+        command(access=access, **others)
+
+    return reduce(lambda found, option: option(found), reversed(_ACCESS), with_access)
+
+
+@contextmanager
+def usage(of: str = "") -> Iterator[None]:
+    """End the command with exit code 2 if an argument does not fit."""
+    try:
+        yield
+    except (ConfigError, ValueError) as error:
+        raise click.UsageError(f"{of}: {error}" if of else str(error)) from None
 
 
 def shows_rows(command: Command) -> Command:
@@ -305,23 +356,6 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
         help="Seconds to wait for an answer; a node gives its own after 5.",
     ),
 )
-
-
-def access_of(options: dict[str, Any]) -> Access:
-    """Remove the options of ``reaches_cluster`` from a command's arguments, and read them."""
-    password_file: Path | None = options.pop("tls_password_file")
-    endpoints = options.pop("endpoints")
-    cert = options.pop("tls_cert")
-    try:
-        return Access(
-            endpoints=tuple(Address.parse(part.strip()) for part in endpoints.split(",")),
-            tls=tls_context(options.pop("tls_cacert"), cert, options.pop("tls_key")),
-            has_certificate=cert is not None,
-            password=None if password_file is None else read_password(password_file).encode(),
-            timeout_s=options.pop("timeout"),
-        )
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from None
 
 
 def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext | None:

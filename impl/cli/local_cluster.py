@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import impl
-from impl.storage.files import lock, sign
+from impl.storage.files import lock, publish, sign
 
 SIZE = 3
 PORT = 7001
@@ -121,9 +121,9 @@ class LocalCluster:
         file = self.directory / "cluster.json"
         nodes = {str(i): asdict(p) for i, p in self.ports.items()}
         stored = {"cluster_id": self.cluster_id, "nodes": nodes, "removed": sorted(self.removed)}
-        draft = file.with_suffix(".new")
-        draft.write_text(json.dumps(stored, indent=2) + "\n", encoding="utf-8")
-        draft.replace(file)
+        with file.with_suffix(".new").open("wb") as draft:
+            draft.write(json.dumps(stored, indent=2).encode() + b"\n")
+            publish(draft, file)
 
     def start(self) -> Iterator[str]:
         """Start every member; yield a line for each when it listens."""
@@ -196,12 +196,10 @@ class LocalCluster:
     def _removed_now(self) -> set[int]:
         """The running nodes that the leader does not count as members."""
         for i in self.processes:
-            try:
-                told = _status(self.http[i])
-            except (OSError, HTTPException, ValueError):
-                continue
-            if told["role"] == "leader" and not told["joint"]:
-                return set(self.processes) - {*told["members"], *told["learners"]}
+            told = ask_http(self.http[i], "/status")
+            if told.get("role") == "leader" and not told["joint"]:
+                coming = [peer["member"] for peer in told["peers"]]
+                return set(self.processes) - {*told["members"], *coming}
         return set()
 
     def stop(self) -> None:
@@ -238,13 +236,15 @@ def _read(file: Path) -> tuple[str, dict[int, Ports], frozenset[int]]:
         raise ValueError(f"has a damaged {file.name} ({error})") from error
 
 
-def _status(port: int) -> dict[str, Any]:
-    """The node's ``/status``. Raises ``OSError``, ``HTTPException`` or ``ValueError``."""
-    connection = HTTPConnection(HOST, port, timeout=1.0)
-    with closing(connection):
-        connection.request("GET", "/status")
-        found: dict[str, Any] = json.load(connection.getresponse())
-        return found
+def ask_http(port: int, path: str) -> dict[str, Any]:
+    """The JSON with which a node answers; nothing, if it does not."""
+    try:
+        with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
+            connection.request("GET", path)
+            found: dict[str, Any] = json.load(connection.getresponse())
+    except (OSError, HTTPException, ValueError):
+        return {}
+    return found
 
 
 def choose_ports(size: int, first: int) -> list[Ports]:

@@ -9,17 +9,15 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 from http import HTTPStatus
-from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from typing import Any
 from urllib.parse import unquote
 
 from impl.admin.metrics import PAGE
+from impl.cli.local_cluster import HOST, ask_http
 
-HOST = "127.0.0.1"
 Actions = Mapping[str, Callable[[int], None]]
 """What can be done to a node, by the name of the button."""
 
@@ -70,11 +68,7 @@ class LocalPage(ThreadingHTTPServer):
 
 def _ask(member: int, port: int) -> dict[str, Any]:
     """One node's overview, or why there is none."""
-    try:
-        with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
-            connection.request("GET", "/overview")
-            found = json.load(connection.getresponse())
-    except (OSError, HTTPException, ValueError):
+    if not (found := ask_http(port, "/overview")):
         return {"member": member, "error": "is starting, or has ended: its log says why"}
     return {**found, **found["nodes"][0]}
 

@@ -29,11 +29,11 @@ from impl.cli.connection import (
     Refused,
     Row,
     Unreachable,
-    access_of,
     reaches_cluster,
     show,
     shows_rows,
     tls_context,
+    usage,
 )
 from impl.client import NOT_DONE
 from impl.connection import Word, cause_of
@@ -254,7 +254,7 @@ def import_command(
     source_key: Path | None,
     delete: bool,
     form: str,
-    **options: Any,
+    access: Access,
 ) -> None:
     """Copy all strings from a running Redis, with the time that they have left.
 
@@ -264,8 +264,8 @@ def import_command(
 
     Exit code 5: all is copied but the keys that are listed, which a cluster cannot have.
     """
-    target, copies = access_of(options), list[Copy]()
-    try:
+    copies: list[Copy] = []
+    with usage():
         redis, number = _read_url(source)
         if source_password_file is not None:
             redis = replace(redis, password=read_password(source_password_file).encode())
@@ -274,10 +274,8 @@ def import_command(
             redis = replace(redis, tls=tls)
         elif source_cacert or source_cert or source_key:
             raise ConfigError("certificates are for TLS: begin the address with rediss://")
-    except (ConfigError, ValueError) as error:
-        raise click.UsageError(str(error)) from None
     try:
-        asyncio.run(_import(redis, target, number, delete, copies))
+        asyncio.run(_import(redis, access, number, delete, copies))
     except hiredis.ReplyError as error:
         _stop(copies, f"refused: {error}", Refused)
     except Unreachable as error:

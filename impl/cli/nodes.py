@@ -22,7 +22,7 @@ from impl.admin.server import serve
 from impl.admin.settings import Configured, Settings, configure, parse_cluster
 from impl.admin.settings import show as shown
 from impl.admin.tls import for_clients, for_members
-from impl.cli.connection import Refused
+from impl.cli.connection import Refused, usage
 from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.cli.local_page import LocalPage
 from impl.peers.address import ConfigError
@@ -55,13 +55,8 @@ def settings_options(command: Callable[..., None]) -> Callable[..., None]:
         flag = "--" + setting.name.replace("_", "-")
         kind = str(setting.type).partition(" ")[0]
         form = FORMS.get(kind, "TEXT")
-        if kind == "bool":  # also without a value, as in --join
-            option = click.option(
-                flag, help=_help(setting), metavar=form, is_flag=False, flag_value="true"
-            )
-        else:
-            option = click.option(flag, help=_help(setting), metavar=form)
-        command = option(command)
+        bare: dict[str, Any] = {"is_flag": False, "flag_value": "true"} if kind == "bool" else {}
+        command = click.option(flag, help=_help(setting), metavar=form, **bare)(command)
     file = "TOML file with settings (or RAFT_CONFIG)."
     return click.option("--config", type=click.Path(path_type=Path), help=file)(command)
 
@@ -102,10 +97,8 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     def read() -> Configured:
         return configure(flags, os.environ, config)
 
-    try:
+    with usage():
         configuration = read()
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from error
     settings = configuration.settings
     start_logging(settings.member, settings.log_format, settings.log_level)
     logging.getLogger("impl.admin.settings").info("settings: %s", "; ".join(configuration.lines()))
@@ -130,11 +123,9 @@ def config_group() -> None:
 @settings_options
 def config_check(config: Path | None, **flags: str | None) -> None:
     """Print every setting as `serve` would use it, and its source."""
-    try:
+    with usage():
         configuration = configure(flags, os.environ, config)
         for_members(configuration.settings), for_clients(configuration.settings)
-    except ConfigError as error:
-        raise click.UsageError(str(error)) from error
     for line in configuration.lines():
         click.echo(line)
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+import shutil
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, Any
+from typing import IO
 
 import click
 import hiredis
@@ -22,15 +23,15 @@ from impl.admin.settings import parse_cluster
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
-    Endpoint,
     NotReached,
     Refused,
     Unreachable,
-    access_of,
+    open_next,
     raise_refusal,
     reaches_cluster,
     show,
     shows_rows,
+    usage,
 )
 from impl.peers.address import Address, ConfigError, parse_member, parse_members
 from impl.storage.files import StorageError
@@ -75,14 +76,13 @@ def _refusing() -> Iterator[None]:
 )
 @reaches_cluster
 @shows_rows
-def save(file: Path, serial: bool, data_dir: Path | None, form: str, **options: Any) -> None:
+def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Access) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
     The first endpoint that can be reached is asked, and goes on serving. The file has every write
     that was acknowledged before the command began, as of one moment. It is checked at the end; if
     anything fails, no file is left.
     """
-    access = access_of(options)
     with _refusing(), new_file(file) as draft:
         if data_dir is None:
             asyncio.run(_fetch(access, draft, serial))
@@ -95,7 +95,9 @@ def save(file: Path, serial: bool, data_dir: Path | None, form: str, **options: 
 
 async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
     """Take a snapshot and fetch it in pieces, all from one node."""
-    node = await _first_reachable(access)
+    causes: list[str] = []
+    if (node := await open_next(access, list(access.endpoints), causes)) is None:
+        raise NotReached.of(causes)
     try:
         words = ["RAFT", "SNAPSHOT", "TAKE", *(["SERIAL"] if serial else [])]
         answer = await node.ask(*words, extra_s=CATCH_UP_S)
@@ -124,18 +126,6 @@ def _about(answer: bytes) -> About:
         raise Refused(f"the node seems to run another version: {error}") from None
 
 
-async def _first_reachable(access: Access) -> Endpoint:
-    causes = []
-    for address in access.endpoints:
-        try:
-            return await Endpoint.open(access, address)
-        except Unreachable as error:
-            causes.append(f"{address}: {error}")
-        except hiredis.ReplyError as error:
-            raise_refusal(str(error))
-    raise NotReached(f"no endpoint answers ({'; '.join(causes)})")
-
-
 def _copy(data_dir: Path, file: IO[bytes]) -> None:
     """Write the state in a directory. Its description comes first in the file."""
     with stopped(data_dir, Path(file.name).parent) as (owner, storage):
@@ -158,8 +148,7 @@ def _copy(data_dir: Path, file: IO[bytes]) -> None:
             )
             file.write(head(about))
             contents.seek(0)
-            while piece := contents.read(1 << 20):
-                file.write(piece)
+            shutil.copyfileobj(contents, file)
 
 
 # --- Looking ------------------------------------------------------------------------------------
@@ -223,16 +212,18 @@ def restore_command(
 
     All hosts must be given the same FILE, --members and --cluster.
     """
-    listed = _reading("--members", lambda: dict(parse_members(members)))
-    wanted = _reading("N=DIRECTORY", lambda: _directories(directories, listed))
+    with usage("--members"):
+        listed = dict(parse_members(members))
+    with usage("N=DIRECTORY"):
+        wanted = _directories(directories, listed)
     with _refusing():
         saved = verify(file)
     former = saved.about.cluster
     if cluster is None:
         cluster = f"{former[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
-    name = _reading("--cluster", lambda: parse_cluster(cluster))
-    if name == former:
-        raise click.UsageError(f"--cluster: {name!r} is the former cluster, give another name")
+    with usage("--cluster"):
+        if (name := parse_cluster(cluster)) == former:
+            raise ConfigError(f"{name!r} is the former cluster, give another name")
     with _refusing():
         restore(saved, cluster=name, members=listed, directories=wanted)
     rows = [
@@ -246,14 +237,6 @@ def restore_command(
         for member, directory in wanted.items()
     ]
     show(rows, form)
-
-
-def _reading(what: str, read: Callable[[], Any]) -> Any:
-    """Read the argument ``what``; end the command if it does not fit."""
-    try:
-        return read()
-    except ConfigError as error:
-        raise click.UsageError(f"{what}: {error}") from None
 
 
 def _directories(given: Sequence[str], members: dict[ServerId, Address]) -> dict[ServerId, Path]:

@@ -12,7 +12,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from random import Random
-from typing import Protocol
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,35 +32,12 @@ class Timing:
             raise ValueError("heartbeats must be faster than any election timeout")
 
 
-class Timer(Protocol):
-    """A call that is still to come."""
-
-    def cancel(self) -> None:
-        """Do not call."""
-
-
-class Clock(Protocol):
-    """What the node knows of time; calls come on the node's own thread."""
-
-    def now(self) -> float:
-        """Seconds on a monotonic clock; it goes on while the machine sleeps."""
-
-    def wall_ms(self) -> int:
-        """Milliseconds since 1970, as well as this machine knows."""
-
-    def call_soon(self, call: Callable[[], None], /) -> object:
-        """Call after what has already arrived is handled."""
-
-    def call_later(self, delay_s: float, call: Callable[[], None], /) -> Timer:
-        """Call after a while."""
-
-
 COUNTS_SLEEP = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 """Linux names the clock that goes on while the machine sleeps; that of others always does."""
 
 
 class LoopClock:
-    """The clock of a running event loop, and the chance that goes with it."""
+    """Time and chance: all of both that a server knows. Calls come on the loop's thread."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.random = Random()
@@ -84,7 +60,7 @@ class ElectionTimer:
     they are handled first. If the others may be held up, they get ``grace`` seconds more.
     """
 
-    clock: Clock
+    clock: LoopClock
     timing: Timing
     random: Random
     on_timeout: Callable[[], None]

@@ -27,7 +27,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from impl.machine import decode_result, encode_result
-from impl.node.clock import Clock
+from impl.node.clock import LoopClock
 from impl.peers.health import Problem
 from impl.peers.wire import Forward, ForwardDone, ForwardFailed, NodeMessage
 from spec.quorum import is_quorum, members
@@ -64,7 +64,7 @@ class ClusterClock:
     """The cluster's clock as one node knows it."""
 
     def __init__(
-        self, clock: Clock, me: ServerId, send: Callable[[ServerId, NodeMessage], object]
+        self, clock: LoopClock, me: ServerId, send: Callable[[ServerId, NodeMessage], object]
     ) -> None:
         self._clock = clock
         self._me = me

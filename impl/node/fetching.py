@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from impl.node.clock import Clock
+from impl.node.clock import LoopClock
 from impl.peers.wire import FetchSnapshot, SnapshotPiece
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver
@@ -62,7 +62,7 @@ class Fetching:
 
     receive: Callable[[bytes], SnapshotFileReceiver]
     finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
-    clock: Clock
+    clock: LoopClock
     lost_after_s: float
     send: Callable[[ServerId, FetchSnapshot], object]
     install: Callable[[ServerId, InstallSnapshot], None]

@@ -6,7 +6,7 @@ not look like a failure, or one client's command would cost the leader its place
 
 from __future__ import annotations
 
-from impl.node.clock import Clock
+from impl.node.clock import LoopClock
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Leader, Server
 
@@ -23,7 +23,7 @@ LATEST = 100
 class Grace:
     """See the module."""
 
-    def __init__(self, clock: Clock) -> None:
+    def __init__(self, clock: LoopClock) -> None:
         self._clock = clock
         self._others_apply_until = 0.0
 

@@ -40,6 +40,11 @@ class Place:
     returns: bool = False
     """It has lost its data: the leader removes it, and adds it again."""
 
+    @property
+    def is_coming(self) -> bool:
+        """Does it belong to the cluster, even if it is no member?"""
+        return self.learner or self.returns
+
 
 Book = Mapping[ServerId, Place]
 
@@ -50,15 +55,14 @@ def note(member: ServerId, place: Place) -> bytes:
 
 
 class WithAddresses:
-    """A state machine with the book beside it; ``learned`` is called when the book changes."""
+    """A state machine with the book beside it."""
 
-    def __init__(
-        self, machine: StateMachine, learned: Callable[[Book], None] = lambda book: None
-    ) -> None:
+    def __init__(self, machine: StateMachine) -> None:
         self.machine = machine
         self.query = machine.query
         self.next_due = machine.next_due
-        self.learned = learned
+        self.learned: Callable[[Book], None] = lambda book: None
+        """Is called when the book changes."""
         self.book: dict[ServerId, Place] = {}
 
     @property

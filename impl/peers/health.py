@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-SILENT = "silent"
-"""The trouble with a peer that is connected, and has sent nothing for a while."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:

@@ -21,7 +21,6 @@ import msgspec
 from impl.peers.address import Address, ConfigError
 from impl.peers.connections import Incoming, Outgoing
 from impl.peers.handshake import Handshake, Offer, Why
-from impl.peers.health import SILENT
 from impl.peers.marks import Marks
 from impl.peers.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.messages import AppendEntriesMismatch
@@ -41,6 +40,8 @@ NO_HANDSHAKE = {
     True: "did not answer the handshake: does it accept this node's certificate?",
 }
 """The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
+SILENT = "silent"
+"""The trouble with a peer that is connected, and has sent nothing for a while."""
 ONE_WAY = "does not connect to this node"
 """The trouble with a peer that answers offers, and opens no connection of its own."""
 SAMPLES = 5
@@ -273,7 +274,7 @@ def _why_not_connected(error: OSError) -> str:
 
 
 class Peers:
-    """All connections of a node: ``impl.node.node.Network`` on asyncio."""
+    """All connections of a node. A message may be lost, repeated or late."""
 
     def __init__(
         self,
@@ -312,7 +313,7 @@ class Peers:
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
         self.spoken: dict[ServerId, int] = {}
-        """See ``impl.node.node.Network``."""
+        """The same of each peer, when it last connected."""
         self.now = asyncio.get_running_loop().time
         self._listen = listen
         self.links: dict[ServerId, Link] = {}
@@ -363,7 +364,7 @@ class Peers:
         await asyncio.sleep(0)  # what was aborted is closed in the next turn
 
     def send(self, to: ServerId, message: PeerMessage) -> bool:
-        """Queue a message; one that goes to several peers is encoded once."""
+        """Queue a message; ``False`` if it certainly will not be sent. It is encoded once."""
         link = self.links.get(to)
         if link is None or not link.is_open or self.ignores(to):
             return False

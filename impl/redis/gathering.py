@@ -8,12 +8,13 @@ of which waits while the other one is served.
 
 from __future__ import annotations
 
+from asyncio import TimerHandle
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol
 
 from impl.machine import Result
-from impl.node.clock import Clock, Timer
+from impl.node.clock import LoopClock
 from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown
 from impl.redis.turns import LARGE
 
@@ -40,7 +41,7 @@ class Gathering:
     without this, and slow clients are not waited for.
     """
 
-    def __init__(self, ask: Callable[[Sequence[bytes], Answer], None], clock: Clock) -> None:
+    def __init__(self, ask: Callable[[Sequence[bytes], Answer], None], clock: LoopClock) -> None:
         self._clock = clock
         self._ask = ask
         self._clients: list[Asker] = []
@@ -57,7 +58,7 @@ class Gathering:
         self._took_s = LEAST_S
         """To serve the last request."""
         self._is_due = False
-        self._timer: Timer | None = None
+        self._timer: TimerHandle | None = None
 
     def add(
         self, client: Asker, commands: Sequence[bytes] = (), *, cost: int = 0, idle_s: float

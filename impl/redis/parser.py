@@ -266,54 +266,27 @@ def _end_of_line(data: bytes, at: int) -> int:
     return end + 1 or -1
 
 
+_is_word = re.compile(
+    rb"""\s*+([^\s"']*+)(?:"((?:[^"\\]|\\.)*+)"|'((?:[^'\\]|\\.)*+)')?(?:\s+|\Z)""", re.DOTALL
+).match
+"""A word, the end of which may stand in double or in single quotes."""
+_escaped = re.compile(rb"\\(?:x([0-9a-fA-F]{2})|(.))", re.DOTALL).sub
+_ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
+
+
 def _words(line: bytes) -> list[bytes]:
     """The words of a line; quotes keep spaces, and in double ones a backslash escapes."""
     if b'"' not in line and b"'" not in line:
         return line.split()
-    words: list[bytes] = []
-    at = 0
+    words, at = [], 0
     while at < len(line):
-        if line[at : at + 1].isspace():
-            at += 1
-            continue
-        word = bytearray()
-        while at < len(line) and not line[at : at + 1].isspace():
-            quote = line[at : at + 1]
-            if quote in (b'"', b"'"):
-                at = _quoted(line, at + 1, quote, word)
-                if at < len(line) and not line[at : at + 1].isspace():
-                    raise ProtocolError("unbalanced quotes in request")
-            else:
-                word += quote
-                at += 1
-        words.append(bytes(word))
+        if (found := _is_word(line, at)) is None:
+            raise ProtocolError("unbalanced quotes in request")
+        plain, double, single = found.groups(b"")
+        words.append(plain + _escaped(_meant, double) + single.replace(b"\\'", b"'"))
+        at = found.end()
     return words
 
 
-_ESCAPES = {b"n": b"\n", b"r": b"\r", b"t": b"\t", b"b": b"\b", b"a": b"\a"}
-
-
-def _quoted(line: bytes, at: int, quote: bytes, word: bytearray) -> int:
-    """Append the quoted part to ``word``; the position after the closing quote."""
-    while at < len(line):
-        char = line[at : at + 1]
-        if char == quote:
-            return at + 1
-        if char == b"\\" and at + 1 < len(line):
-            escaped = line[at + 1 : at + 2]
-            if quote == b"'":
-                word += b"'" if escaped == b"'" else char + escaped
-            elif escaped == b"x" and _is_hex(line[at + 2 : at + 4]):
-                word += bytes.fromhex(line[at + 2 : at + 4].decode())
-                at += 2
-            else:
-                word += _ESCAPES.get(escaped, escaped)
-            at += 2
-        else:
-            word += char
-            at += 1
-    raise ProtocolError("unbalanced quotes in request")
-
-
-def _is_hex(digits: bytes) -> bool:
-    return len(digits) == 2 and all(digit in b"0123456789abcdefABCDEF" for digit in digits)
+def _meant(escape: re.Match[bytes]) -> bytes:
+    return bytes([int(escape[1], 16)]) if escape[1] else _ESCAPES.get(escape[2], escape[2])

@@ -63,7 +63,8 @@ def test_the_book_and_the_machine_do_not_disturb_each_other(
     given_commands: list[bytes | tuple[ServerId, Place]], cut: int
 ) -> None:
     told: list[int] = []
-    both = WithAddresses(Appender(), lambda book: told.append(len(book)))
+    both = WithAddresses(Appender())
+    both.learned = lambda book: told.append(len(book))
     plain = Appender()
     alone: list[Result] = []
     for command in given_commands:

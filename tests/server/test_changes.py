@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 from impl.admin import changes
 from impl.admin.changes import MembershipChanges, Refusal
+from impl.node.node import Node
 from impl.node.requests import Done
 from impl.peers.address import Address
 from impl.peers.book import Place
@@ -33,6 +35,7 @@ class Reachable:
 async def ask(story, network, *words):
     """Ask the leader, while the cluster's time runs with that of the test."""
     leader = story.nodes[story.leader]
+    leader.reach = partial(Node.reach, SimpleNamespace(_network=network))
     book = SimpleNamespace(book={})
     asked = MembershipChanges(leader, network, book, Place(Address("h", 1)), None)
     asked.do = lambda *commands: asyncio.sleep(0, Done((), 0))

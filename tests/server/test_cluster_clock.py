@@ -9,7 +9,7 @@ from typing import Any, cast
 
 import pytest
 
-from impl.node.clock import Clock, LoopClock
+from impl.node.clock import LoopClock
 from impl.node.cluster_clock import WAIT_FOR_ALL_S, ClusterClock
 from impl.peers.wire import Forward, ForwardDone, ForwardFailed
 from spec.state import Configuration, Index, ServerId
@@ -58,7 +58,7 @@ class World:
         def send(to: ServerId, message: Any) -> None:
             self.deliver(ServerId(number), to, message)
 
-        self.nodes[number] = ClusterClock(cast(Clock, clocks), ServerId(number), send)
+        self.nodes[number] = ClusterClock(cast(LoopClock, clocks), ServerId(number), send)
 
     def deliver(self, source: ServerId, to: ServerId, message: Any) -> None:
         """Bring a message to a node, as a connection does."""

@@ -17,8 +17,8 @@ from impl.admin.metrics import (
     Metrics,
     application,
     serve_http,
-    why_not_ready,
 )
+from impl.admin.problems import why_not_ready
 from impl.admin.status import PeerStatus, Status
 from impl.peers.address import Address
 from impl.peers.health import Problem

@@ -7,12 +7,13 @@ import logging
 import time
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
-from impl.admin.problems import Problems, Trial, has_removed, was_removed
+from impl.admin.problems import Problems, Trial, was_removed
 from impl.admin.tls import Paper
 from impl.faults import LASTS_S, ProblemLog
 from impl.node.node import Node
@@ -79,6 +80,9 @@ def problems(
             member=ONE, data_dir=Path("d"), election_timeout_min=0.15, max_clients=100
         ),
     )
+    member.node._network = member.peers
+    member.node.reach = partial(Node.reach, member.node)
+    member.node.reaches_quorum = Node.reaches_quorum.fget(member.node)
     expires = datetime.now(UTC) + timedelta(days=certificate_days)
     paper = Paper("certificate c.crt", expires - timedelta(days=20), expires, True)
     tls = SimpleNamespace(papers=[paper])
@@ -106,6 +110,7 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
         _compaction=SimpleNamespace(is_overdue=False),
         _network=SimpleNamespace(troubles=lambda: troubles),
     )
+    node.reach = partial(Node.reach, node)
     assert Node.why_no_leader(node).startswith(said)
 
 
@@ -145,7 +150,6 @@ def test_each_problem_says_what_to_do(
     (problem,) = found.now()
     assert (problem.kind, problem.is_ready) == (kind, is_ready)
     assert said in problem.text
-    assert found.tell(TWO)[0] == (problem.text,)
 
 
 @pytest.mark.parametrize(
@@ -203,8 +207,9 @@ def test_only_a_leader_knows_who_was_removed() -> None:
     role = Leader(next_index=None, match_index=None, target=frozenset({ONE, TWO}))
     leader = SimpleNamespace(configuration=configuration, role=role)
     follower = SimpleNamespace(configuration=configuration, role=Follower())
-    assert [has_removed(leader, peer) for peer in (ONE, TWO, THREE)] == [False, False, True]
-    assert not has_removed(follower, THREE)
+    assert [was_removed(leader, {}, peer) for peer in (ONE, TWO, THREE)] == [False, False, True]
+    assert not was_removed(follower, {}, THREE)
+    assert not was_removed(leader, {THREE: Place(None, returns=True)}, THREE)
 
 
 def test_members_that_were_removed_are_no_peers_of_a_status() -> None:

@@ -28,7 +28,7 @@ from impl.admin.restoring import read_state, replayed, restore, stopped
 from impl.admin.saved_snapshots import About, head, new_file, verify
 from impl.admin.status import Status
 from impl.machine import Failure, StateMachine
-from impl.node.clock import Clock
+from impl.node.clock import LoopClock
 from impl.node.compaction import Compaction, CompactionLimits
 from impl.node.node import Node
 from impl.node.writes import command_of
@@ -450,7 +450,7 @@ def test_one_image_is_drawn_at_a_time() -> None:
     compaction = Compaction(
         files=cast(SnapshotThread, SimpleNamespace(save=lambda chunks, done: saving.append(done))),
         machine=state_of({b"a": b"1"}),
-        clock=cast(Clock, SimpleNamespace(now=lambda: 0.0)),
+        clock=cast(LoopClock, SimpleNamespace(now=lambda: 0.0)),
         limits=CompactionLimits(entries=1, trailing_entries=0),
         send=lambda to, message: None,
     )
@@ -515,7 +515,7 @@ def test_no_half_restored_state_is_exported() -> None:
             StateMachine,
             SimpleNamespace(restore=lambda chunks: iter([None, None]), snapshot=lambda: iter([])),
         ),
-        clock=cast(Clock, clock),
+        clock=cast(LoopClock, clock),
         limits=CompactionLimits(slice_s=0.0),
         send=lambda to, message: None,
     )
