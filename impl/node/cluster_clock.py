@@ -34,7 +34,7 @@ from spec.quorum import is_quorum, members
 from spec.state import Configuration, Index, ServerId
 
 QUESTION = (1 << 63) - 1
-"""The ``request_id`` of a question; clients' commands are counted from 1."""
+"""The ``request_id`` of a question; those of clients' commands are smaller."""
 SLOWEST = 0.0005
 """How much the clock may run fast or slow to approach the wall clocks, as a part of the time."""
 TOLERATED_MS = 1000

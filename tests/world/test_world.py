@@ -53,3 +53,25 @@ def test_no_key_outlives_the_time_in_which_all_nodes_were_down(live) -> None:
         assert await asyncio.gather(*(node.ask("EXISTS", "k") for node in nodes)) == [0, 0, 0]
 
     live(story)
+
+
+def test_an_answer_to_the_process_before_reaches_no_client(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, follower, other = operator.by_role()
+        await leader.ask("SET", "former", "100")
+        await asyncio.sleep(1)
+        await follower.stop()
+        follower.start()
+        await asyncio.sleep(1)
+        leader.disk.hangs = other.disk.hangs = True
+        former = asyncio.create_task(follower.ask("INCR", "former"))
+        await asyncio.sleep(0.05)
+        follower.kill()
+        follower.start()
+        await asyncio.sleep(0.2)
+        present = asyncio.create_task(follower.ask("INCR", "present"))
+        await asyncio.sleep(0.05)
+        leader.disk.hangs = other.disk.hangs = False
+        assert (await former, await present) == (None, 1)
+
+    live(story)
