@@ -29,7 +29,7 @@ from spec.state import (
     Snapshot,
     Term,
 )
-from tests.support.cluster import S1, S3, follower
+from tests.support.cluster import S1, S2, S3, follower
 from tests.support.memory_storage import MemoryReceiver, MemoryStorage
 from tests.support.simulation import World
 
@@ -175,7 +175,8 @@ def test_a_log_waits_for_who_is_sent_a_snapshot_over_a_slow_link(
     assert written > 64 * KB, "a log is this long when a snapshot is due"
 
 
-def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows() -> None:
+@pytest.mark.parametrize("then", ["it catches up", "it is removed"])
+def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows(then: str) -> None:
     """It would be sent the next one, and so on."""
     now = [0.0]
     compaction = Compaction(
@@ -197,7 +198,10 @@ def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows() -> Non
     compaction.on_fetch(S3, FetchSnapshot(reference=b"", offset=0))
     now[0] += 2 * GIVING_S
     assert compaction.next_event(one, Index(4)) is None
-    one = replace(one, role=Leader(next_index=everyone, match_index=everyone))
+    if then == "it catches up":
+        one = replace(one, role=Leader(next_index=everyone, match_index=everyone))
+    else:
+        one = replace(one, configuration=Configuration(old=frozenset({S1, S2})))
     assert compaction.next_event(one, Index(4)) is not None
 
 

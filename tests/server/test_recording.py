@@ -291,7 +291,7 @@ def test_the_last_steps_can_be_drawn_and_gone_on_with(tmp_path):
     path = last_steps([tmp_path])
     assert timeline_of(path.trace()).lanes == ("n1", "n2", "n3")
     assert not path.clashes
-    path.take(path.choices()[0])
+    path.take(path.choices()[0].step)
 
 
 def test_the_last_steps_end_where_something_happened(tmp_path, capsys):

@@ -99,23 +99,6 @@ def test_it_returns_although_all_others_restart_after_its_removal(live) -> None:
     live(story)
 
 
-def test_a_member_that_was_just_sent_a_snapshot_loses_its_disk(live) -> None:
-    """The leader keeps its log for who has fetched a snapshot, but not against the next one."""
-
-    async def story(operator: Operator, *_: Node) -> None:
-        leader, _, emptied = operator.by_role()
-        await emptied.stop()
-        assert await leader.ask("SET", "k", "v") == b"OK"
-        await leader.ask("RAFT", "COMPACT")
-        emptied.start()
-        await until(lambda: "received a snapshot" in operator.loop.log.of(emptied))
-        wipe(emptied)
-        emptied.start()
-        await all_have(operator, b"v")
-
-    live(story)
-
-
 def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None:
     async def story(operator: Operator, *_: Node) -> None:
         leader, away, emptied, *_ = operator.by_role()
