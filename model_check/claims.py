@@ -362,9 +362,13 @@ def takes(function: Callable[..., object], arguments: Sequence[object]) -> bool:
 def _at_once(
     predicate: Callable[..., bool | None], combinations: Sequence[Sequence[object]], name: str
 ) -> list[bool | None] | None:
-    """What a predicate returns for each of these; ``None`` if anything is wrong with it."""
+    """What a predicate returns for each of these; ``None`` if anything is wrong with it.
+
+    It may have an attribute ``at_once``, which does that faster.
+    """
+    faster = getattr(predicate, "at_once", None)
     try:
-        found = [*starmap(predicate, combinations)]
+        found = faster(combinations) if faster else [*starmap(predicate, combinations)]
         again = [*starmap(predicate, combinations[::-SOME])]
     except FAULTS:
         return None

@@ -131,12 +131,6 @@ class Rows:
     def __len__(self) -> int:
         return int(self._struct.count)
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        return Rows, (self._struct.width,), self.all()
-
-    def __setstate__(self, rows: Words) -> None:
-        self.number(rows)
-
     def all(self) -> Words:
         """One after the other."""
         return self._rows[: len(self)]

@@ -81,9 +81,9 @@ class Visited:
 
 
 def unique(words: Words) -> Words:
-    """Each of them once, ascending. ``np.unique`` loads a part of NumPy first if asked for less."""
-    found, _ = np.unique(words, return_index=True)
-    return found
+    """Each of them once, ascending. ``np.unique`` loads a part of NumPy first, which takes time."""
+    ordered = np.sort(words, axis=None)
+    return ordered.compress(np.diff(ordered, prepend=ordered[:1] - 1) != 0)
 
 
 def bytes_of(array: Words) -> memoryview:

@@ -89,10 +89,6 @@ class Combinations:
             self.relation = Combinations((over[-2], AnyState()), numbers, renamings)
             self.relation.questions.append(over[-1])
 
-    def memory(self) -> list[dict[str, tuple[Rows, Words]]]:
-        """All that it has learned, to be copied from or to."""
-        return [self._known, *(self.relation.memory() if self.relation else ())]
-
     # --- Which there are ------------------------------------------------------------------------
 
     def among(self, states: Words) -> tuple[Words, Words]:

@@ -40,8 +40,8 @@ class Symmetry:
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
-        self.evaluations = 0
-        """Renamed steps that were compared."""
+        self.evaluations = self._steps = 0
+        """Renamed outcomes that were compared; and steps, all actions of a state as one."""
         self.compared = 0
         """Combinations that were compared with their renamings, if all of these were."""
         groups = [sorted(tables.position[p] for p in g) for g in tables.model.interchangeable()]
@@ -105,7 +105,8 @@ class Symmetry:
         for i, (step, is_wrong) in enumerate(zip(steps, map(any, wrong.tolist()), strict=True)):
             for state, came in self._images(step):
                 self.evaluations += len(came)
-                is_sampled = self.evaluations <= ALL_STEPS or self.evaluations % 16 < len(came)
+                self._steps += 1
+                is_sampled = self.evaluations <= ALL_STEPS or self._steps % 16 == 0
                 if is_sampled or is_wrong or str in map(type, came):
                     judged.append((i, state, came))
         says = judge.verdicts_on([outcome for *_, came in judged for outcome in came])

@@ -165,7 +165,9 @@ def predicate_of(claim: Claim, *, plain: bool) -> Predicate:
 
 
 make_step = maker(Step)
-"""A ``Step``, made as fast as Python can: there is one for each claim and step."""
+"""A ``Step``, made as fast as Python can."""
+_made: list[Any] = [(), []]
+"""The steps that were judged last, and a ``Step`` of each: all claims are judged of the same."""
 
 
 def of_steps_of_servers(predicate: Predicate) -> Predicate:
@@ -174,6 +176,13 @@ def of_steps_of_servers(predicate: Predicate) -> Predicate:
     def apply(before: Server, event: Event, after: Server, effects: Effects) -> bool | None:
         return predicate(make_step(before, event, after, effects))
 
+    def at_once(steps: Sequence[Any]) -> list[bool | None]:
+        last, made = _made
+        if last is not steps:
+            _, made = _made[:] = steps, [*itertools.starmap(make_step, steps)]
+        return [*map(predicate, made)]
+
+    vars(apply)["at_once"] = at_once
     return apply
 
 

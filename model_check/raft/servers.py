@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from types import ModuleType
 from typing import Any, Generic, TypeVar
 
@@ -38,10 +38,10 @@ from spec.events import (
     TransferLeadership,
 )
 from spec.log import base_index, last_index
-from spec.messages import TimeoutNow
+from spec.messages import AppendEntriesMismatch, AppendEntriesSuccess, TimeoutNow
 from spec.quorum import members
 from spec.raft import Options
-from spec.records import maker
+from spec.records import maker, replace
 from spec.relevance import after_timeout, is_obsolete, is_past, representative
 from spec.state import Command, Follower, Index, Leader, Log, Server, ServerId, Term
 
@@ -278,8 +278,9 @@ class Servers(Part[Server]):
         return None
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
-        if self.early_timeouts and not self.setup.transfer and isinstance(state.role, Leader):
-            # No server ever counts these answers.
+        is_answer = isinstance(message, (AppendEntriesSuccess, AppendEntriesMismatch))
+        is_early = self.early_timeouts and not self.setup.transfer
+        if is_answer and is_early and isinstance(state.role, Leader):  # nobody ever counts these
             state = replace(state, role=replace(state.role, answered=None))
         return is_obsolete(state, ServerId(source), message, streaming=self.options.streaming)
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection
-from typing import NamedTuple
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -12,11 +13,12 @@ from model_check.engine.expansion import CHUNK, Expansion
 from model_check.engine.reductions import SideConditionFailure
 from model_check.engine.tables import Asked
 from model_check.engine.visited import Words, unique
-from model_check.judge.combinations import FAILS
+from model_check.judge.combinations import FACTS, FAILS
 from model_check.judge.properties import Judge
 from model_check.judge.side_conditions import RelevanceCheck
 from model_check.judge.symmetry import Symmetry
 from model_check.model import Property
+from model_check.search.aside import Aside
 from model_check.search.levels import Generation, Levels
 
 ALIKE = 16
@@ -39,9 +41,11 @@ class Violation(NamedTuple):
 class Findings:
     """Judges what one search meets."""
 
-    def __init__(self, levels: Levels, expansion: Expansion, only: Collection[str]) -> None:
+    def __init__(
+        self, levels: Levels, expansion: Expansion, only: Collection[str], *, verifies: bool
+    ) -> None:
         """Judge the properties named by ``only`` (all if empty)."""
-        self._levels, self._expansion = levels, expansion
+        self._levels, self._expansion, self._verifies = levels, expansion, verifies
         self._tables = tables = expansion.tables
         self.symmetry = Symmetry(tables)
         renamings = self.symmetry if len(tables.renamings) > 1 else None
@@ -50,22 +54,37 @@ class Findings:
         """In the order in which they were met."""
         self.judged = 0
         """So many states of the levels."""
-        self.side_conditions: dict[str, int] = {}
-        """How often those of each reduction were verified."""
+        self.verified: int | None = None
+        """Pairs for which it was verified that nothing is lost with what is forgotten."""
+        self._aside: Aside | None = None
+        self._told = 0, 0
+        """So many questions to the model, and states, it was told of."""
 
     # --- Judging --------------------------------------------------------------------------------
 
     def judge_more(self) -> None:
         """Judge the steps and states that were met since the last call."""
+        if self._aside:
+            self.judge_aside(is_last=True)
+            self._learn(self._aside.result())
+            self.close()
+        self._judge(self.rows(self.judged))
+
+    def rows(self, first: int = 0) -> Iterator[Words]:
+        """The states from a place on, in parts, as a judge takes them."""
+        n = len(self._tables.processes)
+        for vectors in map(self._expansion.vectors, self._levels.parts(first, CHUNK)):
+            rows = np.zeros((len(vectors), n + 2), np.uint32)
+            rows[:, :n], rows[:, FACTS] = vectors[:, :n], vectors[:, -1]
+            yield rows
+
+    def _judge(self, parts: Iterable[Words]) -> None:
         steps, self._tables.unjudged = self._tables.unjudged, []
         self._judge_steps(steps)
-        n = len(self._tables.processes)
-        for keys in self._levels.parts(self.judged, CHUNK):
-            vectors = self._expansion.vectors(keys)
-            rows = np.column_stack([vectors[:, :n], vectors[:, -1], np.zeros_like(keys)])
+        for rows in parts:
             wrong = self.judge.judge_states(rows)
             self.violations += [Violation(claim, self.judged + row) for claim, row in wrong]
-            self.judged += len(keys)
+            self.judged += len(rows)
         self.symmetry.compare_states(self.judge)
 
     def _judge_steps(self, steps: list[Asked]) -> None:
@@ -78,7 +97,8 @@ class Findings:
             moves = isinstance(outcome, str) or entry.after != step.state
             wrong = self.judge.of_steps[claim].property
             self.violations.append(Violation(wrong, None, step.state, step.message, moves))
-        self.symmetry.compare_steps(self.judge, steps, verdicts)
+        if self._verifies and len(self._tables.renamings) > 1:
+            self.symmetry.compare_steps(self.judge, steps, verdicts)
 
     def failed_side_condition(
         self, look: Callable[[], None] = lambda: None
@@ -87,15 +107,88 @@ class Findings:
 
         Raises what ``look`` raises, which is called from time to time.
         """
-        tables = self._tables
-        failure = next(iter(tables.failures), None)
-        if tables.reductions.symmetry:
-            self.side_conditions["symmetry"] = self.symmetry.evaluations
-        if tables.reductions.obsolete and not failure:
+        tables, failure = self._tables, None
+        if tables.reductions.obsolete and not tables.failures and self.verified is None:
             check = RelevanceCheck(tables, [t.property for t in self.judge.tallies.values()], look)
             failure = next(check.failures(), None)
-            self.side_conditions["obsolete"] = check.pairs
-        return failure
+            self.verified = check.pairs
+        return failure or next(iter(tables.failures), None)
+
+    @property
+    def side_conditions(self) -> dict[str, int]:
+        """How often those of each reduction were verified."""
+        counts = {"symmetry": self.symmetry.evaluations, "obsolete": self.verified or 0}
+        return {name: n for name, n in counts.items() if getattr(self._tables.reductions, name)}
+
+    # --- On a second core -----------------------------------------------------------------------
+
+    def go_aside(self) -> None:
+        """Have another process judge from now on; it asks the model all that this one does.
+
+        It only says that all is well. If it does not, all is judged here, as if it had never been.
+        """
+        with suppress(OSError):
+            self._aside = Aside(self._judge_aside)
+            self._told, self._expansion.busy = (len(self._tables.asked), self.judged), 1
+
+    def judge_aside(self, *, is_last: bool = False) -> bool:
+        """Tell the other process what was met; is there one that has found nothing so far?"""
+        if self._aside is None or self._aside.is_done:
+            return False
+        tables, (asked, judged) = self._tables, self._told
+        parts = [*self.rows(judged)]
+        sets = {n: tables.tokens_of(n) for rows in parts for n in unique(rows[:, FACTS]).tolist()}
+        self._aside.tell((tables.asked[asked:], sets, parts))
+        self._told = len(tables.asked), self._levels.count
+        if is_last:
+            self._aside.tell(None)
+        return True
+
+    def verify_aside(self, look: Callable[[], None]) -> None:
+        """Have the side conditions verified by the other process; here, if it is still judging."""
+        if self._aside and self._aside.is_done:
+            self.verified = self._aside.result() if self._learn(self._aside.result()) else None
+            self.close()
+        elif failure := self.failed_side_condition(look):
+            self._tables.failures.append(failure)
+
+    def _judge_aside(self, told: Iterator[Any]) -> Iterator[object]:
+        """What the other process does. Sets have numbers of its own there."""
+        tables = self._tables
+        for questions, sets, parts in told:
+            tables.ask_all(questions)
+            own = np.zeros(max(sets, default=0) + 1, np.uint32)
+            own[[*sets]] = [*map(tables.set_id, sets.values())]
+            for rows in parts:
+                rows[:, FACTS] = own[rows[:, FACTS]]
+            self._judge(parts)
+            if self.violations or tables.failures:
+                return
+        counts = [(t.checked, t.non_vacuous, t.holds) for t in self.judge.tallies.values()]
+        known = len(tables.states), len(tables.tokens)
+        yield known, self._hash(*known), self.judged, self.symmetry.evaluations, counts
+        if not self.failed_side_condition():
+            yield self.verified
+
+    def _hash(self, states: int, tokens: int) -> int:
+        """Of the first values: the model must have given both processes the same."""
+        return hash((*self._tables.states[:states], *self._tables.tokens[:tokens]))
+
+    def _learn(self, found: Any) -> bool:
+        """Take over what the other process has counted; does it say that all is well?"""
+        if not found or self._hash(*found[0]) != found[1]:
+            return False
+        *_, self.judged, self.symmetry.evaluations, counts = found
+        for tally, count in zip(self.judge.tallies.values(), counts, strict=True):
+            tally.checked, tally.non_vacuous, tally.holds = count
+        self._tables.unjudged = []
+        return True
+
+    def close(self) -> None:
+        """Have no other process."""
+        if self._aside:
+            self._aside.end()
+        self._aside, self._expansion.busy = None, 0
 
     # --- Where it is ----------------------------------------------------------------------------
 

@@ -11,7 +11,7 @@ import numpy as np
 from model_check.claims import itself
 from model_check.content import Numbering
 from model_check.engine.maps import distinct
-from model_check.engine.visited import Words, unique
+from model_check.engine.visited import Words
 from model_check.errors import ModelError
 from model_check.judge.combinations import AT_ONCE, Numbers
 from model_check.model import Goal
@@ -63,6 +63,11 @@ def places_down(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
     return [np.array([process in down for process in processes]) for down in goal.down]
 
 
+def states_in(tuples: Words) -> Words:
+    """Each state of a process that is not down, ascending."""
+    return np.flatnonzero(np.bincount(tuples.reshape(-1) - np.int64(DOWN))[1:])
+
+
 def marks_of(
     goal: Goal, numbers: Numbers, tuples: Words, look: Callable[[], None]
 ) -> tuple[list[Any], Words, Words]:
@@ -72,7 +77,7 @@ def marks_of(
     """
     views = Numbering[Any]()
     if goal.view is not itself:
-        states = unique(tuples[tuples != DOWN])
+        states = states_in(tuples)
         view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last is for who is down
         for number, state in zip(states, numbers.states_of(states.tolist()), strict=True):
             look()
