@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import difflib
 import inspect
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -12,7 +13,7 @@ from typing import Any
 from model_check.claims import Goal, Property, Witness, takes
 from model_check.content import Numbering, attributes_in, written
 from model_check.errors import FAULTS, ModelError, beginning_of, in_one_line, place_of
-from model_check.model import Action, AnyOutcome, Model, Outcome, misspelt
+from model_check.model import Action, AnyOutcome, Model, Outcome
 
 SEARCHED = (
     *("initial_states", "deliver", "actions", "act", "channel", "may_end", "need_not_happen"),
@@ -91,8 +92,27 @@ def refuse_malformed(model: Model[Any, Any, Any, Any]) -> None:
     members = [process for group in groups for process in group]
     if len(set(members)) < len(members) or not set(members) <= set(processes):
         raise ModelError("interchangeable() must list disjoint groups of the model's processes")
-    for name, meant in misspelt(type(model)):
+    for name, meant in _misspelt(type(model)):
         warnings.warn(f"nothing calls {name}() of the model: is it {meant}()?", stacklevel=1)
+
+
+def _misspelt(kind: type[Model[Any, Any, Any, Any]]) -> list[tuple[str, str]]:
+    """Methods that nothing calls, with the one of ``Model`` that each is almost called like."""
+    own = [one for one in kind.__mro__ if one not in Model.__mro__]
+    methods = {
+        name: found
+        for one in own
+        for name, found in vars(one).items()
+        if inspect.isfunction(found) and not name.startswith("_")
+    }
+    called = {name for found in methods.values() for name in found.__code__.co_names}
+    missing = [name for name in vars(Model) if name not in methods and not name.startswith("_")]
+    return [
+        (name, meant)
+        for name in methods
+        if name not in vars(Model) and name not in called
+        for meant in difflib.get_close_matches(name, missing, n=1, cutoff=0.8)
+    ]
 
 
 def _listed(

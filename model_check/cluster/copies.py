@@ -135,9 +135,7 @@ class Copy(Memory):
             self.forgotten = lesson.forgotten
         self.most_messages, self.most_actions = lesson.most
         for name, (first, words) in lesson.arrays.items():
-            if name not in self.arrays:
-                self._place(name, np.zeros(len(words), np.int64))
-            self._extend(name, first + len(words), 1)
+            self.arrays.make_room(first + len(words), name)
             self.arrays[name][first : first + len(words)] = words
         for name, (first, keys) in lesson.pairs.items():
             self.pairs(name).extend(first, keys)

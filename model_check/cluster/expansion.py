@@ -94,7 +94,7 @@ class ClusterExpansion(Expansion):
             worker.take_in(expanded.missed, expanded.records)
             worker.struct.steps += expanded.steps
             worker.struct.moves += expanded.moves
-            worker.vector("fired")[:] += expanded.fired
+            worker.arrays["fired"][:] += expanded.fired
         self._away = [list(parts) for parts in zip(*(parts for _, parts in answers), strict=True)]
         return self._complete(chunk, which, [worker])
 
@@ -119,7 +119,7 @@ class ClusterExpansion(Expansion):
             answers = self._shards.visit(all_found, self._post.crossings - crossings)
         for visited in answers:
             self.visited_elsewhere += len(visited.news)
-            self.workers[0].vector("fresh")[:] += visited.fresh
+            self.workers[0].arrays["fresh"][:] += visited.fresh
         self._visited_memory = [visited.memory for visited in answers]
         self.held_elsewhere = max(visited.held for visited in answers)
         self.memory_elsewhere = max(self.memory_elsewhere, *(visited.peak for visited in answers))

@@ -88,7 +88,7 @@ class Shard:
         self._worker.visit(
             self._tables, [np.column_stack([keys, np.zeros_like(keys)])], self._me, self._shards
         )
-        self._worker.vector("fresh")[:] = 0
+        self._worker.arrays["fresh"][:] = 0
 
     def forget_visited(self) -> None:
         """Have visited nothing."""
@@ -119,7 +119,7 @@ class Shard:
         for positions in found[:, 1], records[:, -1]:
             positions += first << lib.KIND_BITS
         missed[:, 0] += first  # the lower half of its first word is the position
-        struct, fired = worker.struct, worker.vector("fired")
+        struct, fired = worker.struct, worker.arrays["fired"]
         if turn == self._turn:
             self._post.forget()
         self._turn = turn
@@ -138,7 +138,7 @@ class Shard:
         """Visit those states found that belong to this shard."""
         began = time.monotonic()
         news = self._worker.visit(self._tables, found, self._me, self._shards)
-        fresh = self._worker.vector("fresh")
+        fresh = self._worker.arrays["fresh"]
         visits = Visits(
             news, fresh.copy(), self._tables.visited.count, self._tables.visited.memory,
             memory_bytes(), peak_memory_bytes(), time.monotonic() - began,

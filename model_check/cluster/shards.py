@@ -19,7 +19,7 @@ from model_check.engine.visited import Visited, Words
 from model_check.errors import ClusterError, in_one_line
 from model_check.search.limits import LimitReached
 
-BLOCK = 1 << 20
+KEYS_AT_ONCE = 1 << 20
 """Keys that are sent at once to a shard that is rebuilt."""
 PAIR = 16
 """Bytes of a state that was found: its key, and the step that led there."""
@@ -194,5 +194,5 @@ class Shards:
         actor, file = self._actors[number], self._files[number]
         actor.learn.remote(everything)
         file.seek(0)
-        while block := file.read(8 * BLOCK):
+        while block := file.read(8 * KEYS_AT_ONCE):
             actor.restore.remote(np.frombuffer(block, np.int64))

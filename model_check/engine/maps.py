@@ -165,20 +165,21 @@ def distinct(rows: Words) -> tuple[Words, Words]:
 class Arrays(dict[str, Words]):
     """The arrays that the fields of a struct of the kernel point to, by their names."""
 
-    def __init__(self, struct: Any) -> None:
+    def __init__(self, struct: Any, kind: Any = np.uint32) -> None:
+        """They have numbers of this kind, unless one is given with another."""
         super().__init__()
-        self._struct = struct
+        self._struct, self._kind = struct, kind
 
     def __setitem__(self, name: str, array: Words) -> None:
         super().__setitem__(name, array)
         setattr(self._struct, name, at(array))
 
-    def make_room(self, size: int, *names: str, of: Any = np.uint32, fill: int = 0) -> None:
+    def make_room(self, size: int, *names: str, fill: int = 0) -> None:
         """Have room for so many numbers in each of these, and half as much more if they grow."""
         for name in names:
             old = self.get(name, ())
             if len(old) < size:
-                room, kind = max(size, len(old) * 3 // 2), getattr(old, "dtype", of)
+                room, kind = max(size, len(old) * 3 // 2), getattr(old, "dtype", self._kind)
                 new = np.full(room, fill, kind) if fill else np.zeros(room, kind)
                 new[: len(old)] = old
                 self[name] = new

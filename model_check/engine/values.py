@@ -40,7 +40,7 @@ class Values(Memory):
         super().__init__(len(self.processes), renamings, reductions)
         number = {renaming: i for i, renaming in enumerate(renamings)}
         composed = [[number[tuple(b[p] for p in a)] for b in renamings] for a in renamings]
-        self._place("composed", np.array(composed, np.int64).reshape(-1))
+        self.arrays["composed"] = np.array(composed, np.int64).reshape(-1)
         self._states, self._tokens = Numbering[tuple[int, Any]](), Numbering[Any]()
         self.states = self._states.all
         """[number] -> the position of a process, and its state."""
@@ -79,10 +79,10 @@ class Values(Memory):
         for renaming, names in zip(self.renamings[1:], self.names[1:], strict=True):
             image = self.ask_model(self.model.rename_state, names, state)
             images.append(self._states.of((renaming[position], image)))
-        self._extend("local_row", len(self.states), 1, lib.MISS)
-        self._extend("changes", len(self.states), len(self.processes))
+        self.arrays.make_room(len(self.states), "local_row", fill=lib.MISS)
+        self.arrays.make_room(len(self.states) * len(self.processes), "changes")
         self._note_images("rename_state", images, len(self.states))
-        self._extend("least_state", len(self.states), 1)
+        self.arrays.make_room(len(self.states), "least_state")
         of_first = (image for image in images if self.process_of(image) == 0)
         self.arrays["least_state"][images] = min(of_first, default=MOST)
         return images[0]
@@ -110,7 +110,7 @@ class Values(Memory):
 
     def _note_images(self, name: str, images: list[int], count: int) -> None:
         """Note the renamings of a value, and of each of them."""
-        self._extend(name, count, len(images))
+        self.arrays.make_room(count * len(images), name)
         lib.note_images(self.struct, getattr(self.struct, name), images)
 
     def message_id(self, source: int, target: int, message: Any) -> int:
@@ -134,7 +134,7 @@ class Values(Memory):
             self.channel_tokens[channel] = self.channel_tokens.get(channel, 0) + 1
             self.expect(1)
         self._note_images("rename_token", images, len(self.tokens))
-        self._extend("least_token", len(self.tokens), 1)
+        self.arrays.make_room(len(self.tokens), "least_token")
         self.arrays["least_token"][images] = min(images)
         return images[0]
 

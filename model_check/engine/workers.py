@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from model_check.engine.kernel import at, ffi, lib
+from model_check.engine.maps import Arrays
 from model_check.engine.memory import MOST_KINDS, Memory
 from model_check.engine.visited import Words
 
@@ -44,56 +45,43 @@ class Worker:
             "fired": MOST_KINDS,
             "fresh": MOST_KINDS,
         }
-        self._held: dict[str, Words] = {}
+        self.arrays = Arrays(self.struct, np.int64)
+        """Those in its fields."""
         for name, size in sizes.items():
-            self._hold(name, np.zeros(size, np.int64))
-        self._held["halves"][:] = self._held["layers"][:] = lib.MISS  # of no state yet
+            self.arrays.make_room(size, name, fill=lib.MISS * (name in ("halves", "layers")))
         self.shrink()
 
     def shrink(self) -> None:
         """Have little room for records, tasks and found keys, none of which are left."""
         for name in ("out", "missed", "found"):
-            self._hold(name, np.zeros(0, np.int64))
-            setattr(self.struct, f"{name}_capacity", 0)
+            self.arrays[name] = np.zeros(0, np.int64)
         self.reserve(0)
-
-    def _hold(self, name: str, array: Words) -> None:
-        self._held[name] = array
-        setattr(self.struct, name, at(array))
 
     def reserve(self, records: int) -> None:
         """Make room for at least this many more records, tasks and found keys."""
-        records = max(records, 1 << 16)
-        self._extend("out", self.record, records)
-        self._extend("missed", TASK_WORDS, records)
-        self._extend("found", 2, self.struct.out_capacity)
+        struct, more = self.struct, max(records, 1 << 16)
+        struct.out_capacity = self._room("out", self.record, struct.out_count + more)
+        struct.missed_capacity = self._room("missed", TASK_WORDS, struct.missed_count + more)
+        struct.found_capacity = self._room("found", 2, struct.found_count + struct.out_capacity)
 
-    def _extend(self, name: str, row: int, more: int) -> None:
-        rows = getattr(self.struct, f"{name}_count")
-        if rows + more > getattr(self.struct, f"{name}_capacity"):
-            grown = np.empty((rows + more) * 2 * row, np.int64)
-            grown[: rows * row] = self._held[name][: rows * row]
-            self._hold(name, grown)
-            setattr(self.struct, f"{name}_capacity", (rows + more) * 2)
+    def _room(self, name: str, width: int, rows: int) -> int:
+        self.arrays.make_room(width * rows, name)
+        return len(self.arrays[name]) // width
 
     def take_missed(self) -> Words:
         """The tasks put aside since the last call, a row each."""
         count = self.struct.missed_count
         self.struct.missed_count = 0
-        return self._held["missed"][: count * TASK_WORDS].reshape(-1, TASK_WORDS).copy()
+        return self.arrays["missed"][: count * TASK_WORDS].reshape(-1, TASK_WORDS).copy()
 
     @property
     def found(self) -> int:
         """How many keys were found and not visited yet."""
         return int(self.struct.found_count)
 
-    def vector(self, name: str) -> Words:
-        """The array in a field of ``struct worker``."""
-        return self._held[name]
-
     def take_found(self) -> tuple[Words, Words]:
         """The keys found since the last call, and the positions of the states they follow."""
-        pairs = self._held["found"][: 2 * self.found].reshape(-1, 2).copy()
+        pairs = self.arrays["found"][: 2 * self.found].reshape(-1, 2).copy()
         self.struct.found_count = self.struct.sifted = 0
         self.struct.out_count = 0
         return pairs[:, 0], pairs[:, 1] >> lib.KIND_BITS
@@ -102,8 +90,8 @@ class Worker:
 
     def take_all(self, tables: Memory) -> tuple[Words, Words, Words]:
         """What was found, put aside, and left without a key since the last call; a row each."""
-        out = self._held["out"][: self.struct.out_count * tables.record].reshape(-1, tables.record)
-        found = self._held["found"][: 2 * self.found].reshape(-1, 2)
+        out = self.arrays["out"][: self.struct.out_count * tables.record].reshape(-1, tables.record)
+        found = self.arrays["found"][: 2 * self.found].reshape(-1, 2)
         taken = found.copy(), self.take_missed(), out.copy()
         self.struct.found_count = self.struct.sifted = 0
         self.struct.out_count = 0
@@ -114,7 +102,7 @@ class Worker:
         self.reserve(max(len(missed), len(records)))
         for name, rows in ("missed", missed), ("out", records):
             first = getattr(self.struct, f"{name}_count") * rows.shape[1]
-            self._held[name][first : first + rows.size] = rows.reshape(-1)
+            self.arrays[name][first : first + rows.size] = rows.reshape(-1)
             setattr(self.struct, f"{name}_count", first // rows.shape[1] + len(rows))
 
     # --- What it does ---------------------------------------------------------------------------

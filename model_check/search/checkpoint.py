@@ -26,12 +26,12 @@ from typing import Any
 
 import numpy as np
 
-from model_check.engine.visited import Words, bytes_of
+from model_check.engine.visited import Words, bytes_of, checksum_of
 
 FORMAT = 4
 MANIFEST = "manifest.json"
 LEVELS = "levels"
-BLOCK = 1 << 24
+BYTES_AT_ONCE = 1 << 24
 
 
 class CheckpointError(Exception):
@@ -113,13 +113,11 @@ class Directory:
     def _save(self, saved: Saved) -> None:
         number = self._last_number() + 1
         name = f"tables-{number}"
-        checksum = 0
+        with (self.path / LEVELS).open("rb") as levels:
+            os.fsync(levels.fileno())
         with (self.path / name).open("wb") as file:
             for array in saved.arrays:
-                content = bytes_of(array)
-                for first in range(0, len(content), BLOCK):
-                    checksum = zlib.crc32(content[first : first + BLOCK], checksum)
-                file.write(content)
+                file.write(bytes_of(array))
             file.flush()
             os.fsync(file.fileno())
         manifest = {
@@ -128,7 +126,7 @@ class Directory:
             "numbers": saved.numbers,
             "tables": name,
             "arrays": [[str(array.dtype), array.size] for array in saved.arrays],
-            "tables_checksum": checksum,
+            "tables_checksum": checksum_of(saved.arrays),
             "levels_bytes": saved.levels_bytes,
             "levels_checksum": saved.levels_checksum,
         }
@@ -210,25 +208,17 @@ class Directory:
                 )
 
     def _arrays(self, manifest: dict[str, Any]) -> list[Words]:
-        arrays = []
-        checksum = 0
+        arrays = [np.empty(size, kind) for kind, size in manifest["arrays"]]
         with (self.path / manifest["tables"]).open("rb") as file:
-            for kind, size in manifest["arrays"]:
-                array: Words = np.empty(size, kind)
-                content = bytes_of(array)
-                if file.readinto(content) != len(content):
-                    raise self._damaged(manifest["tables"])
-                for first in range(0, len(content), BLOCK):
-                    checksum = zlib.crc32(content[first : first + BLOCK], checksum)
-                arrays.append(array)
-            if checksum != manifest["tables_checksum"] or file.read(1):
+            is_whole = all(file.readinto(bytes_of(array)) == array.nbytes for array in arrays)
+            if not is_whole or file.read(1) or checksum_of(arrays) != manifest["tables_checksum"]:
                 raise self._damaged(manifest["tables"])
         return arrays
 
     def _verify_levels(self, manifest: dict[str, Any]) -> None:
         checksum, left = 0, manifest["levels_bytes"]
         with (self.path / LEVELS).open("rb") as file:
-            while left and (block := file.read(min(left, BLOCK))):
+            while left and (block := file.read(min(left, BYTES_AT_ONCE))):
                 checksum = zlib.crc32(block, checksum)
                 left -= len(block)
         if left or checksum != manifest["levels_checksum"]:

@@ -12,7 +12,7 @@ from model_check.search.limits import give_back, memory_bytes
 
 LITTLE = 4
 """This part of the limit, or less, is left when something must be forgotten."""
-MUCH = 16
+WORTH_FORGETTING = 16
 """What takes less than this part of the limit is kept while there is room."""
 
 
@@ -39,7 +39,7 @@ class Economy:
         is_full = self._left() <= 0
         steps = self._expansion.tables.worked_out - self._kept
         states = self._expansion.visited_memory if self._frontier.may_forget else 0
-        if max(steps, states) < self._limit // MUCH and not is_full:
+        if max(steps, states) < self._limit // WORTH_FORGETTING and not is_full:
             return
         if steps > states or is_full:
             self.forget_steps()

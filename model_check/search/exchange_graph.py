@@ -13,7 +13,7 @@ from model_check.engine.tables import Tables
 from model_check.engine.visited import Words
 from model_check.search.trace import CheckerFault
 
-CHUNK = 1 << 14
+TUPLES_AT_ONCE = 1 << 14
 """Tuples that are expanded at once."""
 
 
@@ -48,9 +48,9 @@ class ExchangeGraph:
             sources = np.repeat(order, np.diff(starts))
             near[targets[near[sources]]] = True
         fresh = np.flatnonzero(near & ~self._expanded)
-        for first in range(0, len(fresh), CHUNK):
+        for first in range(0, len(fresh), TUPLES_AT_ONCE):
             self._look()
-            self._expand(fresh[first : first + CHUNK])
+            self._expand(fresh[first : first + TUPLES_AT_ONCE])
         return len(fresh) > 0
 
     def _expand(self, tuples: Words) -> None:

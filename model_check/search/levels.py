@@ -20,7 +20,7 @@ import numpy as np
 from model_check.engine.visited import Words, bytes_of
 from model_check.search.limits import LimitReached
 
-BLOCK = 1 << 17
+KEYS_AT_ONCE = 1 << 17
 """Keys that are compared at once."""
 
 
@@ -106,8 +106,8 @@ class Levels:
         found = np.zeros(len(keys), bool)
         for generation in self.generations + self.dropped:
             if level in (None, generation.level) or generation.first < nearby:
-                for first in range(0, generation.count, BLOCK):
-                    count = min(BLOCK, generation.count - first)
+                for first in range(0, generation.count, KEYS_AT_ONCE):
+                    count = min(KEYS_AT_ONCE, generation.count - first)
                     block = read_words(self._file, generation.first + first, count)
                     begin, end = np.searchsorted(keys, [block[0], block[-1] + 1])
                     found[begin:end] |= are_in(keys[begin:end], block)

@@ -33,7 +33,7 @@ def test_states_are_told_apart_whose_keys_stand_side_by_side(first):
 
     def unmet():
         """Those that were not visited, without visiting them."""
-        worker.vector("found")[: found.size] = found.reshape(-1)
+        worker.arrays["found"][: found.size] = found.reshape(-1)
         worker.struct.found_count = len(found)
         lib.sift(memory.struct, worker.struct)
         return worker.take_found()[0].tolist()

@@ -8,59 +8,26 @@
  */
 
 /* The state of a process after renaming. */
-static word rename_one(struct tables *t, word state, word renaming)
+static int32_t rename_one(struct tables *t, word state, word renaming)
 {
-    return state == DOWN ? DOWN : t->rename_state[state * t->renamings + renaming];
+    return state == DOWN ? DOWN : (int32_t)t->rename_state[state * t->renamings + renaming];
 }
 
-/* Write the least renaming of a tuple to `best`. */
-static void least_tuple(struct tables *t, const word *tuple, word *best)
+/* Write the least renaming of each of these tuples. */
+API void least_tuples(struct tables *t, const int32_t *tuples, word count, int32_t *least)
 {
     word n = t->processes;
-    copy_words(tuple, best, n);
-    for (word r = 1; r < t->renamings; r++) {
-        const word *former = t->former_process + n * r;
-        word p = 0, state = 0;
-        while (p < n && (state = rename_one(t, tuple[former[p]], r)) == best[p])
-            p++;
-        if (p < n && state < best[p])
-            for (; p < n; p++)
-                best[p] = rename_one(t, tuple[former[p]], r);
-    }
-}
-
-/* The number of a least tuple; MISS if it has none and none is to be added. */
-static word number_of(struct tables *t, struct exchanges *g, const word *tuple, bool add)
-{
-    word n = t->processes, node = 0;
-    for (word p = 0; p < n; p++) {
-        word key = join(node, tuple[p] + 1);
-        node = map_find(g->index, key);
-        if (node != MISS)
-            continue;
-        if (!add)
-            return MISS;
-        node = p == n - 1 ? g->count++ : g->nodes++;
-        map_put(g->index, key, node);
-        if (p == n - 1)
-            copy_words(tuple, g->tuples + n * node, n);
-    }
-    return node;
-}
-
-/* Number the least renamings of many tuples; returns where it stopped for want of room. */
-API word number_all(struct tables *t, struct exchanges *g, word *tuples, word first, word end,
-                    word *out, bool add)
-{
-    word n = t->processes, *best = g->trial + n;
-    for (word i = first; i < end; i++) {
-        bool full = (g->index->count + n) * 2 > g->index->mask || g->count >= g->capacity;
-        if (add && full)
-            return i;
-        least_tuple(t, tuples + n * i, best);
-        out[i] = number_of(t, g, best, add);
-    }
-    return end;
+    memcpy(least, tuples, (size_t)(count * n) * sizeof *least);
+    for (; count; count--, tuples += n, least += n)
+        for (word r = 1; r < t->renamings; r++) {
+            const word *former = t->former_process + n * r;
+            word p = 0, state = 0;
+            while (p < n && (state = rename_one(t, tuples[former[p]], r)) == least[p])
+                p++;
+            if (p < n && state < least[p])
+                for (; p < n; p++)
+                    least[p] = rename_one(t, tuples[former[p]], r);
+        }
 }
 
 /* The entry of a delivery; 0 if it does nothing, MISS if the model must be asked first. */
@@ -116,15 +83,15 @@ static word talk(struct tables *t, struct exchanges *g, word p, word q, word oth
 }
 
 /* The tuple after an exchange of `p` and `q` (none if they are equal), or MISS. */
-static word after_exchange(struct tables *t, struct exchanges *g, const word *tuple, word p, word q,
-                           word action, struct entry *entry, bool loses)
+static word after_exchange(struct tables *t, struct exchanges *g, const int32_t *tuple, word p,
+                           word q, word action, struct entry *entry, bool loses)
 {
-    word n = t->processes, *trial = g->trial;
-    copy_words(tuple, trial, n);
+    word n = t->processes;
+    int32_t *trial = memcpy(g->trial, tuple, (size_t)n * sizeof *tuple);
     if (p == q)
-        trial[p] = entry->after;
+        trial[p] = (int32_t)entry->after;
     else {
-        word key = tuple[p] << 35 | tuple[q] << 7 | action << 1 | loses;
+        word key = (word)tuple[p] << 35 | (word)tuple[q] << 7 | action << 1 | loses;
         word both = map_find(g->talks, key);
         if (both == MISS) {
             both = talk(t, g, p, q, tuple[q], entry, loses);
@@ -132,11 +99,11 @@ static word after_exchange(struct tables *t, struct exchanges *g, const word *tu
                 return MISS;
             map_put(g->talks, key, both);
         }
-        trial[p] = high(both);
-        trial[q] = low(both);
+        trial[p] = (int32_t)high(both);
+        trial[q] = (int32_t)low(both);
     }
-    least_tuple(t, trial, trial + n);
-    word found = number_of(t, g, trial + n, false);
+    least_tuples(t, trial, 1, trial + n);
+    word found = (word)*place_of_row(&g->tuples, (uint32_t *)trial + n) - 1;
     g->stray |= found == MISS;
     return found;
 }
@@ -145,7 +112,7 @@ static word after_exchange(struct tables *t, struct exchanges *g, const word *tu
 static word expand_tuple(struct tables *t, struct exchanges *g, word number, word *out)
 {
     word n = t->processes, count = 0;
-    const word *tuple = g->tuples + n * number;
+    const int32_t *tuple = (int32_t *)g->tuples.rows + n * number;
     out[count++] = number;
     for (word p = 0; p < n; p++) {
         if (tuple[p] == DOWN)

@@ -16,7 +16,7 @@ class Down:
 DOWN = Down()
 
 
-class Remainder(AnyModel):
+class WayToGoal(AnyModel):
     """What a model can still do from some states, by the actions that a goal allows."""
 
     def __init__(self, model: AnyModel, goal: Goal, states: tuple[Any, ...]) -> None:

@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from model_check.judge.reads import Alike
+from model_check.judge.alike import Alike
 from model_check.model import Model, Outcome
 from model_check.search.run import check
 from spec.records import replace
