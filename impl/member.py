@@ -103,6 +103,8 @@ class Member:
         )
         self.node.committed_before = self.marks.committed
         self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
+        self._is_saved = True
+        """Has the disk taken the book, as far as is known?"""
         self._tending: asyncio.Task[None] | None = None
         if self._book is not None:
             self._book.learned = self._learn
@@ -121,7 +123,14 @@ class Member:
         for member, place in book.items():
             if member != self.settings.member and self.peers.addresses.get(member) != place.peers:
                 self.peers.add(member, place.peers)
-        self.files.keep(partial(save, self.settings.data_dir, dict(book)))
+        self._save(book)
+
+    def _save(self, book: Book) -> None:
+        def done(is_written: bool) -> None:
+            self._is_saved = is_written
+
+        self._is_saved = True
+        self.files.keep(partial(save, self.settings.data_dir, dict(book)), done)
 
     def _has_served(self, peer: ServerId) -> bool:
         """Has the peer told its address through the log, so that it has stored something?"""
@@ -145,6 +154,8 @@ class Member:
             self.marks.save()
             self.returning.tend()
             self.disk.look()
+            if self._book and not (self._is_saved or self.storage.gone):
+                self._save(self._book.book)
             if self.storage.lacks_snapshot:
                 self._replace_snapshot()
 

@@ -52,7 +52,8 @@ class ShardedMap(Generic[Value]):
     """A map from bytes, with one image at a time: a new one ends the protection of the last."""
 
     def __init__(self) -> None:
-        self._shards: list[dict[bytes, Value]] = [{} for _ in range(SHARDS)]
+        self._shards: list[dict[bytes, Value]] = [{}] * SHARDS
+        """An empty one is never changed, so that all may be the same."""
         self._image: Image[Value] | None = None
         self._count = 0
 
@@ -77,6 +78,8 @@ class ShardedMap(Generic[Value]):
         former = shard.get(key)
         if former is None:
             self._count += 1
+            if not shard:
+                shard = self._shards[number] = {}
         shard[key] = value
         return former
 

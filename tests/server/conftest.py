@@ -30,9 +30,15 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
 @pytest.fixture
 def nodes(cluster: Nodes) -> Nodes:
     """All of them running, with a leader, and without data."""
-    for node in cluster.values():
-        if node.process is None or node.process.poll() is not None:
-            node.start(cluster.members)
+
+    def all_run() -> bool:
+        """One may end at its start, because another test has its port for a moment."""
+        for node in cluster.values():
+            if node.process is None or node.process.poll() is not None:
+                node.start(cluster.members)
+        return all(node.status() for node in cluster.values())
+
+    eventually(all_run, "all nodes run")
     with redis.Redis(port=cluster.leader().clients, socket_timeout=PATIENCE_S) as client:
         eventually(client.flushall, "a write is done")
     return cluster

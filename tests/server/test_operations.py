@@ -14,6 +14,8 @@ from typing import Any
 
 import pytest
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from impl.admin.restoring import read_state
 from impl.admin.saved_snapshots import verify
@@ -136,33 +138,8 @@ def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
     assert load.acknowledged <= value <= load.acknowledged + load.unknown
 
 
-def test_all_nodes_can_move_to_other_addresses(nodes: Nodes) -> None:
-    redis.Redis(port=nodes[1].clients, socket_timeout=PATIENCE_S).set("a", 1)
-    for node in nodes.values():
-        node.kill()
-    for node in nodes.values():
-        node.peers = free_port()
-    nodes[1].settings["listen-peers"] = f"localhost:{nodes[1].peers}"  # others are not told this
-    for node in nodes.values():
-        node.start(nodes.members)
-    for node in nodes.values():
-        eventually(lambda: redis.Redis(port=node.clients).get("a") == b"1", "a read")  # noqa: B023
-        moved = {str(peer.member): f"127.0.0.1:{peer.peers}" for peer in nodes.values()}
-        eventually(lambda: addresses_known_to(node) == moved, "all know the new addresses")  # noqa: B023
-    del nodes[1].settings["listen-peers"]
-
-
-def addresses_known_to(node: Node) -> dict[str, str]:
-    book = json.loads((node.directory / "addresses.json").read_bytes())
-    return {member: place[0] for member, place in book.items()}
-
-
 def test_who_is_missing_is_shown_and_an_unwise_change_is_refused(nodes: Nodes) -> None:
     leader = nodes.leader()
-    wrong = nodes.run("member", "add", "4=127.0.0.1:1")
-    assert wrong.returncode == 1
-    assert "n4" in wrong.stderr
-    assert "nothing was changed" in wrong.stderr
     down = next(m for m in nodes if nodes[m] is not leader)
     nodes[down].kill()
     other = next(m for m in nodes if m not in (down, leader.member))
@@ -311,7 +288,9 @@ def test_sighup_reads_the_log_level_again_and_tells_what_needs_a_restart(tmp_pat
 
     def lets_in(word: str) -> bool:
         try:
-            return bool(redis.Redis(port=node.clients, password=word).ping())
+            return bool(
+                redis.Redis(port=node.clients, password=word, retry=Retry(NoBackoff(), 0)).ping()
+            )
         except redis.AuthenticationError:
             return False
 

@@ -14,7 +14,7 @@ import pytest
 import redis
 
 from impl.peers.wire import LENGTH
-from tests.support.processes import PATIENCE_S, Node, Nodes, eventually
+from tests.support.processes import PATIENCE_S, Node, Nodes, eventually, limit_files
 from tests.support.redis_commands import encoded
 
 pytestmark = pytest.mark.xdist_group("processes")
@@ -142,43 +142,6 @@ def test_all_are_killed_and_nothing_acknowledged_is_lost(nodes: Nodes) -> None:
     assert [read(nodes[1], f"k{n}") for n in range(20)] == [b"%d" % n for n in range(20)]
 
 
-def test_a_node_that_was_away_is_caught_up_by_a_snapshot(nodes: Nodes) -> None:
-    away = nodes.follower()
-    away.kill()
-    leader = nodes.leader()
-    end = away_until_compacted(leader)
-    away.start(nodes.members)
-    eventually(lambda: away.status()["snapshot_index"] >= end, "the snapshot is installed")
-    assert "received a snapshot" in away.log
-    assert read(away, "n0") == b"0"
-    write(leader, "after", "1")
-    assert read(away, "after") == b"1"
-
-
-def away_until_compacted(leader: Node) -> int:
-    """Writes until the log begins later than where it ended; that index."""
-    end: int = leader.status()["last_index"]
-    with client(leader) as connection:
-        for number in range(400):
-            connection.set(f"n{number}", number)
-            if leader.status()["snapshot_index"] > end:
-                break
-    assert leader.status()["snapshot_index"] > end, "the log was compacted"
-    return end
-
-
-def test_without_a_quorum_the_error_says_who_is_missing(nodes: Nodes) -> None:
-    last = nodes[1]
-    for node in (nodes[2], nodes[3]):
-        node.kill()
-    with client(last) as connection, pytest.raises(redis.ResponseError) as refusal:
-        connection.get("a")
-    assert str(refusal.value).startswith("NOLEADER no quorum: reached 1 of 3")
-    assert "n2 refused" in str(refusal.value)
-    nodes[2].start(nodes.members)
-    write(last, "a", "1")
-
-
 def test_hostile_bytes_close_their_connection_and_nothing_else(nodes: Nodes) -> None:
     node = nodes[1]
     hostile = [
@@ -259,3 +222,19 @@ def test_sigterm_ends_a_node_with_success(nodes: Nodes) -> None:
     for node in nodes.values():
         node.signal(signal.SIGTERM)
     assert [node.wait() for node in nodes.values()] == [0, 0, 0]
+
+
+def test_a_full_disk_on_the_leader_stops_nobody(nodes: Nodes) -> None:
+    former = nodes.leader()
+    with client(former) as connection:
+        connection.set("a", "0")
+        limit_files(former, 1)
+        assert connection.set("a", "1"), "the others have stored it"
+        eventually(lambda: nodes.leader() is not former, "another node leads")
+        for number in range(5):
+            assert connection.set("a", number)
+            assert connection.get("a") == b"%d" % number
+        assert former.get("/readyz")[0] == 503
+        limit_files(former, resource.RLIM_INFINITY)
+        eventually(lambda: former.get("/readyz")[0] == 200, "there is room again")
+        assert connection.get("a") == b"4"

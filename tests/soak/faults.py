@@ -134,11 +134,6 @@ class TroubledNodes(Nodes):
         assert {told[m]["leader"] for m in members} == {leader["member"]}
         return members
 
-    def tell(self) -> str:
-        """What has happened since the last time."""
-        happened, self.happened = self.happened, Counter()
-        return ", ".join(f"{count} {name}" for name, count in sorted(happened.items()))
-
     # --- Faults, each of which ends by itself ---------------------------------------------------
 
     async def trouble(self, seconds: float) -> None:

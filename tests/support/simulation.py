@@ -58,6 +58,7 @@ LIMITS = Limits(
 )
 """Each is reached again and again: one that does not let go stops the cluster."""
 
+ON_STEPS = [claim for claim in PROPERTIES + WITNESSES if SHAPES[claim.name] is Shape.STEP]
 START_MS = 1_700_000_000_000
 """When the world begins, in milliseconds since 1970."""
 
@@ -410,9 +411,8 @@ class World:
         judge, step = self.judge, Step(before, event, after, effects)
         judge.servers[after.server_id] = after
         judge.history |= dict.fromkeys(facts(before, after, effects))
-        for claim in PROPERTIES + WITNESSES:
-            if SHAPES[claim.name] is Shape.STEP:
-                judge.judge(claim, step)
+        for claim in ON_STEPS:
+            judge.judge(claim, step)
 
     def check(self) -> None:
         """Hold all claims about states and history against this moment, if it is a new one."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import math
+from collections import defaultdict, deque
 from collections.abc import Callable
 from contextvars import Context, ContextVar, copy_context
 from functools import partial
@@ -34,6 +35,8 @@ class Machine:
         self.loop = loop
         self.disk = disk
         self.is_dead = False
+        self.jobs: defaultdict[object, deque] = defaultdict(deque)
+        """What each of its threads still has to do."""
         self.slept_s = 0.0
         """So much later is whatever waits for a clock that stands still meanwhile."""
         self.postponed: list[Call] | None = None
@@ -178,21 +181,29 @@ class Loop(asyncio.SelectorEventLoop):
             self._wrong(self, {"message": f"{call.function} has raised", "exception": error})
 
     def run_in_executor(self, executor, work, *args) -> asyncio.Future:
-        """No thread: the work is done in one go, and nobody knows of it before a while is over."""
+        """No thread: one piece of work after the other is done in one go, each after a while."""
         future, machine = self.create_future(), HERE.get()
         if machine is None:  # the world has ended, and tidies up
             return future
+        jobs = machine.jobs[executor]
+
+        def begin() -> None:
+            self.call_later(self.random.uniform(*machine.disk.takes_s), do)
 
         def do() -> None:
-            if future.cancelled():
-                return
             if machine.disk.hangs:
                 self.call_later(SLEEPS_S, do)
                 return
+            future, work = jobs.popleft()
+            if jobs:
+                begin()
             try:
-                future.set_result(work(*args))
+                if not future.cancelled():
+                    future.set_result(work())
             except Exception as error:
                 future.set_exception(error)
 
-        self.call_later(self.random.uniform(*machine.disk.takes_s), do)
+        jobs.append((future, partial(work, *args)))
+        if len(jobs) == 1:
+            begin()
         return future

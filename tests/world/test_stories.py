@@ -1,0 +1,141 @@
+"""What operators and clients meet when nodes move, are away, are removed, or have wrong clocks."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+from tests.world.judges import agree
+from tests.world.operators import Operator
+from tests.world.servers import BEGINS_MS, Node
+
+
+def addresses_known_to(node: Node) -> str:
+    book = json.loads((node.data / "addresses.json").read_bytes())
+    return ",".join(f"{member}={place[0]}" for member, place in book.items())
+
+
+def test_all_nodes_can_move_to_other_addresses(live) -> None:
+    async def story(operator: Operator, *nodes: Node) -> None:
+        assert await nodes[0].ask("SET", "a", "1") == b"OK"
+        await asyncio.sleep(1)
+        for node in nodes:
+            node.kill()
+            operator.move(node)
+        moved = nodes[-1].flags["members"]
+        for node in nodes:
+            node.flags["members"] = moved
+            node.start()
+        await asyncio.sleep(3)
+        for node in nodes:
+            assert await node.ask("GET", "a") == b"1"
+            assert addresses_known_to(node) == moved
+
+    live(story)
+
+
+def test_addresses_that_the_disk_has_not_taken_are_written_later(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        _, bad, moving = operator.by_role()
+        await asyncio.sleep(1)
+        (bad.data / "addresses.json.new").mkdir()
+        await moving.stop()
+        operator.move(moving)
+        moving.start()
+        await asyncio.sleep(2)
+        assert addresses_known_to(bad) != moving.flags["members"]
+        (bad.data / "addresses.json.new").rmdir()
+        await asyncio.sleep(1)
+        assert addresses_known_to(bad) == moving.flags["members"]
+
+    live(story)
+
+
+def test_a_node_that_was_away_is_caught_up_by_a_snapshot(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, away, _ = operator.by_role()
+        away.kill()
+        for number in range(100):
+            await leader.ask("SET", f"n{number}", f"{number}")
+        await asyncio.sleep(0.2)
+        away.start()
+        await agree(operator.loop, operator.nodes)
+        assert "received a snapshot" in operator.loop.log.of(away)
+        assert await away.ask("MGET", "n0", "n99") == [b"0", b"99"]
+
+    live(story)
+
+
+def test_without_a_quorum_the_error_says_who_is_missing(live) -> None:
+    async def story(operator: Operator, last: Node, second: Node, third: Node) -> None:
+        second.kill()
+        third.kill()
+        said = "TRYAGAIN NOLEADER no quorum: reached 1 of 3 (n2 refused, n3 refused)"
+        assert await last.ask("GET", "a") == said
+        second.start()
+        await agree(operator.loop, [last, second])
+        assert await last.ask("SET", "a", "1") == b"OK"
+
+    live(story)
+
+
+def test_a_member_at_a_wrong_address_is_not_added(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, *_ = operator.by_role()
+        said = await leader.ask("RAFT", "MEMBER", "ADD", "4=127.0.0.1:1")
+        assert said.startswith("REFUSED n4 refused")
+        assert said.endswith("nothing was changed")
+        assert leader.server.status().members == (1, 2, 3)
+
+    live(story)
+
+
+def test_a_removed_node_says_so_at_once_and_sends_clients_to_the_next_sentinel(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, removed = operator.by_role()
+        await asyncio.sleep(1)
+        waits = asyncio.create_task(removed.ask("XREAD", "BLOCK", "0", "STREAMS", "watch:", "$"))
+        await leader.ask("RAFT", "MEMBER", "REMOVE", f"{removed.member}")
+        assert f"{removed} was removed" in await waits
+        removed.kill()
+        removed.start()
+        await asyncio.sleep(3)
+        began = operator.loop.time()
+        assert f"{removed} was removed" in await removed.ask("GET", "a")
+        assert operator.loop.time() - began < 0.1
+        where = "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"
+        assert await removed.ask(*where) is None
+        assert await leader.ask(*where) == [b"127.0.0.1", b"%d" % leader.clients]
+        assert (await removed.ask("ROLE"))[:4:3] == [b"slave", b"connect"]
+        assert "ask the next sentinel" in await removed.ask("SENTINEL", "MASTER", "raft")
+
+    live(story, 2, request_timeout="60s")
+
+
+def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
+    def now_s() -> int:
+        return BEGINS_MS // 1000 + int(asyncio.get_running_loop().time())
+
+    async def story(operator: Operator, wrong: Node, other: Node, _: Node) -> None:
+        await wrong.stop()
+        wrong.wrong_ms = 3_600_000
+        wrong.start()
+        await agree(operator.loop, operator.nodes)
+        await operator.transfer(wrong)
+        assert wrong.server.node.leads
+        await wrong.ask("SET", "lock", "mine", "EX", "600")
+        await wrong.ask("SET", "short", "v", "PX", "500")
+        await wrong.ask("SET", "named", "v", "EXAT", f"{(named := now_s() + 60)}")
+        assert await wrong.ask("EXPIRETIME", "named") == named
+        assert abs(int((await wrong.ask("TIME"))[0]) - now_s()) <= 1
+        script = "return {redis.call('TIME')[1], redis.call('EXPIREAT', KEYS[1], ARGV[1])}"
+        told, is_set = await wrong.ask("EVAL", script, "1", "lock", f"{named + 540}")
+        assert (abs(int(told) - now_s()) <= 1, is_set) == (True, 1)
+        await asyncio.sleep(3)
+        assert await wrong.ask("MGET", "short", "lock", "named") == [None, b"mine", b"v"]
+        assert 590 < await wrong.ask("TTL", "lock") <= 600
+        assert "clock is 3600 s" in wrong.problems()["clock"].text
+        assert [round(n.server.status().clock_ahead_s) for n in (wrong, other)] == [3600, 0]
+        assert b"raft_clock_ahead_seconds 3" in wrong.server.metrics.text()
+
+    live(story)
