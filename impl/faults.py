@@ -95,7 +95,7 @@ def _of_disk(member: Member) -> Iterator[Problem]:
         text = f"no snapshot can be stored, so that the log only grows: {trouble}"
         yield Problem(kind="no-snapshot", text=text)
     elif member.storage.lacks_snapshot:
-        text = f"the snapshot in {where} is gone: do not stop the node before it has a new one"
+        text = f"the snapshot in {where} is gone or damaged: the node must run until it has another"
         yield Problem(kind="no-snapshot", text=text)
     elif member.disk.usual_s > member.settings.election_timeout_min:
         text = f"the disk of {where} is slow: a write takes {member.disk.usual_s:.2f} s"

@@ -7,7 +7,7 @@ with a key-value store, Redis clients and administration around it.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from functools import partial
 
@@ -105,7 +105,8 @@ class Member:
         self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
         self._is_saved = True
         """Has the disk taken the book, as far as is known?"""
-        self._tending: asyncio.Task[None] | None = None
+        self._tasks: list[asyncio.Task[None]] = []
+        self._on_failure = on_failure
         if self._book is not None:
             self._book.learned = self._learn
         self.peers.deliver = self.node.receive
@@ -116,7 +117,17 @@ class Member:
         """Connect to the other members, and take part."""
         await self.peers.start()
         self.node.start()
-        self._tending = asyncio.create_task(self._tend())
+        self.keep_doing(self._tend())
+
+    def keep_doing(self, work: Coroutine[None, None, None]) -> None:
+        """Run until the member is closed. If that fails, nobody looks after it: so it fails too."""
+
+        def ended(task: asyncio.Task[None]) -> None:
+            if not task.cancelled():
+                self._on_failure(f"an internal error: {task.exception()!r}")
+
+        self._tasks.append(asyncio.create_task(work))
+        self._tasks[-1].add_done_callback(ended)
 
     def _learn(self, book: Book) -> None:
         """Connect to every member at the address in the book, now and after the next start."""
@@ -172,8 +183,8 @@ class Member:
     async def close(self) -> None:
         """Stop; what was written stays."""
         self.node.stop("this node is shutting down")
-        if self._tending is not None:
-            self._tending.cancel()
+        for task in self._tasks:
+            task.cancel()
         await self.peers.close()
         await self.files.close()
         self.disk.close()

@@ -145,13 +145,14 @@ class Server:
         scheme = "rediss" if contexts else "redis"
         log.info("serves %s://%s", scheme, self._settings.listen_clients)
         tell_systemd("READY=1")
-        works = stop.wait(), self.administration.tend(), self.trial.go_on()
-        tasks: list[asyncio.Future[Any]] = [self._loop.create_task(work) for work in works]
-        await asyncio.wait([*tasks, self._failure], return_when=asyncio.FIRST_COMPLETED)
+        self.member.keep_doing(self.administration.tend())
+        self.member.keep_doing(self.trial.go_on())
+        stopping = self._loop.create_task(stop.wait())
+        ends: list[asyncio.Future[Any]] = [stopping, self._failure]
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         if not self._failure.done():
             await self.administration.hand_over()
-        for task in tasks:
-            task.cancel()
+        stopping.cancel()
         failure = self._failure.result() if self._failure.done() else None
         self.node.stop(failure or "this node is shutting down")
         if http is not None:
@@ -352,8 +353,8 @@ async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str |
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     tls.for_members(settings), tls.for_clients(settings)  # complain before a directory is made
-    server = Server(settings, open_directory(settings), read_again)
-    loop.add_signal_handler(signal.SIGHUP, server.reload)
+    loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
+    server: Server = Server(settings, open_directory(settings), read_again)
     loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
     loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
     return await server.run(stop)

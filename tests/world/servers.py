@@ -98,7 +98,7 @@ class Node:
         self._past: list[object] = []
         """What dead processes had in memory: kept, so that nothing more happens with it."""
         self.is_spoilt = False
-        """Were files removed, so that it may end for that?"""
+        """Was something done to it for which it may end?"""
         self.is_up = False
         """Is it meant to run?"""
         self.observe: Observer | None = None
@@ -212,13 +212,17 @@ class Node:
         self._disks.note_names(path.parent)
         self.is_spoilt = True
 
+    def settle(self) -> None:
+        """Let the disk have all files as they are."""
+        self._disks.settle(self.place)
+
     def wipe(self) -> None:
         """Remove all data."""
         self.is_spoilt = False
         shutil.rmtree(self.data, ignore_errors=True)
-        self._disks.settle(self.place)
+        self.settle()
 
     def _put(self, content: Path) -> None:
         shutil.rmtree(self.place)
         content.rename(self.place)
-        self._disks.settle(self.place)
+        self.settle()

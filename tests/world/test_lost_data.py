@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 
 import pytest
 
@@ -292,17 +293,22 @@ def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
     live(story, 1)
 
 
-@pytest.mark.parametrize("what", ["the folder", "the file"])
+@pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])
 def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
     async def story(operator: Operator, *nodes: Node) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
         for node in nodes:
             await node.ask("RAFT", "COMPACT")
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(0.5)
         for node in nodes:
             (file,) = (node.data / "snapshots").iterdir()
-            node.remove("snapshots" if what == "the folder" else f"snapshots/{file.name}")
+            if what == "a byte":
+                file.write_bytes(b"?" + file.read_bytes()[1:])
+                node.settle()
+                os.utime(file)
+            else:
+                node.remove("snapshots" if what == "the folder" else f"snapshots/{file.name}")
         await asyncio.sleep(2)
         for node in nodes:
             node.lose_power(are_names_durable=False)

@@ -139,3 +139,11 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
         assert b"raft_clock_ahead_seconds 3" in wrong.server.metrics.text()
 
     live(story)
+
+
+def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        node.is_spoilt, node.server.member.returning = True, None
+        assert (await node.task).startswith("an internal error: AttributeError")
+
+    live(story, 1)
