@@ -9,9 +9,13 @@ from typing import Any
 
 import pytest
 
-from benchmarks import checkers
+from benchmarks import checkers, models
 from benchmarks.election import Election, Message, RequestVote, Server, Step
 from benchmarks.peers import EVERY_STEP, PROMELA, NotInstalled, require, run_spin
+from examples.filter_lock import Filter
+from examples.ring_election import Ring
+from examples.token_ring import TokenRing
+from model_check import check
 
 EACH_SIZE = pytest.mark.parametrize("size", [(2, 3), (3, 1)], ids=str)
 """Servers and terms: some thousand states."""
@@ -142,3 +146,12 @@ def test_spin_sees_two_leaders(tmp_path: Path) -> None:
     except NotInstalled as missing:
         pytest.skip(f"SPIN is {missing}")
     assert not found.holds
+
+
+@pytest.mark.parametrize(
+    ("model", "flag"),
+    [(Ring((0, 1, 2, 3)), "-DRING=4"), (Filter(3), "-DFILTER=3"), (TokenRing(4), "-DTOKEN=4")],
+    ids=["ring", "filter lock", "token ring"],
+)
+def test_all_searches_find_as_many_states_of_an_example(model, flag) -> None:
+    assert f"| {check(model).states:,} |" in models.row("example", model, flag, runs=1)
