@@ -240,10 +240,10 @@ def arrivals(channel, talk=Talk, **more):
 
 
 def by_hand(model):
-    """A run to every state, chosen step by step."""
+    """A shortest run to every state, chosen step by step."""
     paths, met = [Path(model)], set()
     while paths:
-        here = paths.pop()
+        here = paths.pop(0)
         state = tuple(here.states), tuple(here.network.arriving())
         if state in met:
             continue
@@ -286,6 +286,7 @@ def test_a_run_chosen_by_hand_ends_early_where_the_search_finds_it(end, promises
     found = check(model)
     ended = [path for path in by_hand(model) if "no_deadlock" in path.clashes]
     assert bool(ended) == (found.exit_code == 12)
+    assert not ended or ended[0].trace().length == found.trace.length
     walks = simulate(model, runs=50, depth=20, seed=1)
     assert bool(walks.trace) == bool(ended)
 
