@@ -58,7 +58,9 @@ LIMITS = Limits(
 )
 """Each is reached again and again: one that does not let go stops the cluster."""
 
-ON_STEPS = [claim for claim in PROPERTIES + WITNESSES if SHAPES[claim.name] is Shape.STEP]
+ON_STEPS = [
+    c for c in PROPERTIES + WITNESSES if SHAPES[c.name] is Shape.STEP and c.in_force(SERVER)
+]
 START_MS = 1_700_000_000_000
 """When the world begins, in milliseconds since 1970."""
 

@@ -15,7 +15,7 @@ from tests.world.loop import Loop
 
 OFTEN_S = 0.2
 """Between two looks at all servers."""
-STEPS = [claim for claim in PROPERTIES if SHAPES[claim.name] is Shape.STEP]
+STEPS = [c for c in PROPERTIES if SHAPES[c.name] is Shape.STEP and c.in_force(SERVER)]
 
 
 class Claims:
