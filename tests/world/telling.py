@@ -60,6 +60,7 @@ TOLD = {
 }
 UNTOLD = {
     "blackout": "no node runs that could tell",
+    "bad_return": "it is a crash, and then a bad disk",
     "transfer": "the operator does it",
     "replace": "the operator does it",
     "hanging_link": "it does not last: the connection is made anew",

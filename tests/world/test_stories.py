@@ -147,3 +147,15 @@ def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) 
         assert (await node.task).startswith("an internal error: AttributeError")
 
     live(story, 1)
+
+
+def test_a_member_that_the_leader_has_never_met_understands_the_first_operations(live) -> None:
+    async def story(operator: Operator, one: Node, other: Node, away: Node) -> None:
+        for node in (one, other, away):
+            node.kill()
+        for node in (one, other):
+            node.start()
+        await agree(operator.loop, [one, other])
+        assert await one.ask("APPEND", "k", "v") == 1, "the leader decides on its length"
+
+    live(story, max_value="1M")

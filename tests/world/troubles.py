@@ -206,6 +206,21 @@ async def full_disk(troubles: Troubles, node: Node, random: Random) -> AsyncIter
 
 @kind("disk")
 async def bad_disk(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
+    _spoil_disk(troubles, node, random)
+    yield f"for {BAD_S} s, {node} cannot synchronise some files, and may lose its power after that"
+
+
+@kind("process")
+async def bad_return(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
+    """A node that has much to catch up with writes other files than one that was there."""
+    node.kill()
+    yield f"{node} is away, and comes back with a disk that cannot synchronise some files"
+    await asyncio.sleep(1)
+    _spoil_disk(troubles, node, random)
+    node.start()
+
+
+def _spoil_disk(troubles: Troubles, node: Node, random: Random) -> None:
     def lose_power() -> None:
         if node in troubles.idle("process"):
             node.lose_power(are_names_durable=random.random() < 0.5)
@@ -213,7 +228,7 @@ async def bad_disk(troubles: Troubles, node: Node, random: Random) -> AsyncItera
 
     def fail() -> None:
         if random.random() < 0.7:
-            delay_s = random.uniform(0, 2)
+            delay_s = random.uniform(0, random.choice([0.2, 2]))
             troubles.loop.call_later(delay_s, lose_power, context=troubles.loop.outside)
 
     def heal() -> None:
@@ -222,7 +237,6 @@ async def bad_disk(troubles: Troubles, node: Node, random: Random) -> AsyncItera
 
     node.disk.on_failure, node.disk.bad_share = fail, random.choice([0.5, 0.5, 1])
     troubles.loop.call_later(BAD_S, heal)
-    yield f"for {BAD_S} s, {node} cannot synchronise some files, and may lose its power after that"
 
 
 @kind("process")
