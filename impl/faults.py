@@ -109,7 +109,7 @@ def of_addresses(member: Member) -> Iterator[Problem]:
     twins = {
         each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
         for each in peers.incoming
-        if each.is_twin and each.peer and each.offer
+        if peers.has_twin(each) and each.peer and each.offer
         for host in each.transport.get_extra_info("peername", ("an unknown host",))[:1]
     }
     answers = {i: link.answer for i, link in peers.links.items() if link.answer is not None}

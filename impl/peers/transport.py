@@ -44,6 +44,8 @@ SILENT = "silent"
 """The trouble with a peer that is connected, and has sent nothing for a while."""
 ONE_WAY = "does not connect to this node"
 """The trouble with a peer that answers offers, and opens no connection of its own."""
+TWIN_S = 1.0
+"""What a process has sent before its end arrives within this time."""
 SAMPLES = 5
 """How many round trips are remembered; the shortest counts."""
 
@@ -119,6 +121,7 @@ class Link:
         self._offered: Offer | None = None
         self.answer: Offer | None = None
         """The last offer with which the process at the peer's address has answered."""
+        self.answered_at = -float("inf")
         self.alone_since = 0.0
         """Since when the peer could have connected to this node, if it has not."""
 
@@ -145,7 +148,7 @@ class Link:
 
     def on_answer(self, offer: Offer) -> None:
         """The peer has answered an offer with its own."""
-        self.answer = offer
+        self.answer, self.answered_at = offer, self._peers.now()
         self._peers.look_for_twins(self.peer)
         self._peers.heed(self.peer, offer)
         if (version := min(self._peers.newest, offer.newest)) != self.version:
@@ -162,8 +165,7 @@ class Link:
         since = self._peers.now() - longest_s
         if (incoming.heard_at if incoming else self.alone_since) >= since:
             return None
-        answers = self._connection is not None and self._connection.heard_at >= since
-        return ONE_WAY if answers and incoming is None else SILENT
+        return ONE_WAY if self.answered_at >= since and incoming is None else SILENT
 
     def send(self, frame: bytes) -> bool:
         """Queue a frame; ``False`` if there is no connection, or too much waits already."""
@@ -465,6 +467,12 @@ class Peers:
             self.heed(peer, offer)
             if old is not None and old is not connection:
                 old.transport.abort()
+
+    def has_twin(self, connection: Incoming) -> bool:
+        """Has the other process answered since? If not, it may only be the one before a restart."""
+        if not connection.is_twin or connection.peer is None:
+            return False
+        return self.links[connection.peer].answered_at > connection.came_at + TWIN_S
 
     def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
         """Of two processes with one number, the one counts that this node is connected to."""

@@ -11,8 +11,8 @@ from tests.world.logs import Log
 from tests.world.network import NetworkLoop
 from tests.world.servers import Node
 
-HEALED_S = 15.0
-"""So long after the last trouble, at most, all is well."""
+HEALED_S = 25.0
+"""So long after the last trouble, at most, all is well: two connections may hang in turn."""
 MOST_BYTES = 3 * WAL_BYTES
 """Of a log that is often compacted: what was written last, and as much again."""
 MOST_SNAPSHOTS = 3

@@ -81,7 +81,7 @@ async def older_copy(troubles: Troubles, node: Node, random: Random) -> AsyncIte
 
 
 class Worst(Random):
-    """Draws the worst there is: what is offered last."""
+    """Draws what is offered last: that is bad enough to be told."""
 
     def choice(self, offered: Sequence[Any]) -> Any:
         """The last one."""

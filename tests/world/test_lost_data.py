@@ -325,7 +325,7 @@ def test_a_twin_disturbs_nobody_and_both_are_named(live) -> None:
         term, twin = leader.server.node.server.current_term, operator.twin(leader)
         twin.restore(leader.copy())
         twin.start()
-        await asyncio.sleep(5)
+        await asyncio.sleep(7)
         assert leader.server.node.leads
         assert leader.server.node.server.current_term == term
         both = f"they are {leader}: 127.0.0.1:{8000 + leader.member} and"

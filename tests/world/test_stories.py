@@ -159,3 +159,17 @@ def test_a_member_that_the_leader_has_never_met_understands_the_first_operations
         assert await one.ask("APPEND", "k", "v") == 1, "the leader decides on its length"
 
     live(story, max_value="1M")
+
+
+def test_a_node_that_restarts_behind_a_dead_connection_is_no_twin(live) -> None:
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, node, _ = operator.by_role()
+        for end in operator.loop.connections:
+            end.hangs = (end.machine, end.other.machine) == (leader.machine, node.machine)
+        node.kill()
+        node.start()
+        await asyncio.sleep(15)
+        assert not any("two processes" in line.text for line in operator.loop.log.lines)
+        assert await node.ask("SET", "k", "v") == b"OK"
+
+    live(story)

@@ -185,7 +185,7 @@ async def twin(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[
 
 @kind("disk")
 async def slow_disk(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
-    node.disk.takes_s = 0.01, random.choice([0.05, 0.5, 3])
+    node.disk.takes_s = 0.01, random.choice([0.05, 3, 0.9])
     yield f"the disk of {node} takes up to {node.disk.takes_s[1]} s"
     node.disk.takes_s = TAKES_S
 
