@@ -25,6 +25,11 @@ class Reductions:
         """These reductions but one."""
         return Reductions(**{n: getattr(self, n) and n != name for n in self.NAMES})
 
+    @property
+    def may_be_plain(self) -> bool:
+        """Is nothing reduced, unless there are processes to be renamed? Programs may ask."""
+        return not (self.saturation or self.obsolete)
+
 
 NONE = Reductions(saturation=False, obsolete=False, symmetry=False, domination=False)
 

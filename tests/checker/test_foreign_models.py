@@ -29,7 +29,6 @@ from model_check.cli.command_line import main
 from model_check.cli.explore import explorer_of, flags
 from model_check.cli.report import summary
 from model_check.content import kind_of, show
-from model_check.model import misspelt
 from model_check.search.trace_text import as_text, differences
 from model_check.search.walks import simulate
 
@@ -332,9 +331,11 @@ def test_a_method_that_is_almost_called_like_one_of_the_checker_is_named():
             self.action()
             return super().act(process, state, action)
 
-    assert misspelt(Typing) == [("mayend", "may_end")]
-    with pytest.warns(UserWarning, match=r"nothing calls mayend\(\) of the model: is it may_end"):
+    with pytest.warns(UserWarning, match="nothing calls") as said:
         check(Typing(1))
+    assert {str(one.message) for one in said} == {
+        "nothing calls mayend() of the model: is it may_end()?"
+    }
 
 
 @pytest.mark.parametrize("name", ["queue", "token", "select"])

@@ -67,6 +67,7 @@ def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
     level = root.level
     thresholds = gc.get_threshold()
     gc.set_threshold(*GC_THRESHOLDS)  # as in a node
+    gc.collect()  # the world before this one, which would be frozen for ever
     gc.freeze()
     root.addHandler(loop.log)
     root.setLevel(logging.INFO)
