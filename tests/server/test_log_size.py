@@ -69,6 +69,22 @@ def test_one_key_that_is_overwritten_needs_little_room() -> None:
     assert longest_log(begun(), 100) < 112 * KB
 
 
+def test_a_new_member_draws_no_image_before_it_knows_the_members() -> None:
+    """The rules would refuse the snapshot, and the log would be longer than is known."""
+    world = World(outside=1, limits=LIMITS)
+    world.go_well(1.0)
+    longest_log(world, 3)
+    leader, new = next(node for node in world.nodes.values() if node.leads), world.nodes[4]
+    assert not leader.change_membership(frozenset(world.nodes))
+    world.go_well(1.0)
+    new._compaction.ask(Index(2))
+    assert new._compaction.next_event(new.server, Index(2)) is None
+    assert not new._compaction._is_saving
+    new.compact()
+    world.go_well(1.0)
+    assert base_index(new.server.log) == new.applied_index
+
+
 def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) -> None:
     """However much there is; and when most of it is gone, so is what the log has of it."""
     monkeypatch.setattr(database, "MAX_EVENTS", 10)
