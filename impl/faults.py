@@ -59,7 +59,7 @@ def _own_loss(member: Member) -> str:
     where, peer = member.settings.data_dir, member.marks.missed_by
     if member.storage.gone is not None:
         return (
-            f"{member.storage.gone} was removed or replaced, so this node writes nothing: put it "
+            f"{member.storage.gone} was removed or changed, so this node writes nothing: put it "
             "back, or save a snapshot and start the node again with an empty directory"
         )
     if member.node.contradicted_by is not None:

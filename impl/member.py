@@ -103,8 +103,8 @@ class Member:
         )
         self.node.committed_before = self.marks.committed
         self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
-        self._is_saved = True
-        """Has the disk taken the book, as far as is known?"""
+        self._saving = 0
+        """How many times the book waits to be written."""
         self._tasks: list[asyncio.Task[None]] = []
         self._on_failure = on_failure
         if self._book is not None:
@@ -138,9 +138,9 @@ class Member:
 
     def _save(self, book: Book) -> None:
         def done(is_written: bool) -> None:
-            self._is_saved = is_written
+            self._saving -= 1
 
-        self._is_saved = True
+        self._saving += 1
         self.files.keep(partial(save, self.settings.data_dir, dict(book)), done)
 
     def _has_served(self, peer: ServerId) -> bool:
@@ -165,7 +165,7 @@ class Member:
             self.marks.save()
             self.returning.tend()
             self.disk.look()
-            if self._book and not (self._is_saved or self.storage.gone):
+            if self._book and self._book.book and not (self._saving or self.storage.gone):
                 self._save(self._book.book)
             if self.storage.lacks_snapshot:
                 self._replace_snapshot()

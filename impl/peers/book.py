@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from pathlib import Path
@@ -155,9 +156,13 @@ def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
 
 
 def save(directory: Path, book: Book) -> None:
-    """Write the file; a reader sees the old or the new one, never a mixture."""
+    """Write the file unless it is right; a reader sees the old or the new one, never a mixture."""
+    content = json.dumps(_plain(book), indent=2).encode() + b"\n"
+    with suppress(OSError):
+        if (directory / FILE).read_bytes() == content:
+            return
     with disk_errors(directory / FILE), open(directory / f"{FILE}.new", "wb") as draft:
-        draft.write(json.dumps(_plain(book), indent=2).encode() + b"\n")
+        draft.write(content)
         publish(draft, directory / FILE)
 
 

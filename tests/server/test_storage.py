@@ -681,3 +681,21 @@ def test_a_snapshot_that_arrives_damaged_is_refused_and_begun_anew(directory: Pa
     assert list(other.snapshot_chunks(data)) == [b"state" * 50]
     storage.close()
     other.close()
+
+
+def test_its_own_writes_neither_alarm_nor_calm_a_storage(tmp_path: Path) -> None:
+    disk = opened(tmp_path)
+    disk.load()
+    journal = disk._journal
+    for index in range(1, 20):
+        disk.write([entries(index, entry(1, bytes(5000)))])
+        disk.look()
+    assert disk._journal is journal, "it is read again only if somebody else has touched it"
+    with open(tmp_path / "store" / "journal.db", "r+b") as file:
+        file.seek(3 * 4096 + 100)
+        file.write(b"?")
+    for index in range(20, 30):
+        disk.write([entries(index, entry(1, bytes(5000)))])
+    disk.look()
+    assert disk.gone == tmp_path / "store"
+    disk.close()

@@ -212,6 +212,12 @@ class Node:
         self._disks.note_names(path.parent)
         self.is_spoilt = True
 
+    def empty(self, name: str) -> None:
+        """Cut a file of its directory off, as ``>`` does in a shell."""
+        (self.data / name).write_bytes(b"")
+        self._disks.settle(self.data / name)
+        self.is_spoilt = True
+
     def settle(self) -> None:
         """Let the disk have all files as they are."""
         self._disks.settle(self.place)

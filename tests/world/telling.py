@@ -52,6 +52,7 @@ TOLD = {
     "bad_disk": Told(logged="Input/output error"),
     "lost_disk": Told(missed_by=ALL, logged="has lost its data"),
     "removed_files": Told("lost-data", is_ready=False),
+    "emptied_file": Told("lost-data", is_ready=False),
     "older_copy": Told("lost-data", is_ready=False, by_leader="lost-data"),
     "cut_off": Told("no-quorum", is_ready=False, missed_by=ALL),
     "part": Told(missed_by=1),

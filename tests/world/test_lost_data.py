@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 
 import pytest
 
@@ -284,10 +285,45 @@ def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
         away = node.data.rename(node.place / "away")
         await asyncio.sleep(0.5)
         assert await node.ask("SET", "other", "v") != b"OK"
-        assert "was removed or replaced" in told(node)
+        assert "was removed or changed" in told(node)
         assert b'"keys":1' in await node.ask("RAFT", "SNAPSHOT", "TAKE"), "its data can be rescued"
         node.server.exports.close()
         away.rename(node.data)
+        await all_have(operator, b"v")
+
+    live(story, 1)
+
+
+@pytest.mark.parametrize("how", ["copied over", "watermark", "journal.db", "journal.db-wal"])
+def test_a_journal_that_somebody_changes_is_written_no_more(live, how: str) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        await asyncio.sleep(1)
+        older = node.copy().rename(node.place.with_suffix(".older"))
+        assert await node.ask("SET", "k", "v") == b"OK"
+        right = node.copy()
+        if how == "copied over":
+            shutil.copytree(older, node.place, dirs_exist_ok=True)
+        else:
+            node.empty(f"store/{how}")
+        await asyncio.sleep(0.5)
+        assert await node.ask("SET", "other", "v") != b"OK"
+        assert "was removed or changed" in told(node)
+        shutil.copytree(right, node.place, dirs_exist_ok=True)
+        await all_have(operator, b"v")
+
+    live(story, 1)
+
+
+def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        assert await node.ask("SET", "k", "old") == b"OK"
+        for path in node.data.rglob("*"):
+            path.chmod(0o750)
+        node.empty("addresses.json")
+        await asyncio.sleep(1)
+        assert await node.ask("SET", "k", "v") == b"OK"
+        node.lose_power(are_names_durable=False)
+        node.start()
         await all_have(operator, b"v")
 
     live(story, 1)

@@ -14,7 +14,7 @@ from tests.world.plan import Trouble
 from tests.world.servers import Node
 
 AHEAD_MS = 200, -200, -3_600_000, 3_600_000
-FORGETTING = {"lost_disk", "removed_files", "twin"}
+FORGETTING = {"lost_disk", "removed_files", "emptied_file", "twin"}
 """With these a member may begin anew, of which the claims of ``spec`` know nothing."""
 BAD_S = 4.0
 """So long a disk is bad."""
@@ -251,10 +251,23 @@ async def lost_disk(troubles: Troubles, node: Node, random: Random) -> AsyncIter
 
 @kind("process")
 async def removed_files(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
-    name = random.choice(["store/journal.db-wal", "store/watermark", "store", ""])
-    async with troubles.operator.wiping:
-        node.remove(name)
+    names = ["store/journal.db-wal", "store/watermark", "store", ""]
+    async with _spoilt(troubles, node):
+        node.remove(name := random.choice(names))
         yield f"data/{name} of {node} is removed while it runs"
+
+
+@kind("process")
+async def emptied_file(troubles: Troubles, node: Node, random: Random) -> AsyncIterator[str]:
+    async with _spoilt(troubles, node):
+        node.empty(name := random.choice(["store/watermark", "store/journal.db-wal"]))
+        yield f"data/{name} of {node} is emptied while it runs"
+
+
+@asynccontextmanager
+async def _spoilt(troubles: Troubles, node: Node) -> AsyncIterator[None]:
+    async with troubles.operator.wiping:
+        yield
         node.kill()
         node.wipe()
         node.start()
