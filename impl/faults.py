@@ -91,6 +91,9 @@ def _of_disk(member: Member) -> Iterator[Problem]:
         late = f"has not finished a write for {node.disk_busy_s:.0f} s"
         text = f"the disk of {where} {late}: check it"
         yield Problem(kind="disk-hangs", text=text, is_ready=False)
+    elif member.disk.barred:
+        text = f"the next start would fail: {member.disk.barred}; see its mount, owner and mode"
+        yield Problem(kind="disk-barred", text=text)
     elif trouble := node.snapshot_trouble:
         text = f"no snapshot can be stored, so that the log only grows: {trouble}"
         yield Problem(kind="no-snapshot", text=text)

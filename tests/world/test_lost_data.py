@@ -329,6 +329,18 @@ def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -
     live(story, 1)
 
 
+def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "access", lambda *_: False)  # no mode keeps root out
+            await asyncio.sleep(0.5)
+            assert "the next start would fail" in node.problems()["disk-barred"].text
+            assert await node.ask("SET", "k", "v") == b"OK"
+        await all_have(operator, b"v")
+
+    live(story, 1)
+
+
 @pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])
 def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
     async def story(operator: Operator, *nodes: Node) -> None:
