@@ -328,6 +328,8 @@ class Eventually(Goal):
 
     def is_fair(self, action: object) -> bool:
         """Is this action never put off for ever?"""
+        if not callable(self.fair):
+            raise ModelError(f"fair of {self.name} must be a function, as in lambda action: True")
         return truth(self.ask(self.fair, action), self.fair, f"fair of {self.name}")
 
 

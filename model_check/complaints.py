@@ -24,6 +24,8 @@ SEARCHED = (
 """The methods of a model that the search calls; those for reports may be called or not."""
 TAKEN = ("no_exception", "no_deadlock")
 """The names of what is claimed of every model."""
+WORDS = {"invariants": "properties", "safety": "properties", "liveness": "goals"}
+"""What other checkers call these methods."""
 INSTEAD_OF = {
     **dict.fromkeys(("list", "deque", "ndarray"), "a tuple"),
     **dict.fromkeys(("dict", "defaultdict", "OrderedDict", "Counter"), "a tuple of pairs"),
@@ -73,7 +75,8 @@ def refuse_malformed(model: Model[Any, Any, Any, Any]) -> None:
     for name, kind in (("properties", Property), ("witnesses", Witness), ("goals", Goal)):
         for claim in _listed(model, name, may_be_empty=True):
             if not isinstance(claim, kind):
-                wrong = ModelError(f"{name}() must list instances of {kind.__name__}")
+                belongs = f": {claim.name} belongs in goals()" if isinstance(claim, Goal) else ""
+                wrong = ModelError(f"{name}() must list instances of {kind.__name__}{belongs}")
                 raise wrong.at(beginning_of(getattr(model, name)))
             if claim.name in TAKEN:
                 raise ModelError(f"the checker has a claim {claim.name} of its own: rename yours")
@@ -107,11 +110,12 @@ def _misspelt(kind: type[Model[Any, Any, Any, Any]]) -> list[tuple[str, str]]:
     }
     called = {name for found in methods.values() for name in found.__code__.co_names}
     missing = [name for name in vars(Model) if name not in methods and not name.startswith("_")]
+    words = {name: name for name in missing} | {w: n for w, n in WORDS.items() if n in missing}
     return [
-        (name, meant)
+        (name, words[meant])
         for name in methods
         if name not in vars(Model) and name not in called
-        for meant in difflib.get_close_matches(name, missing, n=1, cutoff=0.8)
+        for meant in difflib.get_close_matches(name, words, n=1, cutoff=0.8)
     ]
 
 

@@ -68,6 +68,7 @@ class Threads(Model[Shared, Any, Turn, Any]):
         found: object = self.step(thread, state.threads[thread], state.memory, choice)
         if not isinstance(found, tuple) or len(found) != 2:
             wrong = f"step() must return the thread's state and the memory, not {written(found)}"
+            wrong += "; choices() says what else may happen" * isinstance(found, list)
             raise ModelError(wrong).at(beginning_of(self.step))
         own, memory = found
         threads = (*state.threads[:thread], own, *state.threads[thread + 1 :])

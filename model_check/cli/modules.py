@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 
 from model_check.cli.imports import prefer_python
 from model_check.errors import LIBRARIES
+from model_check.raft.flags import UsageError
 
 NAME = "foreign_model"
 """The last part of what a file that is named by its path is called."""
@@ -29,6 +30,13 @@ EDITED: dict[str, int] = {}
 """When each file that came with a model had been edited last, as it was read."""
 SETTINGS: dict[str, object] = {}
 """Constants that have other values than the files give them."""
+
+
+def refuse_text(name: str, given: object, former: object) -> None:
+    """A text is no number, and Python would take any for true."""
+    if isinstance(given, str) and isinstance(former, int | float):
+        wanted = "true or false" if isinstance(former, bool) else "a number"
+        raise UsageError(f"--set {name}={given}: give {wanted}")
 
 
 class _Loader(SourceFileLoader):
@@ -49,6 +57,7 @@ class _Loader(SourceFileLoader):
                     ast.Assign(targets=[ast.Name(id=name)], value=value)
                     | ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value)
                 ) if name in SETTINGS:
+                    refuse_text(name, SETTINGS[name], getattr(value, "value", None))
                     given = ast.parse(repr(SETTINGS[name]), mode="eval").body
                     node.value = ast.copy_location(given, value)
         return compile(tree, path, "exec", dont_inherit=True)

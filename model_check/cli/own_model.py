@@ -9,11 +9,13 @@ from collections.abc import Sequence
 from types import ModuleType
 from typing import Any
 
-from model_check.cli.modules import read
+from model_check.cli.modules import read, refuse_text
 from model_check.complaints import refuse_malformed
 from model_check.errors import FAULTS, in_one_line
 from model_check.model import Model
 from model_check.raft.flags import OF_RAFT, UsageError
+
+WORDS = {"true": "True", "false": "False", "null": "None"}
 
 
 def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
@@ -60,14 +62,16 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
 
 
 def _settings(given: Sequence[str]) -> dict[str, Any]:
-    """What ``--set`` says, each value as Python writes it, or else as a text."""
+    """What ``--set`` says, each value as Python or JSON writes it, or else as a text."""
     settings = {}
     for text in given:
         name, equals, value = text.partition("=")
         if not equals or not name.strip().isidentifier():
             raise UsageError(f"--set {text}: write NAME=VALUE, as in --set servers=5")
         try:
-            settings[name.strip()] = ast.literal_eval(value.strip())
+            settings[name.strip()] = ast.literal_eval(
+                WORDS.get(value.strip().lower(), value.strip())
+            )
         except (ValueError, SyntaxError):
             settings[name.strip()] = value.strip()
     return settings
@@ -75,17 +79,20 @@ def _settings(given: Sequence[str]) -> dict[str, Any]:
 
 def _made(module: ModuleType, found: Any, settings: dict[str, Any]) -> Any:
     """The model with its settings: arguments of what makes it, or names of its class or file."""
-    arguments = {}
     is_maker = callable(found) and not isinstance(found, Model)
-    if is_maker:
-        known = inspect.signature(found).parameters
-        arguments = {name: settings[name] for name in settings if name in known}
-    rest = {name: value for name, value in settings.items() if name not in arguments}
-    for name in rest:
+    known = inspect.signature(found).parameters if is_maker else {}
+    arguments = {name: settings[name] for name in settings if name in known}
+    for name, value in settings.items():
         owner = next((owner for owner in (found, module) if hasattr(owner, name)), None)
-        if owner is None or found is None:
-            raise UsageError(f"--set {name}: the model has no such argument, attribute or constant")
-        setattr(owner, name, rest[name])
+        if name in known:
+            refuse_text(name, value, known[name].default)
+        elif owner is None or found is None:
+            there = f"; its arguments are {', '.join(known)}" if known else ""
+            wrong = f"the model has no such argument, attribute or constant{there}"
+            raise UsageError(f"--set {name}: {wrong}")
+        else:
+            refuse_text(name, value, getattr(owner, name))
+            setattr(owner, name, value)
     model = found(**arguments) if is_maker else found
     if settings and isinstance(model, Model):
         values = ", ".join(f"{name}={value!r}" for name, value in settings.items())

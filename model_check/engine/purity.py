@@ -17,6 +17,8 @@ from model_check.content import among, names_in, same, show
 from model_check.errors import ModelError, beginning_of
 from model_check.model import AnyModel, AnyOutcome
 
+OFTEN = 16
+"""So many steps are taken so often: a small model may draw the same by chance."""
 ALL_TWICE = 1 << 8
 """The first steps are all taken twice, up to this number, and then one in sixteen."""
 REASONS = "does it use chance, a clock, NaN, the order of a set, or something that it changes?"
@@ -68,9 +70,9 @@ def _varies(value: object) -> bool:
     return not isinstance(value, int | float)
 
 
-def is_repeated(number: int) -> bool:
-    """Is the model asked twice this time? What is not a function should show at once."""
-    return number <= ALL_TWICE or number % 16 == 1
+def repeats(number: int) -> int:
+    """How often is the model asked again this time? What is not a function should show at once."""
+    return OFTEN if number <= OFTEN else number <= ALL_TWICE or number % 16 == 1
 
 
 def refuse_impure(

@@ -42,6 +42,7 @@ def json_of(trace: Trace, setup: str) -> str:
         "violated": trace.clash.property.name if trace.clash else None,
         "verdict": verdict_of(trace),
         "steps": steps,
+        "loop": trace.loop,
     }
     return json.dumps(run, indent=2) + "\n"
 
@@ -108,6 +109,8 @@ def mermaid_of(timeline: Timeline) -> str:
     lines = ["sequenceDiagram", *names]
     arrived = {arrow.arrived: arrow for arrow in timeline.arrows if arrow.arrived is not None}
     for at, row in enumerate(timeline.rows):
+        if at == len(timeline.rows) - timeline.loop:
+            lines.append("    loop for ever")
         if arrow := arrived.get(at):
             way = f"P{arrow.source}{LINES[arrow.fate]}P{arrow.target}"
             lines.append(f"    {way}: {words(row.label + REMARKS.get(arrow.fate, ''))}")
@@ -116,6 +119,7 @@ def mermaid_of(timeline: Timeline) -> str:
         told = (f"fails: {row.error}",) if row.error else row.changes
         if told:
             lines.append(f"    Note over P{row.lane}: {'<br/>'.join(map(words, told))}")
+    lines += ["    end"] * bool(timeline.loop)
     if timeline.verdict:
         last = f"P0,P{len(timeline.lanes) - 1}" if len(timeline.lanes) > 1 else "P0"
         lines.append(f"    Note over {last}: {words(timeline.verdict[0])}")

@@ -2,8 +2,9 @@
 
 Each line is a JSON object about one step of one process, and says what it likes:
 
-- ``process`` (or ``node``): its number or its name in the model;
-- ``step`` (or ``event``, ``msg``): what it did, in the words of the model, or the kind of that;
+- ``process`` (or ``node``): its number or its name in the model; of ``Threads``, the ``thread``;
+- ``step`` (or the first of ``event``, ``action``, ``msg``, ``message``): what it did, as a value,
+  in the words of the model, or the kind of that;
 - ``source`` (or ``from``): the process whose message arrived;
 - ``state``, or the name of any field of it: what that is afterwards.
 
@@ -23,8 +24,13 @@ from model_check.errors import ModelError
 from model_check.model import Model
 from model_check.search.path import Path
 from model_check.search.trace import TraceStep
+from model_check.threads import Turn
 
-NAMES = {"node": "process", "event": "step", "msg": "step", "from": "source"}
+NAMES = {
+    **dict.fromkeys(("node", "thread"), "process"),
+    **dict.fromkeys(("event", "action", "msg", "message"), "step"),
+    "from": "source",
+}
 """Other words that loggers have for the same."""
 MOST = 1000
 """Runs that are followed at once."""
@@ -71,6 +77,8 @@ def follow(model: Model[Any, Any, Any, Any], log: Iterable[str]) -> Followed:
         paths = [path for path in found.values() if not path.clashes]
         if not paths:
             return Followed(steps=steps, path=next(iter(found.values())), unread=[*unread])
+    if not steps:
+        raise ModelError("the log is empty")
     return Followed(steps=steps, path=paths[0], unread=[*unread])
 
 
@@ -82,16 +90,19 @@ def _read(number: int, text: str) -> Mapping[str, Any]:
         line = None
     if not isinstance(line, dict):
         raise ModelError(f"line {number} of the log is no JSON object: {text.strip()[:80]}")
-    line = {name if NAMES.get(name) in line else NAMES.get(name, name): line[name] for name in line}
+    for word, name in NAMES.items():
+        if word in line and name not in line:
+            line[name] = line.pop(word)
     if not {"process", "step"} & {*line}:
-        raise ModelError(f"line {number} of the log names neither a process nor a step")
+        keys = 'give it the key "process", or "step"'
+        raise ModelError(f"line {number} of the log names neither a process nor a step: {keys}")
     return line
 
 
 def _fits(model: Model[Any, Any, Any, Any], line: Mapping[str, Any], step: TraceStep) -> bool:
     """Can the line tell of this step?"""
     after = step.outcome.state if step.outcome else step.before
-    said = {"process": _names(model, step.process), "step": _words(model, step)}
+    said = {"process": _who(model, step), "step": _words(model, step)}
     if "source" in line:
         said["source"] = [] if step.source is None else _names(model, step.source)
     if "state" in line and "state" not in (names_in(after) or ()):
@@ -113,11 +124,19 @@ def _names(model: Model[Any, Any, Any, Any], process: int) -> list[Any]:
     return [process, str(process), model.name_of(process)]
 
 
-def _words(model: Model[Any, Any, Any, Any], step: TraceStep) -> list[str]:
+def _who(model: Model[Any, Any, Any, Any], step: TraceStep) -> list[Any]:
+    """What a log may call the process, or the thread, that takes a step."""
+    if isinstance(turn := step.what, Turn):
+        return [turn.thread, str(turn.thread), model.kind_of_action(turn)]
+    return _names(model, step.process)
+
+
+def _words(model: Model[Any, Any, Any, Any], step: TraceStep) -> list[Any]:
     """What a log may call a step."""
     of_kind = model.kind_of_action if step.source is None else model.kind_of_message
-    kind = of_kind(step.what)
-    return [kind, kind.removeprefix("deliver "), model.show(step.what), model.label(step.what)]
+    kind, what = of_kind(step.what), step.what
+    value = plain(what.choice if isinstance(what, Turn) else what)
+    return [kind, kind.removeprefix("deliver "), model.show(what), model.label(what), value]
 
 
 def _is_known(model: Model[Any, Any, Any, Any], name: str, paths: Iterable[Path]) -> bool:
@@ -149,10 +168,10 @@ def plain(value: object) -> Any:
 
 
 def _told(number: int, line: Mapping[str, Any], path: Path) -> str:
-    """The line, and what its process could do."""
+    """The line, and what its process could do, or else the others."""
     model = path.model
-    who = [p for p in model.processes if line.get("process", p) in _names(model, p)]
-    steps = [step for step, _ in path.choices() if step.process in who]
+    steps = [step for step, _ in path.choices()]
+    steps = [step for step in steps if line.get("process") in _who(model, step)] or steps
     can = dict.fromkeys(
         f"{model.name_of(step.process)}: {model.label(step.what)} → "
         + (model.show(step.outcome.state) if step.outcome else step.error)

@@ -11,7 +11,7 @@ from typing import Any
 
 import numpy as np
 
-from model_check.engine.purity import is_repeated
+from model_check.engine.purity import repeats
 from model_check.engine.visited import Words
 from model_check.errors import FAULTS, ModelError, beginning_of
 from model_check.model import AnyOutcome, Outcome
@@ -89,7 +89,7 @@ class Interleaving(Graph):
 
     def _came(self, turn: int, thread: int, own: Any, memory: Any, choice: Any) -> Any:
         """The state and the memory after a step, or how it fails. Most need no ``act``."""
-        if not is_repeated(self.steps.count + 1):
+        if not repeats(self.steps.count + 1):
             try:
                 found: object = self.model.step(thread, own, memory, choice)
             except FAULTS:  # it is taken again, to say what is wrong

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from model_check.complaints import actions_of, number_of, outcomes_of
 from model_check.content import Numbering
-from model_check.engine.purity import is_repeated, refuse_impure, steady_actions_of
+from model_check.engine.purity import refuse_impure, repeats, steady_actions_of
 from model_check.errors import ModelError, beginning_of
 from model_check.model import AnyModel, AnyOutcome
 from model_check.search.deadlock import must_happen
@@ -83,7 +83,7 @@ class Steps:
     def actions(self, place: int, state: int) -> list[Taken]:
         """What a process can do by itself in a state."""
         if (place, state) not in self._known:
-            model, ask = self._model, steady_actions_of if is_repeated(self.count) else actions_of
+            model, ask = self._model, steady_actions_of if repeats(self.count) else actions_of
             offered = ask(model, model.processes[place], self.values.all[state])
             try:
                 numbers = [self.number("an action", action) for action in offered]
@@ -116,8 +116,9 @@ class Steps:
         if source is not None:
             call = model.deliver, process, before, model.processes[source], value
         outcomes = outcomes_of(model.processes, *call)
-        if is_repeated(self.count) and not isinstance(outcomes, str):
-            refuse_impure(model, kind, outcomes, *call)
+        if not isinstance(outcomes, str):
+            for _ in range(repeats(self.count)):
+                refuse_impure(model, kind, outcomes, *call)
         return outcomes
 
     def _taken(self, place: int, state: int, source: int | None, what: int) -> list[Taken]:

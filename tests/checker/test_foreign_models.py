@@ -410,3 +410,62 @@ def test_what_is_made_of_a_constant_follows_its_setting(tmp_path, capsys, place)
 def test_a_setting_is_for_a_model_of_ones_own(capsys):
     assert main(["--set", "servers=3"]) == 2
     assert "Raft has flags" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("place", ["ON = True", ""])
+def test_a_switch_is_set_in_any_spelling_and_to_no_text(tmp_path, capsys, place):
+    make = "lambda ON=True: " if not place else "lambda: "
+    body = f"make = {make}Counter(first=1 if ON else 3)"
+    (tmp_path / "switch.py").write_text(f"{SIZED}\n{place}\n{body}")
+    model = ["--model", f"{tmp_path / 'switch.py'}:make", "--set"]
+    for value, states in ("false", 1), ("FALSE", 1), ("False", 1), ("true", 3):
+        main([*model, f"ON={value}"])
+        said = capsys.readouterr().out
+        assert (f"process, ON={value}" in said, f"states {states} " in said) == (True, True)
+    assert main([*model, "ON=no"]) == 2
+    assert "give true or false" in capsys.readouterr().err
+
+
+def test_a_step_that_draws_the_same_twice_is_no_function_either():
+    class Lucky(Model):
+        processes = (0,)
+        draws = iter([1] * 5 + [2] * 99)
+
+        def initial_states(self):
+            return [(0,)]
+
+        def actions(self, process, state):
+            return [] if state else ["draw"]
+
+        def act(self, process, state, action):
+            return Outcome(state=next(self.draws))
+
+        def invariants(self):
+            return []
+
+    said = pytest.warns(UserWarning, match=r"invariants\(\) of the model: is it properties")
+    with said, pytest.raises(ModelError, match="not a pure function"):
+        check(Lucky())
+
+
+def test_a_line_that_grows_is_shown():
+    class Floods(Model):
+        processes = (0, 1)
+
+        def channel(self, source, target):
+            return Channel(in_order=True, loses=False, repeats=False)
+
+        def initial_states(self):
+            return [("sends", "waits")]
+
+        def actions(self, process, state):
+            return ["send"] * (state == "sends")
+
+        def act(self, process, state, action):
+            return Outcome(state=state, sends=((1, "m"),))
+
+        def deliver(self, process, state, source, message):
+            return []
+
+    found = check(Floods(), limits=Limits(states=50))
+    assert f"under way: {found.states - 1}; Channel(capacity" in summary(found, last=True)

@@ -29,7 +29,7 @@ def replay(tmp_path, capsys):
     def replay(name, *lines):
         log = tmp_path / "program.log"
         log.write_text("\r\n".join(lines), encoding="utf-8-sig")
-        code = main(["replay", "--model", f"{LOCK}:{name}", str(log)])
+        code = main(["replay", "--model", name if ":" in name else f"{LOCK}:{name}", str(log)])
         return code, "".join(capsys.readouterr())
 
     return replay
@@ -65,6 +65,7 @@ def test_what_a_line_leaves_open_may_be_either(replay):
     ("line", "said"),
     [
         ("granted to 2", "line 1 of the log is no JSON object: granted to 2"),
+        ("", "the log is empty"),
         ("[1]", "line 1 of the log is no JSON object"),
         ('{"level": "info"}', "line 1 of the log names neither a process nor a step"),
     ],
@@ -73,3 +74,17 @@ def test_a_line_that_says_nothing_is_refused(replay, line, said):
     code, told = replay("Fenced", line)
     assert code == 2
     assert said in told
+
+
+def test_a_step_may_be_given_as_a_value_and_beside_a_sentence(replay):
+    lines = [*LOG.splitlines()[:-1], '{"node": 1, "message": ["write", 2]}']
+    lines[0] = '{"node": 2, "action": "ask", "msg": "asks for the lock"}'
+    assert replay("Fenced", *lines)[0] == 0
+    assert replay("Fenced", *lines[:-1], '{"node": 1, "message": ["write", 3]}')[0] == 12
+
+
+def test_threads_are_named_as_processes_are(replay):
+    model = "examples/filter_lock.py:Filter"
+    lines = ['{"thread": 1}', '{"process": 1, "memory": [[0, 1, 0], [0, 0, 0]]}']
+    assert replay(model, *lines)[0] == 0
+    assert replay(model, '{"thread": 2}', lines[1])[0] == 12
