@@ -13,7 +13,7 @@ from operator import is_
 from typing import Any
 
 from model_check.complaints import actions_of, outcomes_of
-from model_check.content import among, names_in, same, show
+from model_check.content import PLAIN, among, names_in, same, show
 from model_check.errors import ModelError, beginning_of
 from model_check.model import AnyModel, AnyOutcome
 
@@ -39,6 +39,8 @@ def turned(value: Any) -> Any:
 
     It is the same one if nothing in it is turned.
     """
+    if type(value) in PLAIN or (type(value) is tuple and PLAIN.issuperset(map(type, value))):
+        return value
     if type(value) is frozenset:
         return Turned(value) if any(map(_varies, value)) else value
     if type(value) is tuple:

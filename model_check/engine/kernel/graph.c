@@ -5,6 +5,8 @@
  * and a set of facts. A step reads the leaf of its process and at most one line to it; it changes
  * that leaf, what is left on the line, and the facts. So all steps of a leaf for one line are a row,
  * which Python writes when it is asked for it.
+ *
+ * Threads have no lines. The last leaf is their memory, which each reads and changes in their place.
  */
 
 struct step {
@@ -35,8 +37,9 @@ static word ask_for(struct graph *g, word what, word left, word right)
 static word step_to(struct graph *g, const uint32_t *from, word p, word q, word line,
                     const struct step *step, uint32_t *to)
 {
-    word n = g->processes, leaf = from[q], facts = from[n];
-    if (step->line != line && (leaf = map_find(g->leaves, join(from[q], step->line))) == MISS)
+    word n = g->processes, leaf = g->has_memory ? step->line : from[q], facts = from[n];
+    if (!g->has_memory && step->line != line &&
+        (leaf = map_find(g->leaves, join(from[q], step->line))) == MISS)
         return ask_for(g, ASK_LEAF, from[q], step->line);
     if (step->facts && (facts = map_find(g->unions, join(from[n], step->facts))) == MISS)
         return ask_for(g, ASK_FACTS, from[n], step->facts);
@@ -53,14 +56,15 @@ static word step_to(struct graph *g, const uint32_t *from, word p, word q, word 
 static word successors(struct graph *g, const uint32_t *from)
 {
     word n = g->processes, count = 0;
-    for (word p = 0; p < n; p++)
-        for (word q = 0; q < n; q++) {
-            word line = part_of(g, from[q], LINES + p);
-            if (p != q && !line)
+    for (word p = 0; p < n - g->has_memory; p++)
+        for (word q = g->has_memory ? n - 1 : 0; q < n; q++) {
+            word leaf = g->has_memory ? from[p] * n + p : from[p];
+            word line = g->has_memory ? from[q] : part_of(g, from[q], LINES + p);
+            if (p != q && !line && !g->has_memory)
                 continue;
-            word row = map_find(g->steps, join(from[p], line));
+            word row = map_find(g->steps, join(leaf, line));
             if (row == MISS)
-                return ask_for(g, ASK_ROW, from[p], line);
+                return ask_for(g, ASK_ROW, leaf, line);
             if (count + low(row) > g->most)
                 return ask_for(g, ASK_ROOM, count + low(row), 0);
             const struct step *step = (struct step *)g->written + high(row);
