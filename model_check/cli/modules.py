@@ -95,8 +95,9 @@ def _forget() -> None:
     """Let all that came with models be read anew; what else the program has imported stays."""
     for name, module in sorted(sys.modules.items(), reverse=True):  # packages come last
         loader = getattr(module, "__loader__", None)
-        is_used = any(other.startswith(f"{name}.") for other in sys.modules)
-        if isinstance(loader, _Loader) or (isinstance(loader, NamespaceLoader) and not is_used):
+        is_folder = isinstance(loader, NamespaceLoader)
+        is_unused = is_folder and not any(other.startswith(f"{name}.") for other in sys.modules)
+        if isinstance(loader, _Loader) or is_unused:
             package, _, last = name.rpartition(".")
             if package in sys.modules:
                 vars(sys.modules[package]).pop(last, None)

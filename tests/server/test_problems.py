@@ -73,7 +73,7 @@ def problems(
             incoming=(),
             links={},
         ),
-        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0),
+        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0, barred=""),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         marks=SimpleNamespace(lost={}, missed_by=None),
         settings=SimpleNamespace(

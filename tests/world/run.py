@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -37,6 +38,8 @@ CLAIMS = 0.25
 """The share of runs in which the claims of ``spec`` are judged, too, which takes as long again."""
 ENDS_S = 150.0
 """So long after the troubles, at most, the run is over."""
+freeze_modules = cache(gc.freeze)
+"""Once in a process: later it would keep the garbage of the world before."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,8 +70,7 @@ def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
     level = root.level
     thresholds = gc.get_threshold()
     gc.set_threshold(*GC_THRESHOLDS)  # as in a node
-    gc.collect()  # the world before this one, which would be frozen for ever
-    gc.freeze()
+    freeze_modules()
     root.addHandler(loop.log)
     root.setLevel(logging.INFO)
     with (
@@ -83,7 +85,6 @@ def world(seed: int) -> Iterator[tuple[NetworkLoop, Disks]]:
         finally:
             loop.close()
             gc.collect()
-            gc.unfreeze()
             gc.set_threshold(*thresholds)
             disks.close()
             root.removeHandler(loop.log)
