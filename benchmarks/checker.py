@@ -42,7 +42,7 @@ ROWS = (
     Row(arguments="--servers 3 --terms 4 --log-length 1", runs=1, all_cores_only=True),
     Row(arguments="--servers 4 --terms 3 --log-length 1", runs=1, all_cores_only=True),
     Row(arguments="--servers 4 --terms 2", runs=1, all_cores_only=True),
-    Row(arguments="--servers 5 --terms 2 --log-length 1", runs=1, all_cores_only=True),
+    Row(arguments="--servers 5 --terms 2 --log-length 1", runs=1),
     Row(arguments="--servers 3 --terms 1 --reduction none --no-facts", runs=1),
 )
 

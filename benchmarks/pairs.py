@@ -26,9 +26,8 @@ BEGIN, END = "<!-- begin: python -m benchmarks.pairs -->", "<!-- end: pairs -->"
 RUNS = (
     "--servers 3 --terms 3",
     "--servers 3 --terms 3 --workers 1",
-    "--servers 3 --terms 3 --profile server",
+    "--servers 3 --terms 3 --log-length 2 --profile server",
     "--servers 5 --terms 2 --log-length 1",
-    "--servers 5 --terms 2 --log-length 1 --workers 1",
 )
 RUN_PAIRS, LOAD_PAIRS, LOAD_S = 3, 5, 1.5
 
