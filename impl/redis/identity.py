@@ -32,6 +32,7 @@ class Identity:
         """Where it has connected to."""
         self.library = {"lib-name": "", "lib-ver": ""}
         """What the client says of its library."""
+        self.library_bytes = 0
         self.reset()
 
     def reset(self) -> None:
@@ -45,11 +46,6 @@ class Identity:
     def host(self) -> str:
         """Where the client runs."""
         return self.address.rpartition(":")[0]
-
-    @property
-    def size(self) -> int:
-        """Bytes of the names."""
-        return len(self.name) + sum(map(len, self.library.values()))
 
     def auth(self, words: list[bytes]) -> str:
         """``AUTH [user] password``."""
@@ -119,6 +115,7 @@ class Identity:
         if name not in self.library:
             raise Refused(Failure("ERR", f"Unrecognized option '{shown(attribute)}'"))
         self.library[name] = _checked(name, value).decode()
+        self.library_bytes = sum(map(len, self.library.values()))
         return "OK"
 
 
