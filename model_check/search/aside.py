@@ -7,7 +7,10 @@ import signal
 import warnings
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from mmap import mmap
 from multiprocessing import Pipe
+from multiprocessing.connection import Connection
 from typing import Any
 
 from model_check.search.timeouts import patience
@@ -19,6 +22,7 @@ class Aside:
     def __init__(self, work: Callable[[Iterator[Any]], Iterator[object]]) -> None:
         """The work reads what it is told, and yields results. May raise ``OSError``."""
         self._line, there = Pipe()
+        self._waits = mmap(-1, 1)
         self._sender = ThreadPoolExecutor(1)
         with there, warnings.catch_warnings():
             warnings.simplefilter("ignore", DeprecationWarning)  # workers wait, and hold no lock
@@ -27,10 +31,21 @@ class Aside:
                 try:
                     self._line.close()
                     with patience():
-                        for result in work(iter(there.recv, None)):
+                        for result in work(iter(partial(self._next, there), None)):
                             there.send(result)
                 finally:
                     os._exit(0)
+
+    def _next(self, line: Connection) -> Any:
+        self._waits[0] = True
+        told = line.recv()
+        self._waits[0] = False
+        return told
+
+    @property
+    def is_busy(self) -> bool:
+        """Does it use its core?"""
+        return not self._waits[0]
 
     def tell(self, more: object) -> None:
         """Give it more to do, without waiting; ``None`` ends what it is told."""

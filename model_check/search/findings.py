@@ -56,7 +56,7 @@ class Findings:
         """So many states of the levels."""
         self.verified: int | None = None
         """Pairs for which it was verified that nothing is lost with what is forgotten."""
-        self._aside: Aside | None = None
+        self.aside: Aside | None = None
         self._told = 0, 0
         """So many questions to the model, and states, it was told of."""
 
@@ -64,9 +64,9 @@ class Findings:
 
     def judge_more(self) -> None:
         """Judge the steps and states that were met since the last call."""
-        if self._aside:
+        if self.aside:
             self.judge_aside(is_last=True)
-            self._learn(self._aside.result())
+            self._learn(self.aside.result())
             self.close()
         self._judge(self.rows(self.judged))
 
@@ -128,26 +128,26 @@ class Findings:
         It only says that all is well. If it does not, all is judged here, as if it had never been.
         """
         with suppress(OSError):
-            self._aside = Aside(self._judge_aside)
-            self._told, self._expansion.busy = (len(self._tables.asked), self.judged), 1
+            self.aside = Aside(self._judge_aside)
+            self._told = len(self._tables.asked), self.judged
 
     def judge_aside(self, *, is_last: bool = False) -> bool:
         """Tell the other process what was met; is there one that has found nothing so far?"""
-        if self._aside is None or self._aside.is_done:
+        if self.aside is None or self.aside.is_done:
             return False
         tables, (asked, judged) = self._tables, self._told
         parts = [*self.rows(judged)]
         sets = {n: tables.tokens_of(n) for rows in parts for n in unique(rows[:, FACTS]).tolist()}
-        self._aside.tell((tables.asked[asked:], sets, parts))
+        self.aside.tell((tables.asked[asked:], sets, parts))
         self._told = len(tables.asked), self._levels.count
         if is_last:
-            self._aside.tell(None)
+            self.aside.tell(None)
         return True
 
     def verify_aside(self, look: Callable[[], None]) -> None:
         """Have the side conditions verified by the other process; here, if it is still judging."""
-        if self._aside and self._aside.is_done:
-            self.verified = self._aside.result() if self._learn(self._aside.result()) else None
+        if self.aside and self.aside.is_done:
+            self.verified = self.aside.result() if self._learn(self.aside.result()) else None
             self.close()
         elif failure := self.failed_side_condition(look):
             self._tables.failures.append(failure)
@@ -186,9 +186,9 @@ class Findings:
 
     def close(self) -> None:
         """Have no other process."""
-        if self._aside:
-            self._aside.end()
-        self._aside, self._expansion.busy = None, 0
+        if self.aside:
+            self.aside.end()
+        self.aside = None
 
     # --- Where it is ----------------------------------------------------------------------------
 

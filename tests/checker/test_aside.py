@@ -91,9 +91,9 @@ def test_the_same_is_found_as_alone(model, result, is_late, monkeypatch):
 
     def in_turn(self, look):
         """The other process has judged all by now, or it has not."""
-        self._aside._line.poll(60)
+        self.aside._line.poll(60)
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(type(self._aside), "is_done", not is_late)
+            patch.setattr(type(self.aside), "is_done", not is_late)
             verify(self, look)
 
     monkeypatch.setattr(Findings, "verify_aside", in_turn)
