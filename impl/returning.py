@@ -12,11 +12,12 @@ from dataclasses import dataclass
 from typing import assert_never
 
 from impl.node.node import Node
-from impl.peers.book import Place, WithAddresses, note
+from impl.peers.book import PREFIX, Place, WithAddresses, note
 from impl.peers.handshake import Offer
 from impl.peers.transport import Peers
+from spec.log import base_index
 from spec.membership import Return, next_to_return
-from spec.state import Leader, ServerId
+from spec.state import Command, Leader, ServerId
 
 log = logging.getLogger(__name__)
 
@@ -65,12 +66,20 @@ class Returning:
             is_told = offer.lost_at is not None and offer.lost_at >= since[member]
             is_lost = offer.is_empty and is_told
             if is_lost and is_expected:
-                if not self.node.change_membership(configuration.old - {member}):
+                rest = configuration.old - {member}
+                if self._is_book_final() and not self.node.change_membership(rest):
                     log.warning("n%d has lost its data: it is removed, and added again", member)
                 return None
             if is_lost != is_expected:
                 self._note(member, returns=is_lost)
         return None
+
+    def _is_book_final(self) -> bool:
+        """Is no note on its way? It might say that a member does not return, as it is removed."""
+        own = self.node.server.log
+        coming = own.entries[max(0, self.node.applied_index - base_index(own)) :]
+        commands = (entry.payload for entry in coming if isinstance(entry.payload, Command))
+        return not self._is_noting and not any(PREFIX in command.data for command in commands)
 
     def _note(self, member: ServerId, *, returns: bool) -> None:
         if self.machine is not None and not self._is_noting:
