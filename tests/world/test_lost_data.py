@@ -8,6 +8,7 @@ import shutil
 
 import pytest
 
+from impl.peers.book import Place, note
 from spec.quorum import members
 from tests.world.judges import agree
 from tests.world.operators import Operator
@@ -114,6 +115,27 @@ def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None
         await all_have(operator, b"v")
 
     live(story, 5)
+
+
+def test_it_returns_although_a_leader_has_just_taken_that_back(live) -> None:
+    """So does a new leader that has not heard of the loss yet."""
+
+    async def story(operator: Operator, *_: Node) -> None:
+        leader, other, emptied = operator.by_role()
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        await asyncio.sleep(1)
+        wipe(emptied)
+        emptied.start()
+        book = leader.server.member.returning.machine.book
+        await until(lambda: book[emptied.member].returns)
+        other.disk.hangs = True
+        stays = note(emptied.member, Place(book[emptied.member].peers))
+        leader.machine.begin(lambda: leader.server.node.write([stays], lambda _: None))
+        await asyncio.sleep(0.3)
+        other.disk.hangs = False
+        await all_have(operator, b"v")
+
+    live(story)
 
 
 def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
