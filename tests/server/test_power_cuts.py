@@ -243,6 +243,22 @@ def test_a_snapshot_whose_sync_failed_is_received_anew(place: Path) -> None:
     SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
 
 
+def test_a_snapshot_that_is_there_already_gets_a_durable_name(place: Path) -> None:
+    """The disk had no room to synchronise its name, nor to take it back."""
+    node = SnapshotFiles(place / "node", cluster_id="blue")
+    with pytest.MonkeyPatch.context() as patch:
+        power = Power(place / "node", patch)
+        try:
+            with patch.context() as failing:
+                failing.setattr(files, "sync_directory", lambda path: None)
+                reference = node.begin().finish()
+            node.receive(reference).finish()
+            power.cut(place / "after")
+        finally:
+            power.close()
+    SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
+
+
 def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(place: Path) -> None:
     steps = 1
     while survives_a_full_disk(place, steps):
