@@ -86,8 +86,9 @@ class Numbering(Generic[T]):
 
     def refuse_changed(self) -> None:
         """Raise ``ModelError`` if a value has changed since it got its number."""
+        anew = ((*v,) if type(v) is tuple else v for v in self.all)  # 3.14 keeps a tuple's hash
         try:
-            is_there = all(self.find(value) == number for number, value in enumerate(self.all))
+            is_there = all(self.find(value) == number for number, value in enumerate(anew))
         except TypeError:
             is_there = False
         if not is_there:
