@@ -156,6 +156,7 @@ class Node:
         """The process has ended by itself, or at SIGTERM: then there is no reason."""
         machine, self.task, self.reason = self.machine, None, reason
         machine.is_dead = True
+        self._past.append(machine)  # a file that its threads have left open would be written to
         if reason is not None:
             logging.critical("ended: %s", reason)
             if not (self.is_spoilt or any(words in reason for words in EXPLAINED)):
