@@ -62,7 +62,7 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
 
 
 def _settings(given: Sequence[str]) -> dict[str, Any]:
-    """What ``--set`` says, each value as Python or JSON writes it, or else as a text."""
+    """What ``--set`` says, each value as Python writes it, one of ``WORDS``, or else a text."""
     settings = {}
     for text in given:
         name, equals, value = text.partition("=")
