@@ -85,8 +85,12 @@ class Numbering(Generic[T]):
         return self._others.get(Content(value))
 
     def refuse_changed(self) -> None:
-        """Raise ``ModelError`` if a value has changed since it got its number."""
-        anew = ((*v,) if type(v) is tuple else v for v in self.all)  # 3.14 keeps a tuple's hash
+        """Raise ``ModelError`` if a value has changed since it got its number.
+
+        From 3.14 on, Python keeps the hash of a tuple: a change in a tuple within one may not show.
+        """
+        values: list[Any] = self.all
+        anew: Iterable[Any] = ((*v,) if type(v) is tuple else v for v in values)  # without a hash
         try:
             is_there = all(self.find(value) == number for number, value in enumerate(anew))
         except TypeError:
