@@ -35,10 +35,11 @@ class Entries(Sequence[T_co], Generic[T_co]):
     ) -> None:
         """The sequence of these items, after those of some ``chunks`` from ``skipped`` on."""
         tail = tuple(items)
-        if end := len(tail) - len(tail) % CHUNK:
-            chunks += tuple(tail[at : at + CHUNK] for at in range(0, end, CHUNK))
-        self._chunks, self._tail, self._skipped = chunks, tail[end:], skipped
-        self._length = len(chunks) * CHUNK + len(tail) - end - skipped
+        self._length = len(chunks) * CHUNK + len(tail) - skipped
+        if len(tail) >= CHUNK:
+            chunks += tuple(zip(*[iter(tail)] * CHUNK, strict=False))
+            tail = tail[len(tail) - len(tail) % CHUNK :]
+        self._chunks, self._tail, self._skipped = chunks, tail, skipped
 
     def __len__(self) -> int:
         """How many items there are."""
@@ -68,6 +69,8 @@ class Entries(Sequence[T_co], Generic[T_co]):
             return self
         if start >= stop:
             return Entries()
+        if (in_chunks := self._length - len(self._tail)) <= start:  # as nearly always
+            return Entries(self._tail[start - in_chunks : stop - in_chunks])
         first, skipped = divmod(self._skipped + start, CHUNK)
         last, end = divmod(self._skipped + stop, CHUNK)
         tail = (self._chunks[last] if last < len(self._chunks) else self._tail)[:end]
