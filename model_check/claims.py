@@ -68,6 +68,18 @@ class Sent(NamedTuple):
     target: int
     message: Any
 
+    def __eq__(self, other: object) -> bool:
+        """Refuse a bare message: a claim that looks for one would never find it, and hold."""
+        if other is not None and not (isinstance(other, tuple) and len(other) == len(self)):
+            raise TypeError(f"a Sent is compared with {other!r}: compare its .message")
+        return self[:] == other
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:
+        return hash(self[:])
+
 
 @dataclass(frozen=True, slots=True)
 class AnyMessage(OfKind):

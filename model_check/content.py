@@ -8,6 +8,7 @@ them in words.
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass
 from enum import Enum
@@ -87,10 +88,9 @@ class Numbering(Generic[T]):
     def refuse_changed(self) -> None:
         """Raise ``ModelError`` if a value has changed since it got its number.
 
-        From 3.14 on, Python keeps the hash of a tuple: a change in a tuple within one may not show.
+        From 3.14 on, a change may not show in what a tuple holds that is a field of a dataclass.
         """
-        values: list[Any] = self.all
-        anew: Iterable[Any] = ((*v,) if type(v) is tuple else v for v in values)  # without a hash
+        anew = map(_without_hash, self.all) if sys.version_info >= (3, 14) else self.all
         try:
             is_there = all(self.find(value) == number for number, value in enumerate(anew))
         except TypeError:
@@ -99,6 +99,12 @@ class Numbering(Generic[T]):
             raise ModelError(
                 "a step has changed a state, message or fact in place: it must make a new one"
             )
+
+
+def _without_hash(value: Any) -> Any:
+    """The same in new tuples: from 3.14 on, Python keeps the hash of each."""
+    is_tuple = type(value) is tuple or (isinstance(value, tuple) and names_in(value))
+    return tuple.__new__(type(value), map(_without_hash, value)) if is_tuple else value
 
 
 def numbered(values: Iterable[Any]) -> list[int]:

@@ -18,7 +18,9 @@ from examples.primary_backup import Patient, PrimaryBackup
 from examples.ring_election import Ring
 from examples.two_phase_commit import TwoPhaseCommit
 from model_check import AnyState, Channel, Goal, Limits, Model, ModelError, Outcome, Property, check
+from model_check.claims import Sent
 from model_check.cli.command_line import main
+from model_check.content import Numbering
 from model_check.engine.reductions import NONE
 from model_check.search.path import Path
 from model_check.search.walks import simulate
@@ -372,6 +374,15 @@ def test_mistakes_are_told_as_where_nothing_is_promised(complaint, initial, step
 
     with pytest.raises(ModelError, match=complaint):
         check(Wrong(FIFO))
+
+
+def test_a_change_in_place_shows_however_deep_in_tuples():
+    values, counter = Numbering(), Counter()
+    values.of((1, Sent(0, 1, ((counter,),))))
+    values.refuse_changed()
+    counter.count()
+    with pytest.raises(ModelError, match="in place"):
+        values.refuse_changed()
 
 
 @pytest.mark.parametrize("reduction", ["symmetry", "saturation,obsolete"])

@@ -139,3 +139,17 @@ def test_a_run_says_what_it_does_without(capsys):
     assert "one worker, no checkpoints" in capsys.readouterr().out
     with pytest.warns(UserWarning, match="of all facts: one worker"):
         assert main([*flags, "--quiet", "--workers", "2"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("over", "predicate"),
+    [
+        (AllMessages(), lambda under_way: "token" not in under_way),
+        (AllMessages(), lambda under_way: under_way.count("token") == 0),
+        (AnyMessage(), lambda sent: sent != "token"),
+    ],
+)
+def test_a_claim_that_takes_a_letter_for_its_message_does_not_hold_in_silence(over, predicate):
+    claim = Property(name="no_token", over=(over,), predicate=predicate)
+    assert "compared with 'token': compare its .message" in str(check(changed(TokenRing(), claim)))
+    assert (0, 1, "token") in [Sent(0, 1, "token")]
