@@ -88,11 +88,15 @@ class Pairs:
             self.keys = grown
         size = len(self.index)
         if wanted * 5 > size * 4:
-            self.index = np.zeros(0, np.uint32)  # the old one is freed first
-            self.index = np.zeros(max(wanted * 5 // 4, size + size // 3) + 1, np.uint32)
-            self._place()
-            lib.index_pairs(self.struct, 0)
+            self._index_anew(max(wanted * 5 // 4, size + size // 3) + 1)
         self._place()
+
+    def _index_anew(self, size: int) -> None:
+        self.index = np.zeros(0, np.uint32)  # the old one is freed first
+        self.index = np.zeros(size, np.uint32)
+        self.struct.mask = min((1 << size.bit_length()) - 1, (1 << 32) - 1)
+        self._place()
+        lib.index_pairs(self.struct, 0)
 
     def extend(self, first: int, keys: Words) -> None:
         """Have these pairs, numbered from ``first`` on; some may be there already."""
@@ -112,10 +116,9 @@ class Pairs:
         return [np.array([self.struct.count]), self.keys, self.index]
 
     def replace(self, count: Words, keys: Words, index: Words) -> None:
-        """Hold this dump instead."""
-        self.struct.count = int(count[0])
-        self.keys, self.index = keys, index
-        self._place()
+        """Hold this dump instead. The index of a former version is laid out otherwise."""
+        self.struct.count, self.keys = int(count[0]), keys
+        self._index_anew(len(index))
 
 
 class Rows:

@@ -7,6 +7,7 @@ set of its facts, and the set of its messages under way. A combination is a row,
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from itertools import accumulate, chain, compress, pairwise
 from typing import Any, Protocol
 
@@ -211,8 +212,9 @@ class Combinations:
                 processes = [*enumerate(numbers.processes)]
                 return [frozenset(p for i, p in processes if mask >> i & 1) for mask in column]
             case AllFacts() | AllMessages():
-                sets = (filter(over.takes, numbers.values_of(numbers.tokens_of(n))) for n in column)
-                is_sorted = isinstance(over, AllFacts)
-                return [tuple(sorted(one, key=show) if is_sorted else one) for one in sets]
+                sets = {n: numbers.values_of(numbers.tokens_of(n)) for n in {*column}}
+                order = partial(sorted, key=show) if isinstance(over, AllFacts) else list
+                taken = {n: (*order(filter(over.takes, one)),) for n, one in sets.items()}
+                return map(taken.__getitem__, column)
             case _:
                 return numbers.values_of(column)

@@ -6,7 +6,9 @@ memory, whatever the others do.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -36,8 +38,8 @@ class Interleaving(Graph):
             wrong = ModelError("begin() must list values of Shared, all with as many threads")
             raise wrong.at(beginning_of(self.model.begin))
         self._places, self.struct.has_memory = len(shared.threads) + 1, True
-        self._turns: dict[tuple[int, object], tuple[int, int]] = {}
-        """By thread and choice: the ``Turn``, and the cause if it moves, with its flags."""
+        self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
+        """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
 
     def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
@@ -50,7 +52,10 @@ class Interleaving(Graph):
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
         rows = self.states.all().take(np.fromiter(numbers, np.int64), axis=0)
         *threads, memories = map(self.values_of, rows.T[:-1].tolist())
-        return [*map(Shared, zip(*threads, strict=True), memories)]
+        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # in a third of the time
+        for name, values in ("threads", zip(*threads, strict=True)), ("memory", memories):
+            deque(map(vars(Shared)[name].__set__, made, values), maxlen=0)
+        return made
 
     def lose_all(self, look: Callable[[], None]) -> None:
         """The memory forgets nothing."""
@@ -62,8 +67,8 @@ class Interleaving(Graph):
         state, memory = steps.values.all[own], steps.values.all[line]
         for choice in self.model.choices(thread, state, memory):
             key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
-            turn, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
-            came = self._came(turn, thread, state, memory, choice)
+            turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
+            came = self._came(turn, kind, thread, state, memory, choice)
             after, left, told = own, line, came
             if type(came) is not str:
                 after = own if came[0] is state else number("a state", came[0])
@@ -75,13 +80,14 @@ class Interleaving(Graph):
             row += after, left, 0, cause
         return row
 
-    def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, int]:
+    def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)
-        flags = MOVES_ONE | self.steps.about(None, number)[1] * GOES_ON
-        self._turns[key] = number, self.steps.causes[0, None, number, 0, (), True] << FLAGS | flags
+        kind, must_happen = self.steps.about(None, number)
+        cause = self.steps.causes[0, None, number, 0, (), True] << FLAGS
+        self._turns[key] = number, kind, cause | MOVES_ONE | must_happen * GOES_ON
         return self._turns[key]
 
-    def _came(self, turn: int, thread: int, own: Any, memory: Any, choice: Any) -> Any:
+    def _came(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
         """The state and the memory after a step, or how it fails. Most need no ``act``."""
         if not repeats(self.steps.count + 1):
             try:
@@ -89,7 +95,8 @@ class Interleaving(Graph):
             except FAULTS:  # it is taken again, to say what is wrong
                 found = None
             if type(found) is tuple and len(found) == 2:
-                self.steps.note(None, turn)
+                self.steps.count += 1
+                self.steps.evaluated[kind] += 1
                 return found
         came = self.steps.came(0, Shared((own,) * (thread + 1), memory), None, turn)
         return came if isinstance(came, str) else (came[0].state.threads[-1], came[0].state.memory)

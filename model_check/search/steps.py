@@ -99,18 +99,13 @@ class Steps:
             self._known[key] = self._taken(*key)
         return self._known[key]
 
-    def note(self, source: int | None, what: int) -> str:
-        """Count a step; returns its kind."""
-        kind, _ = self.about(source, what)
-        self.count += 1
-        self.evaluated[kind] += 1
-        return kind
-
     def came(
         self, place: int, before: Any, source: int | None, what: int
     ) -> list[AnyOutcome] | str:
         """Ask the model what may come of a step."""
-        model, kind = self._model, self.note(source, what)
+        model, (kind, _) = self._model, self.about(source, what)
+        self.count += 1
+        self.evaluated[kind] += 1
         process, value = model.processes[place], self.values.all[what]
         call: tuple[Any, ...] = model.act, process, before, value
         if source is not None:

@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 
 from model_check.engine.kernel import at, ffi, lib
+from model_check.engine.maps import Pairs
 from model_check.engine.memory import Memory
 from model_check.engine.reductions import Reductions
 from model_check.engine.workers import Worker
@@ -52,3 +53,13 @@ def test_rows_are_told_apart_in_a_crowded_table():
     table = ffi.new("struct numbered *", (2, len(rows), len(rows), at(rows), at(index), len(rows)))
     lib.index_rows(table)
     assert sorted(index) == [*range(len(index))]
+
+
+@pytest.mark.parametrize("mask", [(1 << 32) - 1, (1 << 31) - 1, (1 << 12) - 1])
+def test_pairs_whose_hashes_agree_in_part_are_told_apart(mask):
+    """The larger a table is, the fewer bits its index has for hashes."""
+    pairs = Pairs(ffi.new("struct tables *"), "nodes")
+    pairs.make_room(1000)
+    pairs.struct.mask = mask
+    pairs.extend(0, np.arange(1000) ** 2)
+    assert sorted(pairs.index[pairs.index > 0] & mask) == [*range(1, 1001)]

@@ -31,6 +31,18 @@ static word ask_for(struct graph *g, word what, word left, word right)
     return MISS;
 }
 
+/* Write so many numbers of the row that was asked for; false if there is no room. */
+API bool write_row(struct graph *g, const uint32_t *row, word count)
+{
+    if (g->written_count + count >= g->written_room || 2 * g->steps->count > g->steps->mask)
+        return false;
+    word key = join(g->question.state, g->question.message), size = sizeof(struct step) / sizeof *row;
+    map_put(g->steps, key, join(g->written_count / size, count / size));
+    for (word i = 0; i < count; i++)
+        g->written[g->written_count++] = row[i];
+    return true;
+}
+
 /* --- The successors of one state -------------------------------------------------------------- */
 
 /* Write what a step of `p` that reads from `q` leads to, and its cause; MISS if Python is asked. */

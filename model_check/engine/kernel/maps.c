@@ -106,39 +106,37 @@ API void put_told(struct tables *t, struct told *told, word count)
 
 /* --- Pairs ------------------------------------------------------------------------------------ */
 
-/* Where the search for a pair begins in an index. */
-static word first_place(struct pairs *pairs, word key)
+/* The place in the index where a pair is, or where it belongs; and its `tag`.
+
+   A place has a node, and in the bits that no node needs some of the hash of its pair. So hardly
+   any other pair is read. */
+static inline uint32_t *place_of_pair(struct pairs *pairs, word key, uint32_t *tag)
 {
-    return (mix(key) >> 31) * pairs->size >> 32;
+    word hash = mix(key), i = (hash >> 31) * pairs->size >> 32;
+    *tag = (uint32_t)hash & ~pairs->mask;
+    for (uint32_t there; (there = pairs->index[i]); i = i + 1 == pairs->size ? 0 : i + 1)
+        if ((there & ~pairs->mask) == *tag && pairs->keys[(there & pairs->mask) - 1] == key)
+            break;
+    return &pairs->index[i];
 }
 
 /* The node of two numbers, or MISS. */
 static word pair(struct pairs *pairs, word left, word right, bool fill)
 {
-    word key = join(left, right);
-    word i = first_place(pairs, key);
-    for (word node = pairs->index[i]; node; node = pairs->index[i]) {
-        if (pairs->keys[node - 1] == key)
-            return node - 1;
-        if (++i == pairs->size)
-            i = 0;
+    uint32_t tag, *place = place_of_pair(pairs, join(left, right), &tag);
+    if (!*place && fill && pairs->count < pairs->capacity) {
+        pairs->keys[pairs->count++] = join(left, right);
+        *place = tag | (uint32_t)pairs->count;
     }
-    if (!fill || pairs->count >= pairs->capacity)
-        return MISS;
-    pairs->keys[pairs->count++] = key;
-    pairs->index[i] = (uint32_t)pairs->count;
-    return pairs->count - 1;
+    return (word)(*place & pairs->mask) - 1;
 }
 
 /* Put the pairs from `first` on into the index, which has all before them. */
 API void index_pairs(struct pairs *pairs, word first)
 {
     for (word node = first; node < pairs->count; node++) {
-        word i = first_place(pairs, pairs->keys[node]);
-        while (pairs->index[i])
-            if (++i == pairs->size)
-                i = 0;
-        pairs->index[i] = (uint32_t)node + 1;
+        uint32_t tag, *place = place_of_pair(pairs, pairs->keys[node], &tag);
+        *place = tag | (uint32_t)(node + 1);
     }
 }
 
