@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 from pathlib import Path
 
 import pytest
@@ -22,8 +21,7 @@ def test_a_sabotage_fits_the_sources_and_its_test_exists(name: str, tmp_path: Pa
     for file in tmp_path.rglob("*.py"):
         compile(file.read_bytes(), file, "exec")
     file, *_, test = sabotage.noticed_by.partition("[")[0].split("::")
-    found = ast.walk(ast.parse((ROOT / file).read_bytes()))
-    assert test in {node.name for node in found if isinstance(node, ast.FunctionDef)}
+    assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize(

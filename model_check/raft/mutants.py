@@ -24,7 +24,7 @@ import builtins
 import importlib
 import inspect
 import linecache
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -43,6 +43,7 @@ PATCHED = (
     *("spec.elections", "spec.raft", "spec.disk", "spec.sessions", "spec.clients"),
 )
 """The modules with rules, in the order of their imports."""
+_compiled = lru_cache(4 * len(PATCHED))(compile)
 
 
 class BadMutant(ModelError):
@@ -150,8 +151,9 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
     for name in PATCHED:
         copies[name] = copy = ModuleType(name)
         copy.__dict__["__builtins__"] = {**vars(builtins), "__import__": import_}
-        file, source = f"<{name} of {mutant.name}>", patched(mutant, name)
-        exec(compile(source, file, "exec", dont_inherit=True), vars(copy))
+        is_patched = any(patch.module == name for patch in mutant.patches)
+        file, source = f"<{name} of {mutant.name if is_patched else 'all'}>", patched(mutant, name)
+        exec(_compiled(source, file, "exec", dont_inherit=True), vars(copy))
         linecache.cache[file] = len(source), None, source.splitlines(keepends=True), file
         for known, value in vars(importlib.import_module(name)).items():
             if isinstance(value, type):

@@ -110,6 +110,9 @@ def cases(
     A log is that of a server. A relation stands to as many of the arguments just before it as it
     has parameters to spare.
     """
+    if Log not in kinds:
+        yield from choices(kinds, servers, history)
+        return
     for chosen in choices(kinds, servers, history):
         yield tuple(v.log if kind is Log else v for kind, v in zip(kinds, chosen, strict=True))
 
@@ -122,15 +125,21 @@ def choices(
         yield ()
         return
     *former, kind = kinds
-    for chosen in choices(tuple(former), servers, history):
-        if get_origin(kind) is Annotated:
-            relation = kind.__metadata__[0]
-            related_to = chosen[len(chosen) + 1 - len(signature(relation).parameters) :]
+    if get_origin(kind) is Annotated:
+        relation = kind.__metadata__[0]
+        spare = len(signature(relation).parameters) - 1
+        for chosen in choices(tuple(former), servers, history):
+            related_to = chosen[len(chosen) - spare :]
             yield *chosen, frozenset(s.server_id for s in servers if relation(*related_to, s))
-        else:
-            for value in (*servers, *history):
-                if isinstance(value, Server if kind is Log else kind) and value not in chosen:
-                    yield *chosen, value
+        return
+    values = None
+    for chosen in choices(tuple(former), servers, history):
+        if values is None:
+            wanted = Server if kind is Log else kind
+            values = [value for value in (*servers, *history) if isinstance(value, wanted)]
+        for value in values:
+            if value not in chosen:
+                yield *chosen, value
 
 
 # --- The cluster --------------------------------------------------------------------------------
