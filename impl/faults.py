@@ -57,6 +57,9 @@ def of_data(member: Member) -> Iterator[Problem]:
 
 def _own_loss(member: Member) -> str:
     where, peer = member.settings.data_dir, member.marks.missed_by
+    if member.storage.gone is not None and member.disk.barred:
+        cause = f"was touched, and cannot be opened again ({member.disk.barred})"
+        return f"{member.storage.gone} {cause}, so this node writes nothing: mend its disk"
     if member.storage.gone is not None:
         return (
             f"{member.storage.gone} was removed or changed, so this node writes nothing: put it "

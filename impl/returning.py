@@ -85,7 +85,7 @@ class Returning:
         if self.machine is not None and not self._is_noting:
             self._is_noting = True
             command = note(member, Place(self.peers.addresses[member], returns=returns))
-            self.node.write([command], lambda _: setattr(self, "_is_noting", False))
+            self.node.write_as_leader([command], lambda _: setattr(self, "_is_noting", False))
 
     def _add(self, member: ServerId, offer: Offer) -> None:
         """To ask again begins another round of catching up (D4.2.1)."""

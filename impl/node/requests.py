@@ -55,8 +55,8 @@ class PendingWrite(msgspec.Struct, eq=False):
     commands: Sequence[bytes]
     deadline: float
     answer: Answer
-    is_forwarded: bool = False
-    """It came from another server: it is not sent on a second time."""
+    is_for_leader: bool = False
+    """It is not sent on to another leader: a peer has forwarded it, or this one has decided it."""
     size: int = 0
     """Bytes of its commands, once it is in the queue."""
 

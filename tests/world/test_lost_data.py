@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import shutil
 
@@ -351,16 +352,57 @@ def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -
     live(story, 1)
 
 
-def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch) -> None:
+def given_up(path, flags, *more, real=os.open, **named):
+    """As ext4 opens files after an error: it stays mounted for writing."""
+    if flags == os.O_WRONLY:
+        raise OSError(errno.EROFS, "Read-only file system")
+    return real(path, flags, *more, **named)
+
+
+@pytest.mark.parametrize(("name", "call"), [("access", lambda *_: False), ("open", given_up)])
+def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch, name, call):
     async def story(operator: Operator, node: Node) -> None:
         with monkeypatch.context() as patch:
-            patch.setattr(os, "access", lambda *_: False)  # no mode keeps root out
+            patch.setattr(os, name, call)  # no mode keeps root out
             await asyncio.sleep(0.5)
             assert "the next start would fail" in node.problems()["disk-barred"].text
             assert await node.ask("SET", "k", "v") == b"OK"
         await all_have(operator, b"v")
 
     live(story, 1)
+
+
+def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> None:
+    async def story(operator: Operator, node: Node) -> None:
+        assert await node.ask("SET", "k", "v") == b"OK"
+        node.disk.is_full = True
+        (node.data / "store" / "journal.db").chmod(0o750)
+        await asyncio.sleep(1)
+        assert "was touched, and cannot be opened again (" in told(node)
+        node.disk.is_full = False
+        await all_have(operator, b"v")
+
+    live(story, 1)
+
+
+def test_what_a_leader_has_decided_is_not_sent_on_to_the_next_one(live) -> None:
+    """A note that a member does not return would come after that one has removed it."""
+
+    async def story(operator: Operator, *_: Node) -> None:
+        first, *others = operator.by_role()
+        assert await first.ask("SET", "k", "v") == b"OK"
+        leader, member = first.server.node, others[0].member
+        operator.loop.cut |= {(str(first), str(other)) for other in others}
+        first.machine.begin(lambda: first.server.member.returning._note(member, returns=True))
+        await until(lambda: any(other.server.node.leads for other in others))
+        seen, book = set(), others[1].server.machine
+        operator.loop.cut.clear()
+        for _ in range(1000):
+            seen.add(member in book.book and book.book[member].returns)
+            await asyncio.sleep(0.002)
+        assert (leader.leads, seen) == (False, {False})
+
+    live(story, 3)
 
 
 @pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])
