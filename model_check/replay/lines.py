@@ -24,14 +24,15 @@ from model_check.errors import ModelError
 from model_check.model import Model
 from model_check.search.path import Path
 from model_check.search.trace import TraceStep
-from model_check.threads import Turn
+from model_check.threads import Threads, Turn
 
 NAMES = {
-    **dict.fromkeys(("node", "thread"), "process"),
     **dict.fromkeys(("event", "action", "msg", "message"), "step"),
     "from": "source",
 }
 """Other words that loggers have for the same."""
+WHO = "node", "process", "thread"
+"""Loggers also write numbers of the system there: the first counts that the model knows."""
 MOST = 1000
 """Runs that are followed at once."""
 
@@ -57,7 +58,7 @@ def follow(model: Model[Any, Any, Any, Any], log: Iterable[str]) -> Followed:
     for number, text in enumerate(log, 1):
         if not text.strip():
             continue
-        line = _read(number, text)
+        line = _read(number, text, paths[0])
         found: dict[Content, Path] = {}
         for path in paths:
             for step, _ in path.choices():
@@ -82,7 +83,7 @@ def follow(model: Model[Any, Any, Any, Any], log: Iterable[str]) -> Followed:
     return Followed(steps=steps, path=paths[0], unread=[*unread])
 
 
-def _read(number: int, text: str) -> Mapping[str, Any]:
+def _read(number: int, text: str, path: Path) -> Mapping[str, Any]:
     """A line with the names that this file uses."""
     try:
         line = json.loads(text)
@@ -90,6 +91,16 @@ def _read(number: int, text: str) -> Mapping[str, Any]:
         line = None
     if not isinstance(line, dict):
         raise ModelError(f"line {number} of the log is no JSON object: {text.strip()[:80]}")
+    model, first = path.model, path.states[0]
+    known = [name for process in model.processes for name in _names(model, process)]
+    given = [word for word in WHO if word in line]
+    if isinstance(model, Threads):
+        known = [name for i in range(len(first.threads)) for name in (i, str(i), f"thread {i}")]
+        given.reverse()
+    if word := next((word for word in given if line[word] in known), None):
+        line["process"] = line.pop(word)
+    elif given and (given != ["thread"] or isinstance(model, Threads)):
+        line["process"] = line.pop(given[0])  # no step fits, and that is told
     for word, name in NAMES.items():
         if word in line and name not in line:
             line[name] = line.pop(word)

@@ -88,3 +88,15 @@ def test_threads_are_named_as_processes_are(replay):
     lines = ['{"thread": 1}', '{"process": 1, "memory": [[0, 1, 0], [0, 0, 0]]}']
     assert replay(model, *lines)[0] == 0
     assert replay(model, '{"thread": 2}', lines[1])[0] == 12
+
+
+def test_numbers_of_the_system_are_not_taken_for_processes(replay):
+    noise = '"process": 4711, "thread": 140083, "level": "INFO"'
+    assert replay("Fenced", f'{{{noise}, "node": 2, "event": "ask"}}')[0] == 0
+    assert replay("Fenced", f'{{{noise}, "node": 0, "event": "ask"}}')[0] == 12
+    assert replay("Fenced", f'{{{noise}, "node": 9, "event": "ask"}}')[0] == 12
+    assert replay("Fenced", '{"process": 1, "node": 2, "event": "ask"}')[0] == 0
+    assert replay("Fenced", '{"thread": 140083, "event": "ask"}')[0] == 0
+    threads = "examples/filter_lock.py:Filter"
+    assert replay(threads, '{"process": 4711, "thread": 1}')[0] == 0
+    assert replay(threads, '{"thread": 140083}')[0] == 12
