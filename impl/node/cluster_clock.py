@@ -177,7 +177,7 @@ class ClusterClock:
             case ForwardDone():  # a former version leads, and has put the time into the log
                 self.is_known = True
                 peer.ask_at = float("inf")
-            case ForwardFailed():  # a former version
+            case ForwardFailed() if self.is_known:  # a former version; else it may lead later
                 peer.ask_at = float("inf")
 
     def _learn(self, peer: _Peer, told: object) -> None:

@@ -226,6 +226,18 @@ def test_nodes_of_the_former_version_need_not_answer() -> None:
     assert world.nodes[1].can_stamp(world.members)
 
 
+def test_a_node_learns_the_time_from_a_former_version_that_leads_only_later() -> None:
+    """Without the time it would answer no read."""
+    world = World(former={0, 2, 3})  # nobody leads
+    for number in (1, 2, 3):
+        world.start(number)
+    world.pass_time(1)
+    assert not world.nodes[1].is_known
+    world.former.remove(0)
+    world.pass_time(0.5)
+    assert world.nodes[1].is_known
+
+
 def test_the_time_in_which_a_machine_sleeps_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     slept_s = 0.0
     clocks = {time.CLOCK_BOOTTIME: lambda: 5 + slept_s}
