@@ -1,4 +1,4 @@
-"""The first version that members of this one work with."""
+"""The former versions that members of this one work with."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from pathlib import Path
 
 from tests.support.processes import ROOT
 
-OLD = "256bd4b"
+OLD, *_ = FORMER = "256bd4b", "c53e6ad"
 
 
-def old_source(directory: Path) -> Path | None:
+def old_source(directory: Path, version: str = OLD) -> Path | None:
     """Put its source there, from the history of this repository, if it is at hand."""
     git = shutil.which("git")
-    command = [git or "git", "archive", OLD, "impl", "spec"]
+    command = [git or "git", "archive", version, "impl", "spec"]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False) if git else None
     if archive is None or archive.returncode:
         return None
