@@ -134,6 +134,15 @@ class TroubledNodes(Nodes):
         assert {told[m]["leader"] for m in members} == {leader["member"]}
         return members
 
+    def behind_s(self) -> float:
+        """How far they say that the cluster's clock is behind, if a wrong clock may be the cause.
+
+        When all were down and two begin, they go by the earlier of their clocks.
+        """
+        if not self.happened["wrong clock"]:
+            return 0.0
+        return max(0.0, *(node.status()["clock_ahead_s"] or 0 for node in self.values()))
+
     # --- Faults, each of which ends by itself ---------------------------------------------------
 
     async def trouble(self, seconds: float) -> None:

@@ -42,8 +42,11 @@ class Lives:
                     self._begun.append(Life(key, ms, asked, self._now()))
                     break
 
-    async def check(self) -> None:
-        """Raises ``AssertionError``: a key has gone too early, or stays too long."""
+    async def check(self, behind_s: float = 0) -> None:
+        """Raises ``AssertionError``: a key has gone too early, or stays too long.
+
+        The cluster's clock may rightly be so far behind.
+        """
         for life in self._begun:
             told = None
             while told is None:
@@ -52,7 +55,7 @@ class Lives:
             answered = self._now()
             assert isinstance(told, int)
             least = life.ms - 1000 * (answered - life.asked) - TOLERANCE_MS
-            most = max(0, life.ms - 1000 * (asked - life.answered)) + TOLERANCE_MS
+            most = max(0, life.ms - 1000 * (asked - life.answered - behind_s)) + TOLERANCE_MS
             assert least <= max(0, told) <= most, f"{told} ms are left: {least=} {most=} {life}"
 
     async def _ask(self, words: Words) -> object:
