@@ -19,7 +19,7 @@ from spec.cluster import Fact, facts
 from spec.entries import in_common
 from spec.events import Effects, Event, Receive, Send
 from spec.log import base_index, last_index
-from spec.messages import InstallSnapshot
+from spec.messages import AppendEntriesMismatch, InstallSnapshot
 from spec.raft import SERVER, step
 from spec.records import maker, replace
 from spec.state import Server, ServerId, Snapshot, Term
@@ -84,12 +84,14 @@ class Member:
     """Wall-clock time at the beginning of the file that is read."""
     first_ns: int
     """The same of the first file."""
-    lost_ns: tuple[float, float]
+    lost_ns: list[tuple[float, float]]
     """Since when and until when messages may arrive from it that no record has: it sent them before
-    its oldest file, or before a crash."""
+    its oldest file, before a crash, or in a life that ended before it could write a file."""
     is_former: bool
     """Did the node follow other rules? Its steps may have had other effects, and its files tell
     anew what it was."""
+    is_gone: bool = False
+    """Has it crashed, and not returned? Its last moments are not recorded."""
     waiting: Happened | None = None
     at_ns: int = 0
     """When the next event happened."""
@@ -101,30 +103,25 @@ class Member:
     def advance(self) -> None:
         """Read up to the next event. Raises ``Unexplained`` if a file does not go on."""
         last_ns = self.at_ns or self.began_ns
-        self.waiting, has_ended, has_crashed = None, False, True
+        self.waiting, has_ended = None, False
         for record in self.records:
             if isinstance(record, Happened):
-                self.waiting, has_crashed = record, False
-                self.at_ns = self.began_ns + 1000 * record.after_us
-                break
+                self.waiting, self.at_ns = record, self.began_ns + 1000 * record.after_us
+                return
             if isinstance(record, Ended):
-                has_ended = True
+                has_ended, last_ns = True, self.began_ns + 1000 * record.after_us
                 continue
-            if record.has_started and not has_ended:
-                self._lose(last_ns, 1_000_000 * record.at_ms + IN_FLIGHT_NS)
-            elif not (record.has_started or self.is_former) and record.server != self.server:
+            if record.has_started:
+                self.lost_ns.append((last_ns, 1_000_000 * record.at_ms + IN_FLIGHT_NS))
+            elif not self.is_former and record.server != self.server:
                 raise Unexplained(f"n{record.member}: a file of {self.directory} is missing")
             self.began_ns = 1_000_000 * record.at_ms
             if record.has_started or self.is_former:
                 self.is_former = record.rules < RULES
                 self.server = record.server
                 self.idle.clear()
-        if has_crashed and not has_ended:
-            self._lose(last_ns, inf)
-
-    def _lose(self, since: int, until: float) -> None:
-        """It has not recorded its last messages. With a full disk, these may be many."""
-        self.lost_ns = (self.lost_ns[0] if since < self.lost_ns[1] else since, until)
+        self.lost_ns.append((last_ns, inf))
+        self.is_gone = not has_ended
 
 
 when = attrgetter("at_ns")
@@ -157,7 +154,7 @@ class Cluster:
             named = ", ".join(map(str, directories))
             raise NoRecords(f"no records in {named}: nodes write them with --record DIR")
         self.began_ns = max(
-            (m.first_ns for m in self.members.values() if m.lost_ns[1]),
+            (m.first_ns for m in self.members.values() if m.lost_ns[0][1]),
             default=min(m.first_ns for m in self.members.values()),
         )
         """When the oldest record of each node is there: states before that do not fit together."""
@@ -174,7 +171,7 @@ class Cluster:
     @property
     def gone(self) -> set[ServerId]:
         """Those that crashed and did not return: their last moments are not recorded."""
-        return {i for i, m in self.members.items() if m.waiting is None and m.lost_ns[1] == inf}
+        return {i for i, m in self.members.items() if m.is_gone}
 
     def steps(self, until_ns: float = inf) -> Iterator[Taken]:
         """Take every step again, in an order in which each message is sent before it arrives.
@@ -182,6 +179,7 @@ class Cluster:
         Raises ``Unexplained`` at the first event that no rule explains.
         """
         going_on = [member for member in self.members.values() if member.waiting is not None]
+        latest_ns = -1
         while going_on:
             going_on.sort(key=when)
             if going_on[0].at_ns >= until_ns:
@@ -190,12 +188,14 @@ class Cluster:
                 if event := self._possible(member):
                     break
             else:
-                lost = [member for member in going_on if self._is_lost(member, going_on[0].at_ns)]
+                now_ns = [latest_ns, *map(when, going_on)]
+                lost = [member for member in going_on if self._is_lost(member, now_ns)]
                 if not lost:
                     raise Unexplained(f"{_place(going_on[0])}: nobody has sent this message")
                 member = lost[0]
                 assert member.waiting is not None
                 event = member.waiting.event
+            latest_ns = max(latest_ns, member.at_ns)
             yield self._take(member, event)
             if member.waiting is None:
                 going_on.remove(member)
@@ -221,17 +221,17 @@ class Cluster:
                 return event
         return None
 
-    def _is_lost(self, member: Member, now_ns: int) -> bool:
+    def _is_lost(self, member: Member, now_ns: Iterable[int]) -> bool:
         """Is the next event a message of which the sender may have no record?
 
         Ask only if no other event is possible: the record may come, and clocks differ. That of the
-        receiver may be years ahead of what the others show now.
+        receiver may be years off, so the latest step, and all that wait, tell what time it is.
         """
         assert member.waiting is not None
         event = member.waiting.event
         assert isinstance(event, Receive)
-        since, until = self.members[event.source].lost_ns
-        return since <= member.at_ns < until or since <= now_ns < until
+        lost = self.members[event.source].lost_ns
+        return any(since <= at_ns < until for at_ns in now_ns for since, until in lost)
 
     def _sharing(self, server: Server) -> Server:
         """The server as it is; its log has the very entries of the others, as far as they are the
@@ -279,10 +279,13 @@ class Cluster:
             if isinstance(effect, Send):
                 sent = member.sent.setdefault(effect.to, {})
                 sent[effect.message] = effect.message
+                if isinstance(effect.message, AppendEntriesMismatch):  # as former versions get it
+                    brief = replace(effect.message, retry_term=Term(0))
+                    sent[brief] = brief
                 if isinstance(effect.message, InstallSnapshot):
                     self._offered.add((effect.to, effect.message.term))
                     self._offered.add((effect.to, effect.message.snapshot))
-                if len(sent) > REMEMBERED:
+                while len(sent) > REMEMBERED:
                     del sent[next(iter(sent))]
         member.server = after
         member.advance()
@@ -315,7 +318,7 @@ def _opened(ring: Path) -> Member:
         found,
         began,
         began,
-        lost_ns=(0, 0 if is_new else began + IN_FLIGHT_NS),
+        lost_ns=[(0, 0 if is_new else began + IN_FLIGHT_NS)],
         is_former=first.rules < RULES,
     )
     member.advance()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
+from operator import or_, sub
 from pathlib import Path as File
 
 from model_check.errors import ModelError
@@ -96,11 +97,14 @@ def _replay(
 
 def _is_about(clash: Clash, gone: Set[ServerId]) -> bool:
     """Does it blame a server for what it lacks, though it may have had it in the end?"""
-    return any(
-        value.server_id in gone if isinstance(value, Server) else not gone <= value
-        for value in clash.values.values()
-        if gone and isinstance(value, Server | frozenset)
+    values = [*clash.values.values()]
+    if any(isinstance(value, Server) and value.server_id in gone for value in values):
+        return True
+    others = (
+        [change(value, gone) if isinstance(value, frozenset) else value for value in values]
+        for change in (or_, sub)  # it may be among the holders, or not among the voters
     )
+    return bool(gone) and any(clash.property.verdict(*one) is not False for one in others)
 
 
 def last_steps(directories: Sequence[File]) -> Path:

@@ -20,7 +20,7 @@ from model_check.replay.model import CLAIMS
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart
 from spec.log import last_index
-from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot
+from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot, StaleTerm
 from spec.raft import SERVER, step
 from tests.support.cluster import S1, S2, S3, Cluster
 
@@ -191,6 +191,66 @@ def test_the_last_moments_before_a_crash_may_be_missing(tmp_path):
     records = list(records_in(file))
     file.write_bytes(b"".join(map(RECORD.frame, records[:-4])) + b"half a record")
     assert replay([tmp_path]).unexplained == ""
+
+
+def rewrite(directory, change):
+    """Let a function make the records of a node from those that it has."""
+    ((_, file),) = files_in(directory)
+    file.write_bytes(b"".join(map(RECORD.frame, change([*records_in(file)]))))
+
+
+def test_a_life_that_has_left_no_record_may_have_sent_messages(tmp_path):
+    live(tmp_path)
+    late = Receive(source=S1, message=StaleTerm(term=1))
+
+    def with_more(records):
+        *before, last, ended = records
+        return [*before, last, replace(last, after_us=10**7, event=late, effects=0), ended]
+
+    rewrite(tmp_path / "n3", with_more)
+    assert replay([tmp_path]).unexplained == ""
+
+
+def test_the_clock_of_who_gets_an_unrecorded_message_may_be_behind(tmp_path):
+    live(tmp_path)
+    rewrite(tmp_path / "n1", lambda records: records[:8])
+    rewrite(tmp_path / "n2", lambda r: [replace(r[0], at_ms=r[0].at_ms - 3_600_000), *r[1:]])
+    assert replay([tmp_path]).unexplained == ""
+
+
+def test_a_refusal_may_arrive_without_its_term(tmp_path):
+    """So it is sent to former versions, and until a peer has said which version it is."""
+
+    def refuse(cluster):
+        cluster.elect(S1, S2, S3)
+        cluster.exchange(S1, S2, S3)
+        cluster.request(S1, "a")
+        cluster.exchange(S1, S2)
+        cluster.restart(S1)
+        cluster.elect(S2, S1)
+        cluster.deliver(AppendEntries, S2, S3)
+        refusal = cluster.latest(AppendEntriesMismatch, S3, S2).message
+        assert refusal.retry_term
+        cluster.happen(S2, Receive(source=S3, message=replace(refusal, retry_term=0)))
+        cluster.exchange(S2, S1, S3)
+
+    live(tmp_path, refuse)
+    assert replay([tmp_path]).unexplained == ""
+
+
+def test_a_node_that_is_gone_is_taken_for_no_voter_of_who_lacks_an_entry(tmp_path):
+    """It has acknowledged the entry in its last moments, which are not recorded."""
+
+    def commit_by_two(cluster):
+        cluster.elect(S1, S2, S3)
+        cluster.exchange(S1, S2, S3)
+        cluster.request(S1, "a")
+        cluster.exchange(S1, S2)
+
+    live(tmp_path, commit_by_two)
+    rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
+    found = replay([tmp_path])
+    assert (found.unexplained, found.clash) == ("", None)
 
 
 def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
