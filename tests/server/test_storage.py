@@ -699,3 +699,22 @@ def test_its_own_writes_neither_alarm_nor_calm_a_storage(tmp_path: Path) -> None
     disk.look()
     assert disk.gone == tmp_path / "store"
     disk.close()
+
+
+def test_a_log_that_is_emptied_is_missed_although_an_append_has_made_it_long_again(tmp_path):
+    everyone = Configuration(old=frozenset({1}))
+    storage = open_storage(
+        tmp_path, cluster_id="c", server_id=1, configuration=everyone, wal_bytes=1 << 16
+    )
+    storage.load()
+    for _ in range(15):  # of 16 pages
+        storage.write(())
+    storage.look()
+    assert storage.gone is None
+    wal = tmp_path / "store" / "journal.db-wal"
+    wal.write_bytes(b"")
+    storage.write(())
+    assert wal.stat().st_size >= 1 << 16
+    storage.look()
+    assert storage.gone is not None
+    storage.close()
