@@ -51,6 +51,8 @@ class Load:
     ends: float = 0
     latencies: dict[str, list[float]] = field(default_factory=lambda: {"read": [], "write": []})
     errors: Counter[str] = field(default_factory=Counter)
+    ended: list[asyncio.Future[None]] = field(default_factory=list)
+    """Of each client that has begun."""
 
     def next(self) -> tuple[str, bytes]:
         """The kind of a request, and its bytes."""
@@ -74,6 +76,7 @@ class BenchClient(Connection):
         """Send the first request."""
         self._load = load
         self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        load.ended.append(self.ended)
         if load.password is None:
             self._ask(*load.next())
         else:
@@ -178,11 +181,14 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
         await _prepare(access, load.keys, load.value)
     load.begins = time.perf_counter() + WARM_UP_S
     load.ends = load.begins + load.seconds
-    connected = await asyncio.gather(
-        *(_connect(access, targets[i % len(targets)], load) for i in range(clients))
-    )
-    ends = [client.ended for client in connected]
-    _, late = await asyncio.wait(ends, timeout=WARM_UP_S + load.seconds + access.timeout_s)
+    try:
+        await asyncio.gather(
+            *(_connect(access, targets[i % len(targets)], load) for i in range(clients))
+        )
+        await asyncio.wait(load.ended, timeout=WARM_UP_S + load.seconds)
+    finally:  # also at a signal: no write may come after the keys are removed
+        load.ends = min(load.ends, time.perf_counter())
+        late = (await asyncio.wait(load.ended, timeout=access.timeout_s))[1] if load.ended else ()
     if late:
         load.errors["no answer in time"] += len(late)
 
@@ -212,9 +218,11 @@ def _parts(keys: list[bytes], size: int) -> list[list[bytes]]:
 
 
 async def _leader(access: Access) -> Address:
-    answer: bytes | None = await ask_any(access, "RAFT", "LEADER")
-    if answer is None:
-        raise NotReached("there is no leader, or it has not told its address yet: see status")
+    deadline = time.monotonic() + access.timeout_s
+    while (answer := await ask_any(access, "RAFT", "LEADER")) is None:  # as during an election
+        if time.monotonic() > deadline:
+            raise NotReached("there is no leader, or it has not told its address yet: see status")
+        await asyncio.sleep(0.05)
     return Address.parse(answer.decode())
 
 
