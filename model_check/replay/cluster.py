@@ -82,11 +82,9 @@ class Member:
     records: Iterator[Beginning | Happened | Ended]
     began_ns: int
     """Wall-clock time at the beginning of the file that is read."""
-    first_ns: int
-    """The same of the first file."""
-    lost_ns: list[tuple[float, float]]
-    """Since when and until when messages may arrive from it that no record has: it sent them before
-    its oldest file, before a crash, or in a life that ended before it could write a file."""
+    gaps: int
+    """How often so far it may have sent what no record has: before its oldest file, before a crash,
+    or in a life that ended before it could write a file."""
     is_former: bool
     """Did the node follow other rules? Its steps may have had other effects, and its files tell
     anew what it was."""
@@ -97,22 +95,24 @@ class Member:
     """When the next event happened."""
     idle: dict[Event, Effects] = field(default_factory=dict)
     """The events that did not change the server as it is now, with their effects."""
-    sent: dict[ServerId, dict[Any, Any]] = field(default_factory=dict)
-    """What it has sent to each other node; every message may arrive, late or again."""
+    sent: dict[ServerId, dict[Any, tuple[Any, int]]] = field(default_factory=dict)
+    """What it has sent to each other node, and after how many gaps; every message may arrive, late
+    or again."""
+    heard: dict[ServerId, tuple[int, int]] = field(default_factory=dict)
+    """After how many gaps of each other node it has heard from it, and when for the first time."""
 
     def advance(self) -> None:
         """Read up to the next event. Raises ``Unexplained`` if a file does not go on."""
-        last_ns = self.at_ns or self.began_ns
         self.waiting, has_ended = None, False
         for record in self.records:
             if isinstance(record, Happened):
                 self.waiting, self.at_ns = record, self.began_ns + 1000 * record.after_us
                 return
+            has_ended = isinstance(record, Ended)
             if isinstance(record, Ended):
-                has_ended, last_ns = True, self.began_ns + 1000 * record.after_us
                 continue
             if record.has_started:
-                self.lost_ns.append((last_ns, 1_000_000 * record.at_ms + IN_FLIGHT_NS))
+                self.gaps += 1
             elif not self.is_former and record.server != self.server:
                 raise Unexplained(f"n{record.member}: a file of {self.directory} is missing")
             self.began_ns = 1_000_000 * record.at_ms
@@ -120,8 +120,23 @@ class Member:
                 self.is_former = record.rules < RULES
                 self.server = record.server
                 self.idle.clear()
-        self.lost_ns.append((last_ns, inf))
         self.is_gone = not has_ended
+
+    @property
+    def awaited(self) -> ServerId:
+        """Who has sent the message that is its next event."""
+        assert self.waiting is not None
+        assert isinstance(self.waiting.event, Receive)
+        return self.waiting.event.source
+
+    def may_hear_a_gap_of(self, source: Member) -> bool:
+        """May its next message be one of which the sender has no record?
+
+        Not if what was sent after the last gap has been arriving for a while. No two clocks are
+        compared: each may be years off.
+        """
+        gaps, since_ns = self.heard.get(source.server.server_id, (0, -inf))
+        return gaps < source.gaps or 0 <= self.at_ns - since_ns < IN_FLIGHT_NS
 
 
 when = attrgetter("at_ns")
@@ -137,8 +152,11 @@ class Cluster:
         rings = sorted({file.parent for file in files if file.is_file()})
         self.name = ""
         self.members: dict[ServerId, Member] = {}
+        begins = []
         for ring in rings:
             member = _opened(ring)
+            begins.append((member.gaps > 0, member.began_ns))
+            member.advance()
             if member.server.server_id in self.members:
                 raise NoRecords(f"{ring} has the records of n{member.server.server_id} again")
             self.members[member.server.server_id] = member
@@ -153,10 +171,8 @@ class Cluster:
         if not self.members:
             named = ", ".join(map(str, directories))
             raise NoRecords(f"no records in {named}: nodes write them with --record DIR")
-        self.began_ns = max(
-            (m.first_ns for m in self.members.values() if m.lost_ns[0][1]),
-            default=min(m.first_ns for m in self.members.values()),
-        )
+        late = [at_ns for has_gap, at_ns in begins if has_gap]
+        self.began_ns = max(late, default=min(at_ns for _, at_ns in begins))
         """When the oldest record of each node is there: states before that do not fit together."""
         with suppress(Unexplained):  # who goes on is told again
             deque(self.steps(self.began_ns), maxlen=0)
@@ -179,7 +195,6 @@ class Cluster:
         Raises ``Unexplained`` at the first event that no rule explains.
         """
         going_on = [member for member in self.members.values() if member.waiting is not None]
-        latest_ns = -1
         while going_on:
             going_on.sort(key=when)
             if going_on[0].at_ns >= until_ns:
@@ -188,14 +203,9 @@ class Cluster:
                 if event := self._possible(member):
                     break
             else:
-                now_ns = [latest_ns, *map(when, going_on)]
-                lost = [member for member in going_on if self._is_lost(member, now_ns)]
-                if not lost:
-                    raise Unexplained(f"{_place(going_on[0])}: nobody has sent this message")
-                member = lost[0]
+                member = self._before_a_gap(going_on[0])
                 assert member.waiting is not None
                 event = member.waiting.event
-            latest_ns = max(latest_ns, member.at_ns)
             yield self._take(member, event)
             if member.waiting is None:
                 going_on.remove(member)
@@ -211,8 +221,10 @@ class Cluster:
         if not isinstance(event, Receive) or event.source not in self.members:
             return event
         source = self.members[event.source]
-        message = source.sent.get(member.server.server_id, {}).get(event.message)
-        if message is not None:
+        if found := source.sent.get(member.server.server_id, {}).get(event.message):
+            message, gaps = found
+            if gaps and gaps > member.heard.get(event.source, (0, 0))[0]:
+                member.heard[event.source] = gaps, member.at_ns
             sent: Receive = receive(event.source, message)
             return sent
         if isinstance(event.message, InstallSnapshot):
@@ -221,17 +233,24 @@ class Cluster:
                 return event
         return None
 
-    def _is_lost(self, member: Member, now_ns: Iterable[int]) -> bool:
-        """Is the next event a message of which the sender may have no record?
+    def _before_a_gap(self, member: Member) -> Member:
+        """All wait for messages: find one that was sent in a gap. Raises ``Unexplained``.
 
-        Ask only if no other event is possible: the record may come, and clocks differ. That of the
-        receiver may be years off, so the latest step, and all that wait, tell what time it is.
+        Who waits for a node that waits may yet get its message, unless they wait in a circle.
+        Terms only grow, so there the message that leads to the lowest term was sent first.
         """
-        assert member.waiting is not None
-        event = member.waiting.event
-        assert isinstance(event, Receive)
-        lost = self.members[event.source].lost_ns
-        return any(since <= at_ns < until for at_ns in now_ns for since, until in lost)
+        chain: dict[ServerId, Member] = {}
+        while member.server.server_id not in chain:
+            chain[member.server.server_id] = member
+            if (source := self.members[member.awaited]).waiting is None:
+                return member
+            member = source
+        circle = [*chain.values()][[*chain].index(member.server.server_id) :]
+        circle.sort(key=attrgetter("waiting.current_term", "at_ns"))
+        for member in circle:
+            if member.may_hear_a_gap_of(self.members[member.awaited]):
+                return member
+        raise Unexplained(f"{_place(circle[0])}: nobody has sent this message")
 
     def _sharing(self, server: Server) -> Server:
         """The server as it is; its log has the very entries of the others, as far as they are the
@@ -278,10 +297,10 @@ class Cluster:
         for effect in effects:
             if isinstance(effect, Send):
                 sent = member.sent.setdefault(effect.to, {})
-                sent[effect.message] = effect.message
+                sent.setdefault(effect.message, (effect.message, member.gaps))
                 if isinstance(effect.message, AppendEntriesMismatch):  # as former versions get it
                     brief = replace(effect.message, retry_term=Term(0))
-                    sent[brief] = brief
+                    sent.setdefault(brief, (brief, member.gaps))
                 if isinstance(effect.message, InstallSnapshot):
                     self._offered.add((effect.to, effect.message.term))
                     self._offered.add((effect.to, effect.message.snapshot))
@@ -296,7 +315,7 @@ class Cluster:
 
 
 def _opened(ring: Path) -> Member:
-    """A node before its first event. Raises ``NoRecords`` if a file is damaged."""
+    """A node whose first event is not read yet. Raises ``NoRecords`` if a file is damaged."""
 
     def records() -> Iterator[Beginning | Happened | Ended]:
         for _, file in files_in(ring):
@@ -311,18 +330,8 @@ def _opened(ring: Path) -> Member:
         raise NoRecords(f"{ring} has no file that begins with the state of a node")
     began = 1_000_000 * first.at_ms
     is_new = first.has_started and first.current_term == 0
-    member = Member(
-        ring,
-        first.cluster,
-        first.server,
-        found,
-        began,
-        began,
-        lost_ns=[(0, 0 if is_new else began + IN_FLIGHT_NS)],
-        is_former=first.rules < RULES,
-    )
-    member.advance()
-    return member
+    is_former = first.rules < RULES
+    return Member(ring, first.cluster, first.server, found, began, int(not is_new), is_former)
 
 
 def _place(member: Member) -> str:

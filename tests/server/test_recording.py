@@ -7,6 +7,7 @@ import time
 from collections import defaultdict
 from dataclasses import replace
 from functools import partial
+from itertools import chain, pairwise
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from impl.storage.files import DirectoryInUse
 from model_check.cli.command_line import main
 from model_check.model import AnyStep
 from model_check.pictures.timeline import timeline_of
+from model_check.replay.cluster import Cluster as Replaying
 from model_check.replay.model import CLAIMS
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart
@@ -211,21 +213,94 @@ def test_a_life_that_has_left_no_record_may_have_sent_messages(tmp_path):
     assert replay([tmp_path]).unexplained == ""
 
 
-def test_the_clock_of_who_gets_an_unrecorded_message_may_be_behind(tmp_path):
+def begun_after(beginning, events):
+    """How a file begins that follows these events."""
+    server = beginning.server
+    for happened in events:
+        server, _ = step(SERVER, server, happened.event)
+    names = ("current_term", "voted_for", "commit_index", "durable_index", "role")
+    now = {name: getattr(server, name) for name in names}
+    return replace(beginning, **now, entries=tuple(server.log.entries))
+
+
+def lives(lost, clock_s=0):
+    """Each restart begins a file. Before the last one, events are lost and the clock is set."""
+
+    def change(records):
+        first, *events, ended = records
+        starts = [i for i, happened in enumerate(events) if happened.event == Restart()]
+        files = [[begun_after(first, events[: i + 1])] for i in starts]
+        for file, (start, end) in zip(files, pairwise([*starts, len(events)]), strict=True):
+            file += events[start : end - lost * (end == starts[-1])]
+        files[-1][0] = replace(files[-1][0], at_ms=first.at_ms + 1000 * clock_s)
+        return [*chain(*files), ended]
+
+    return change
+
+
+@pytest.mark.parametrize("clock_s", [0, -3600, 10 * 365 * 86400])
+@pytest.mark.parametrize("lost", [1, 3, 8])
+def test_a_leader_may_return_from_a_crash_with_any_clock(tmp_path, lost, clock_s):
     live(tmp_path)
-    rewrite(tmp_path / "n1", lambda records: records[:8])
-    rewrite(tmp_path / "n2", lambda r: [replace(r[0], at_ms=r[0].at_ms - 3_600_000), *r[1:]])
-    assert replay([tmp_path]).unexplained == ""
+    rewrite(tmp_path / "n1", lives(lost, clock_s))
+    found = replay([tmp_path])
+    assert (found.unexplained, found.clash) == ("", None)
+
+
+@pytest.mark.parametrize("clock_s", [-3600, 3600])
+@pytest.mark.parametrize("lost", [1, 3, 8])
+def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s):
+    """Then each may have sent what no record has: the order of their steps is still found."""
+
+    def blackout(cluster):
+        lose_a_leader(cluster)
+        for server in (S1, S2, S3):
+            cluster.restart(server)
+        cluster.elect(S1, S2, S3)
+        cluster.request(S1, "after")
+        cluster.exchange(S1, S2, S3)
+
+    live(tmp_path, blackout)
+    rewrite(tmp_path / "n2", lambda r: [replace(r[0], at_ms=r[0].at_ms + 1000 * clock_s), *r[1:]])
+    for name in ("n1", "n2", "n3"):
+        rewrite(tmp_path / name, lives(lost * (name == "n2")))
+    found = replay([tmp_path])
+    assert (found.unexplained, found.clash) == ("", None)
+    servers = (taken.after for taken in Replaying([tmp_path]).steps())
+    assert next(server.server_id for server in servers if server.current_term == 3) == S1
+
+
+def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeypatch):
+    monkeypatch.setattr("model_check.replay.cluster.IN_FLIGHT_NS", 1)
+
+    def go_on(cluster):
+        lose_a_leader(cluster)
+        cluster.request(S2, "later")
+        cluster.exchange(S2, S1, S3)
+
+    def with_more(records):
+        at = next(i for i, r in enumerate(records) if i and r.last_index == records[-2].last_index)
+        forged = replace(records[at - 1], event=Receive(source=S1, message=StaleTerm(term=1)))
+        return [*records[:at], replace(forged, effects=0), *records[at:]]
+
+    live(tmp_path, go_on)
+    rewrite(tmp_path / "n1", lives(3))
+    rewrite(tmp_path / "n2", with_more)
+    assert replay([tmp_path]).unexplained.endswith("from n1: nobody has sent this message")
+
+
+def commit_by_two(cluster):
+    cluster.elect(S1, S2, S3)
+    cluster.exchange(S1, S2, S3)
+    cluster.request(S1, "a")
+    cluster.exchange(S1, S2)
 
 
 def test_a_refusal_may_arrive_without_its_term(tmp_path):
     """So it is sent to former versions, and until a peer has said which version it is."""
 
     def refuse(cluster):
-        cluster.elect(S1, S2, S3)
-        cluster.exchange(S1, S2, S3)
-        cluster.request(S1, "a")
-        cluster.exchange(S1, S2)
+        commit_by_two(cluster)
         cluster.restart(S1)
         cluster.elect(S2, S1)
         cluster.deliver(AppendEntries, S2, S3)
@@ -240,13 +315,6 @@ def test_a_refusal_may_arrive_without_its_term(tmp_path):
 
 def test_a_node_that_is_gone_is_taken_for_no_voter_of_who_lacks_an_entry(tmp_path):
     """It has acknowledged the entry in its last moments, which are not recorded."""
-
-    def commit_by_two(cluster):
-        cluster.elect(S1, S2, S3)
-        cluster.exchange(S1, S2, S3)
-        cluster.request(S1, "a")
-        cluster.exchange(S1, S2)
-
     live(tmp_path, commit_by_two)
     rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
     found = replay([tmp_path])
@@ -300,13 +368,8 @@ def test_what_a_node_stored_before_a_crash_counts_though_it_is_not_recorded(tmp_
     live(tmp_path)
     ((_, file),) = files_in(tmp_path / "n3")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
-    server = beginning.server
-    for happened in events:
-        server, _ = step(SERVER, server, happened.event)
-    assert last_index(server.log) > 3
-    names = ("current_term", "voted_for", "commit_index", "durable_index", "role")
-    now = {name: getattr(server, name) for name in names}
-    again = replace(beginning, **now, entries=tuple(server.log.entries))
+    again = begun_after(beginning, events)
+    assert len(again.entries) > 3
     file.write_bytes(b"".join(map(RECORD.frame, [beginning, *events[:4]])))
     file.with_name("00000002.events").write_bytes(RECORD.frame(again))
     found = replay([tmp_path])
@@ -319,12 +382,7 @@ def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
     ((_, file),) = files_in(tmp_path / "n1")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
     restart = max(i for i, happened in enumerate(events) if happened.event == Restart())
-    server = beginning.server
-    for happened in events[: restart + 1]:
-        server, _ = step(SERVER, server, happened.event)
-    names = ("current_term", "voted_for", "commit_index", "durable_index", "role")
-    now = {name: getattr(server, name) for name in names}
-    again = replace(beginning, **now, entries=tuple(server.log.entries))
+    again = begun_after(beginning, events[: restart + 1])
     file.write_bytes(b"".join(map(RECORD.frame, [again, *events[restart:]])))
     found = replay([tmp_path])
     assert (found.unexplained, found.clash) == ("", None)
