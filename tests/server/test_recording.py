@@ -20,7 +20,7 @@ from model_check.pictures.timeline import timeline_of
 from model_check.replay.cluster import Cluster as Replaying
 from model_check.replay.model import CLAIMS
 from model_check.replay.run import last_steps, replay
-from spec.events import Receive, Restart
+from spec.events import Receive, Restart, Send
 from spec.log import last_index
 from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot, StaleTerm
 from spec.raft import SERVER, step
@@ -248,7 +248,7 @@ def test_a_leader_may_return_from_a_crash_with_any_clock(tmp_path, lost, clock_s
 
 
 @pytest.mark.parametrize("clock_s", [-3600, 3600])
-@pytest.mark.parametrize("lost", [1, 3, 8])
+@pytest.mark.parametrize("lost", [3, 12, 15])
 def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s):
     """Then each may have sent what no record has: the order of their steps is still found."""
 
@@ -266,8 +266,11 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
         rewrite(tmp_path / name, lives(lost * (name == "n2")))
     found = replay([tmp_path])
     assert (found.unexplained, found.clash) == ("", None)
-    servers = (taken.after for taken in Replaying([tmp_path]).steps())
-    assert next(server.server_id for server in servers if server.current_term == 3) == S1
+    sent = set()
+    for taken in Replaying([tmp_path]).steps():
+        sent |= {effect.message for effect in taken.effects if isinstance(effect, Send)}
+        if isinstance(taken.event, Receive) and taken.event.source != S2:
+            assert taken.event.message in sent
 
 
 def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeypatch):
