@@ -133,16 +133,14 @@ def relies_on(message: Message, write: Persist) -> bool:
     if isinstance(write, PersistTermAndVote):
         return True
     match message:
+        case AppendEntries() | InstallSnapshot() | TimeoutNow() | StaleTerm() | ReadIndexResponse():
+            return False
         case AppendEntriesSuccess(match_index=index):
             return isinstance(write, PersistSnapshot) or write.first_index <= index
         case RequestVoteResponse(vote_granted=granted) | PreVoteResponse(vote_granted=granted):
             return granted
         case RequestVote() | PreVote() | AppendEntriesMismatch():
             return True
-        case AppendEntries() | InstallSnapshot() | TimeoutNow() | StaleTerm():
-            return False
-        case ReadIndexResponse():
-            return False
         case _:
             assert_never(message)
 

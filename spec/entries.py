@@ -25,7 +25,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
     if there are no chunks.
     """
 
-    __slots__ = ("_chunks", "_length", "_skipped", "_tail")
+    __slots__ = ("_chunks", "_in_chunks", "_length", "_skipped", "_tail")
 
     def __init__(
         self,
@@ -35,11 +35,12 @@ class Entries(Sequence[T_co], Generic[T_co]):
     ) -> None:
         """The sequence of these items, after those of some ``chunks`` from ``skipped`` on."""
         tail = tuple(items)
-        self._length = len(chunks) * CHUNK + len(tail) - skipped
         if len(tail) >= CHUNK:
             chunks += tuple(zip(*[iter(tail)] * CHUNK, strict=False))
             tail = tail[len(tail) - len(tail) % CHUNK :]
         self._chunks, self._tail, self._skipped = chunks, tail, skipped
+        self._in_chunks = len(chunks) * CHUNK - skipped
+        self._length = self._in_chunks + len(tail)
 
     def __len__(self) -> int:
         """How many items there are."""
@@ -51,26 +52,22 @@ class Entries(Sequence[T_co], Generic[T_co]):
     def __getitem__(self, at: slice) -> Entries[T_co]: ...
     def __getitem__(self, at: int | slice) -> T_co | Entries[T_co]:
         """One item, or those of a slice whose step is 1."""
-        if isinstance(at, slice):
-            start, stop, step = at.indices(self._length)
-            assert step == 1, "a log is read forwards, without gaps"
-            return self._between(start, stop)
-        place = at - self._length if at >= 0 else at
-        if -len(self._tail) <= place < 0:  # as nearly always
-            return self._tail[place]
-        position = at + self._length if at < 0 else at
-        if not 0 <= position < self._length:
-            raise IndexError(f"no item {at} of {self._length}")
-        chunk, place = divmod(self._skipped + position, CHUNK)
-        return self._chunks[chunk][place]
+        if type(at) is int and at >= self._in_chunks:  # as nearly always
+            return self._tail[at - self._in_chunks]
+        places = range(self._length)[at]
+        if isinstance(places, range):
+            assert places.step == 1, "a log is read forwards, without gaps"
+            return self._between(places.start, places.stop)
+        chunk, place = divmod(self._skipped + places, CHUNK)
+        return (self._chunks[chunk] if places < self._in_chunks else self._tail)[place]
 
     def _between(self, start: int, stop: int) -> Entries[T_co]:
         if stop - start == self._length:
             return self
         if start >= stop:
             return Entries()
-        if (in_chunks := self._length - len(self._tail)) <= start:  # as nearly always
-            return Entries(self._tail[start - in_chunks : stop - in_chunks])
+        if start >= self._in_chunks:  # as nearly always
+            return Entries(self._tail[start - self._in_chunks : stop - self._in_chunks])
         first, skipped = divmod(self._skipped + start, CHUNK)
         last, end = divmod(self._skipped + stop, CHUNK)
         tail = (self._chunks[last] if last < len(self._chunks) else self._tail)[:end]
@@ -107,7 +104,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
 
     def after(self, count: int) -> tuple[T_co, ...]:
         """The items after the first ``count``."""
-        if count + len(self._tail) == self._length:
+        if count == self._in_chunks:
             return self._tail
         return tuple(self._between(count, self._length))
 
