@@ -7,27 +7,16 @@
  * tuple of process states to another.
  */
 
-/* The state of a process after renaming. */
-static int32_t rename_one(struct tables *t, word state, word renaming)
+/* Replace each of these tuples by its least renaming. */
+API void least_tuples(struct tables *t, struct worker *x, int32_t *tuples, word count)
 {
-    return state == DOWN ? DOWN : (int32_t)t->rename_state[state * t->renamings + renaming];
-}
-
-/* Write the least renaming of each of these tuples. */
-API void least_tuples(struct tables *t, const int32_t *tuples, word count, int32_t *least)
-{
-    word n = t->processes;
-    memcpy(least, tuples, (size_t)(count * n) * sizeof *least);
-    for (; count; count--, tuples += n, least += n)
-        for (word r = 1; r < t->renamings; r++) {
-            const word *former = t->former_process + n * r;
-            word p = 0, state = 0;
-            while (p < n && (state = rename_one(t, tuples[former[p]], r)) == least[p])
-                p++;
-            if (p < n && state < least[p])
-                for (; p < n; p++)
-                    least[p] = rename_one(t, tuples[former[p]], r);
-        }
+    for (word n = t->processes; count; count--, tuples += n) {
+        for (word p = 0; p < n; p++)
+            x->states[p] = tuples[p];
+        least_states(t, x, x->states);
+        for (word p = 0, r = x->buffer[0]; p < n; p++)
+            tuples[p] = (int32_t)rename_one(t, x->states[t->former_process[n * r + p]], r);
+    }
 }
 
 /* The entry of a delivery; 0 if it does nothing, MISS if the model must be asked first. */
@@ -102,8 +91,8 @@ static word after_exchange(struct tables *t, struct exchanges *g, const int32_t 
         trial[p] = (int32_t)high(both);
         trial[q] = (int32_t)low(both);
     }
-    least_tuples(t, trial, 1, trial + n);
-    word found = (word)*place_of_row(&g->tuples, (uint32_t *)trial + n) - 1;
+    least_tuples(t, g->worker, trial, 1);
+    word found = (word)*place_of_row(&g->tuples, (uint32_t *)trial) - 1;
     g->stray |= found == MISS;
     return found;
 }

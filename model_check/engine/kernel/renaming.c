@@ -1,35 +1,44 @@
 /* Symmetry: of all renamings of a state, the least one stands for it. */
 
-/* The renamings that make the process states of a vector least: a list in `buffer`, its length. */
-static word least_states(struct tables *t, struct worker *x, const word *vector)
+/* The state of a process after renaming. DOWN stays as it is, and is the greatest. */
+static uint32_t rename_one(struct tables *t, word state, word renaming)
 {
-    word renamings = t->renamings, n = t->processes;
-    word *ties = x->buffer, *least = ties + renamings, count = 0;
-    word firsts = 0; /* a bit for each process that can be renamed to the least first one */
+    return (uint32_t)(state == DOWN ? DOWN : t->rename_state[state * t->renamings + renaming]);
+}
+
+/* Is a renaming of these process states less than `least` (-1), which it replaces then, or more? */
+static word compare_renamed(struct tables *t, const word *states, word r, word *least)
+{
+    word n = t->processes, p = 0, state = 0;
+    const word *former = t->former_process + n * r;
+    while (p < n && (state = rename_one(t, states[former[p]], r)) == least[p])
+        p++;
+    if (p == n || state > least[p])
+        return p < n;
+    for (; p < n; p++)
+        least[p] = rename_one(t, states[former[p]], r);
+    return -1;
+}
+
+/* The renamings that make these process states least: a list in `buffer`, and its length.
+
+   Only those are tried that put a process first which can have the least state there. */
+static word least_states(struct tables *t, struct worker *x, const word *states)
+{
+    word n = t->processes, *ties = x->buffer, *least = ties + t->renamings, count = 0;
+    word first = INT64_MAX;
+    for (word p = 0; p < n; p++)
+        first = min(first, states[p] == DOWN ? INT64_MAX : t->least_state[states[p]]);
+    least[0] = INT64_MAX;
     for (word p = 0; p < n; p++) {
-        least[p] = INT64_MAX;
-        word state = t->least_state[vector[p]];
-        if (state < least[0]) {
-            least[0] = state;
-            firsts = 0;
+        if (states[p] == DOWN ? first < INT64_MAX : first < t->least_state[states[p]])
+            continue;
+        for (word i = t->first_starts[p], end = t->first_starts[p + 1]; i < end; i++) {
+            word order = compare_renamed(t, states, t->by_first[i], least);
+            count = order < 0 ? 0 : count;
+            if (order <= 0)
+                ties[count++] = t->by_first[i];
         }
-        if (state == least[0])
-            firsts |= (word)1 << p;
-    }
-    for (word r = 0; r < renamings; r++) {
-        const word *former = t->former_process + n * r;
-        if (!(firsts >> former[0] & 1))
-            continue;
-        word p = 0, state = 0;
-        while (p < n && (state = t->rename_state[vector[former[p]] * renamings + r]) == least[p])
-            p++;
-        if (p < n && state > least[p])
-            continue;
-        if (p < n)
-            count = 0;
-        for (; p < n; p++)
-            least[p] = t->rename_state[vector[former[p]] * renamings + r];
-        ties[count++] = r;
     }
     return count;
 }
