@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Iterable, Iterator
+from errno import EMFILE
 
 from impl.member import Member
 from impl.node.node import FORGETFUL
@@ -96,6 +98,8 @@ def _of_disk(member: Member) -> Iterator[Problem]:
         yield Problem(kind="disk-hangs", text=text, is_ready=False)
     elif member.disk.barred:
         text = f"the next start would fail: {member.disk.barred}; see its mount, owner and mode"
+        if os.strerror(EMFILE) in text:
+            text = f"{member.disk.barred}: let the system allow this node more (ulimit -n)"
         yield Problem(kind="disk-barred", text=text)
     elif trouble := node.snapshot_trouble:
         text = f"no snapshot can be stored, so that the log only grows: {trouble}"

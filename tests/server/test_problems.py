@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
+import os
 import time
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
@@ -46,6 +48,7 @@ def problems(
     removed_by: ServerId | None = None,
     forgetful: frozenset[ServerId] = frozenset(),
     snapshot_trouble: str = "",
+    barred: str = "",
     certificate_days: float = 5,
     waits: bool = False,
     crowd: tuple[int, str, int] | None = None,
@@ -73,7 +76,7 @@ def problems(
             incoming=(),
             links={},
         ),
-        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0, barred=""),
+        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0, barred=barred),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         marks=SimpleNamespace(lost={}, missed_by=None),
         settings=SimpleNamespace(
@@ -119,6 +122,7 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
     [
         (problems(is_full=True), "disk-full", "make room", False),
         (problems(busy_s=9), "disk-hangs", "has not finished a write for 9 s", False),
+        (problems(barred=f"d/store: {os.strerror(errno.EMFILE)}"), "disk-barred", "ulimit", True),
         (problems(snapshot_trouble="d/taken.part: no room"), "no-snapshot", "d/taken.part", True),
         (problems(troubles={TWO: "refused", THREE: "refused"}), "no-quorum", "1 of 3", False),
         (
