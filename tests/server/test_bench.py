@@ -1,0 +1,55 @@
+"""``bench`` before a node that is slow to answer."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+
+import hiredis
+
+from impl.cli.bench import Load, _bench
+from impl.cli.connection import Access
+from impl.peers.address import Address
+
+
+async def interrupted(without_leader):
+    """Interrupt it during its first write; so often no leader is known. What has happened."""
+    happened, writes = [], asyncio.Event()
+
+    async def serve(reader, writer):
+        parser = hiredis.Reader()
+        while data := await reader.read(1000):
+            parser.feed(data)
+            while words := parser.gets():
+                writer.write(await answer(words))
+        writer.close()
+
+    async def answer(words):
+        if words[0] == b"RAFT":
+            happened.append("asked")
+            is_known = len(happened) > without_leader
+            return b"+%b\r\n" % str(address).encode() if is_known else b"$-1\r\n"
+        if words[0] == b"SET":
+            writes.set()
+            await asyncio.sleep(0.1)
+            happened.append("written")
+        return b"+OK\r\n"
+
+    async with await asyncio.start_server(serve, "127.0.0.1") as server:
+        address = Address(*server.sockets[0].getsockname())
+        load = Load(reads=0, keys=[b"k"], value=b"v", seconds=60, password=None)
+        task = asyncio.create_task(_bench(Access(endpoints=(address,)), load, 1, spread=False))
+        task.add_done_callback(lambda _: writes.set())
+        await writes.wait()
+        task.cancel()
+        with suppress(asyncio.CancelledError):
+            await task
+        return [*happened, "ended"]
+
+
+def test_no_write_is_under_way_when_the_keys_are_removed():
+    assert asyncio.run(interrupted(without_leader=0)) == ["asked", "written", "ended"]
+
+
+def test_it_waits_for_the_end_of_an_election():
+    assert asyncio.run(interrupted(without_leader=2))[:3] == ["asked"] * 3
