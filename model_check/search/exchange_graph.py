@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import cached_property
 from typing import Any
 
 import numpy as np
@@ -94,12 +95,21 @@ class ExchangeGraph:
             best[order] = np.maximum.reduceat(best[targets], starts[:-1])
         return best
 
-    def spread(self, best: Words) -> None:
-        """Let each tuple have the best mark of all that exchanges lead to, however many."""
+    def spread(self, best: Words, number: int) -> None:
+        """Give the mark of a tuple to all that lead there and have a lower one. Expand no more."""
+        sources, starts = self._backwards
+        raised = [number]
+        while raised:
+            target = raised.pop()
+            before = sources[starts[target] : starts[target + 1]]
+            lower = before[best[before] < best[target]]
+            best[lower] = best[target]
+            raised += lower.tolist()
+
+    @cached_property
+    def _backwards(self) -> tuple[Words, Words]:
+        """The sources of all edges, by their targets; and where those of each target begin."""
         order, starts, targets = self._edges()
-        while True:
-            better = np.maximum.reduceat(best[targets], starts[:-1])
-            better = np.maximum(better, best[order])
-            if np.array_equal(better, best[order]):
-                return
-            best[order] = better
+        by_target = np.argsort(targets)
+        begins = np.searchsorted(targets[by_target], np.arange(self._size + 1))
+        return np.repeat(order, np.diff(starts))[by_target], begins
