@@ -39,6 +39,9 @@ class Content:
         return isinstance(other, Content) and same(self.value, other.value)
 
 
+_EXACT = PLAIN | {Content}
+
+
 def same(one: Any, other: Any) -> bool:
     """Are two values equal, and all that is in them of the same types?
 
@@ -133,7 +136,7 @@ def _are_tuples_same(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
 
 def _are_sets_same(one: frozenset[Any], other: frozenset[Any]) -> bool:
     return one == other and (
-        {*map(type, one), *map(type, other)} <= PLAIN or _are_others_same(one, other)
+        {*map(type, one), *map(type, other)} <= _EXACT or _are_others_same(one, other)
     )
 
 

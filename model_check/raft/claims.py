@@ -30,7 +30,7 @@ from spec.claims import Claim, Step
 from spec.clients import Client, ClientFact
 from spec.cluster import Committed, Fact, remembers
 from spec.disk import ServerOnDisk, WriteCompletes, recovered
-from spec.events import Effects, Event, Restart
+from spec.events import Restart
 from spec.invariants import DURABLY, PROPERTIES, WITNESSES
 from spec.records import maker
 from spec.state import Log, Server
@@ -157,8 +157,7 @@ def quantifiers(claim: Claim, *, plain: bool = True) -> tuple[Quantifier, ...]:
 def predicate_of(claim: Claim, *, plain: bool) -> Predicate:
     """A claim's predicate, which applies only to the processes of which it speaks."""
     if _speaks_of_steps(claim):
-        kind = _kinds(claim)[0]
-        return of_steps_of_servers(claim.predicate) if plain else of_steps(claim.predicate, kind)
+        return of_steps(claim.predicate, _kinds(claim)[0])
     if plain and Log not in _kinds(claim):
         return claim.predicate
     return _of_values(claim.predicate, [VIEWS.get(kind) for kind in _kinds(claim)])
@@ -170,42 +169,35 @@ _made: list[Any] = [(), []]
 """The steps that were judged last, and a ``Step`` of each: all claims are judged of the same."""
 
 
-def of_steps_of_servers(predicate: Predicate) -> Predicate:
-    """The predicate for steps of a system in which all processes are servers."""
+def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
+    """The predicate for steps of one kind alone: ``Step``, or those of processes of this type."""
+    if kind is not Step:
+        return lambda *step: predicate(*step) if isinstance(step[0], kind) else None
 
-    def apply(before: Server, event: Event, after: Server, effects: Effects) -> bool | None:
-        return predicate(make_step(before, event, after, effects))
+    def apply(*step: Any) -> bool | None:
+        made = _of_a_server(step)
+        return None if made is None else predicate(made)
 
     def at_once(steps: Sequence[Any]) -> list[bool | None]:
         last, made = _made
         if last is not steps:
-            _, made = _made[:] = steps, [*itertools.starmap(make_step, steps)]
-        return [*map(predicate, made)]
+            _, made = _made[:] = steps, [*map(_of_a_server, steps)]
+        return [None if step is None else predicate(step) for step in made]
 
     vars(apply)["at_once"] = at_once
     return apply
 
 
-def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
-    """The predicate for steps of one kind alone: ``Step``, or those of processes of this type.
-
-    A server that has crashed is seen to start again from what the crash has left of its disk.
-    """
-
-    def apply(*step: Any) -> bool | None:
-        if kind is not Step:
-            return predicate(*step) if isinstance(step[0], kind) else None
-        match step:
-            case ServerOnDisk(server=before), event, ServerOnDisk() as after, effects:
-                if isinstance(event, Restart):
-                    before = recovered(before, after.disk.image)
-                return predicate(make_step(before, event, after.server, effects))
-            case Server(), _, _, _:
-                return predicate(make_step(*step))
-            case _:
-                return None
-
-    return apply
+def _of_a_server(step: Sequence[Any]) -> Any:
+    """A ``Step``, if it is one. After a crash it begins with what that has left of the disk."""
+    if isinstance(step[0], Server):
+        return make_step(*step)
+    if not isinstance(step[0], ServerOnDisk):
+        return None
+    before, event, after, effects = step[0].server, *step[1:]
+    if isinstance(event, Restart):
+        before = recovered(before, after.disk.image)
+    return make_step(before, event, after.server, effects)
 
 
 def _of_values(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:

@@ -149,6 +149,8 @@ class ServersOnDisks(Part[ServerOnDisk]):
 
 def in_any_order(state: ServerOnDisk) -> ServerOnDisk:
     """The same for all orders and numbers in which equal messages wait for a write."""
+    if all(len(batch.waiting) < 2 for batch in state.disk.pending):
+        return state
     batches = [
         replace(batch, waiting=tuple(sorted(set(batch.waiting), key=repr)))
         for batch in state.disk.pending
