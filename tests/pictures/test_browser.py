@@ -115,7 +115,8 @@ def test_a_crashed_leader_stays_down_in_the_address_while_chance_goes_on(browser
     cut = browser.find_elements(By.CSS_SELECTOR, "#links [aria-pressed=true]")
     assert [link.text for link in cut] == ["S1-S2"]
     wait_for(browser, "#play", "Let chance go on")
-    browser.execute_script("Run.speed = 50")
+    # Real chance may take long to elect anybody.
+    browser.execute_script("Run.speed = 50; Math.random = () => 0")
     browser.find_element(By.ID, "play").click()
     WebDriverWait(browser, 60).until(
         lambda _: re.search("S[23]: leader, term [2-9]", text_of(browser, "#processes"))
