@@ -1,0 +1,277 @@
+"""Cluster identity: how a cluster is bootstrapped, and which server a data directory is.
+
+Raft assumes that a server never loses its stable storage (§5.1). To keep that true, a server *is*
+a data directory. Operators name a node by its *member number*; each new directory generates an
+*incarnation* of that number. The directories that bootstrap a cluster are its *founders*, and only
+they take their member number as server ID. Every other directory is a new server, whose ID is its
+incarnation. So a lost disk is a server that has crashed for good, which Raft tolerates, and
+``spec.replacement`` replaces it by an ordinary membership change (§6).
+
+The set of founders is the *cluster ID*. Nodes exchange an ``Introduction`` before any message, and
+exchange messages only within one cluster. While its log is empty a node may still change its
+identity: it keeps its term and its vote, so it forgets nothing. Its first entry binds it.
+
+A cluster that was created by an earlier release, or restored from a snapshot, has no ID at first.
+Its servers use their member numbers, and it gets an ID when all of them have an incarnation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Set
+from dataclasses import dataclass
+
+from spec.log import last_index
+from spec.membership import peers
+from spec.quorum import is_majority, members
+from spec.raft import recover
+from spec.records import replace
+from spec.state import Configuration, Leader, Server, ServerId
+
+# --- Incarnations -------------------------------------------------------------------------------
+
+MEMBER_BITS, NONCE_BITS = 32, 30
+_INCARNATION = 1 << (MEMBER_BITS + NONCE_BITS)
+"""The bit that distinguishes an incarnation from a member number; both fit into 63 bits."""
+
+ClusterId = frozenset[ServerId]
+"""The incarnations of the founders."""
+
+
+def incarnation_of(member: ServerId, nonce: int) -> ServerId:
+    """Return the incarnation of a new directory (§5.1); ``nonce`` is ``NONCE_BITS`` random bits.
+
+    A member number that is too large has no incarnations, like a node of an earlier release.
+    """
+    if member >> MEMBER_BITS:
+        return member
+    return ServerId(_INCARNATION | nonce << MEMBER_BITS | member)
+
+
+def is_incarnation(server_id: ServerId) -> bool:
+    """Return whether this is an incarnation rather than a bare member number (§5.1)."""
+    return server_id >= _INCARNATION
+
+
+def member_of(server_id: ServerId) -> ServerId:
+    """Return the member number of a server ID or an incarnation (§6)."""
+    return ServerId(server_id % (1 << MEMBER_BITS)) if is_incarnation(server_id) else server_id
+
+
+def member_numbers(server_ids: Collection[ServerId]) -> frozenset[ServerId]:
+    """Return the member numbers of these servers (§6)."""
+    return frozenset(map(member_of, server_ids))
+
+
+# --- What a node stores, and what it tells its peers --------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Identity:
+    """Who a data directory is. A change is durable before the node acts on it or announces it."""
+
+    incarnation: ServerId
+    server_id: ServerId | None = None
+    """Its ID in Raft; ``None`` while it belongs to no cluster."""
+    cluster: ClusterId | None = None
+    has_seen_cluster: bool = False
+    """Has it heard of an existing cluster while its log was empty? Then it never bootstraps."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Introduction:
+    """What a node tells each peer before any message, and again whenever it changes."""
+
+    identity: Identity
+    has_entries: bool
+    is_member: bool = False
+    """Has it become a member, according to its own log?"""
+    initial_members: frozenset[ServerId] = frozenset()
+    """The members with which it would bootstrap a cluster; empty if it must not."""
+
+
+def introduce(identity: Identity, server: Server, *, may_bootstrap: bool) -> Introduction:
+    """Return the introduction of a node (§5.1). ``may_bootstrap`` is the operator's setting."""
+    has_entries = last_index(server.log) > 0
+    is_candidate = may_bootstrap and not has_entries and not identity.has_seen_cluster
+    return Introduction(
+        identity=identity,
+        has_entries=has_entries,
+        is_member=identity.server_id in server.configuration.old,
+        initial_members=server.first_configuration.old if is_candidate else frozenset(),
+    )
+
+
+def hears(own: Identity, peer: Identity) -> bool:
+    """Return whether two nodes exchange Raft messages: only servers of one cluster do (§5.1)."""
+    return own.server_id is not None and peer.server_id is not None and own.cluster == peer.cluster
+
+
+def is_foreign(own: Introduction, peer: Introduction) -> bool:
+    """Return whether two nodes are bound to different clusters for good (§5.1)."""
+    one, other = own.identity, peer.identity
+    is_founder = one.incarnation in (other.cluster or ()) and one.cluster is None
+    has_founder = other.incarnation in (one.cluster or ()) and other.cluster is None
+    are_bound = own.has_entries and peer.has_entries
+    return are_bound and one.cluster != other.cluster and not (is_founder or has_founder)
+
+
+def may_campaign(identity: Identity, server: Server) -> bool:
+    """Return whether a server may start an election (§5.2).
+
+    Without a cluster ID, empty servers that elected each other would mix with the existing ones.
+    """
+    is_newcomer = identity.has_seen_cluster and last_index(server.log) == 0
+    return identity.cluster is not None or not is_newcomer
+
+
+def as_identified(identity: Identity, server: Server, initial: Configuration) -> Server:
+    """Return the server, restarted under this identity with all its persistent state (§5.5).
+
+    ``initial`` is the configuration with which the directory was created. A new server ignores it,
+    and learns the members from the log.
+    """
+    server_id = identity.server_id or member_of(identity.incarnation)
+    return recover(
+        server_id=server_id,
+        configuration=Configuration(old=frozenset()) if is_incarnation(server_id) else initial,
+        current_term=server.current_term,
+        voted_for=server.voted_for,
+        log=server.log,
+    )
+
+
+# --- Choosing an identity -----------------------------------------------------------------------
+
+
+def next_identity(
+    own: Introduction,
+    others: Collection[Introduction],
+    *,
+    has_waited: bool,
+    had_data: bool = False,
+) -> Identity:
+    """Return the identity that a node takes, given the peers that it is connected to (§5.1).
+
+    ``has_waited`` says that the node has run long enough for the members of an existing cluster to
+    connect to it. ``had_data`` says that a peer has met another directory of this member.
+    """
+    if own.has_entries:
+        return _accept_cluster_id(own.identity, others)
+    existing = [p for p in others if p.identity.cluster is not None and _knows_a_cluster(p)]
+    if existing:
+        return _join(own.identity, existing)
+    without_id = [p for p in others if p.identity.cluster is None and _runs_without_id(p)]
+    if without_id or not is_incarnation(own.identity.incarnation):
+        return _join_without_id(own, without_id, had_data=had_data)
+    if has_waited and own.initial_members:
+        return _bootstrap(own, others)
+    return own.identity
+
+
+def _knows_a_cluster(node: Introduction) -> bool:
+    return node.has_entries or node.identity.has_seen_cluster
+
+
+def _in_cluster(identity: Identity, cluster: ClusterId) -> Identity:
+    """Return the identity in this cluster: a founder keeps its number, any other is new."""
+    is_founder = identity.incarnation in cluster
+    server_id = member_of(identity.incarnation) if is_founder else identity.incarnation
+    return replace(identity, server_id=server_id, cluster=cluster)
+
+
+def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
+    """Join an existing cluster; of several, the one of which most peers have entries."""
+
+    def support(cluster: ClusterId) -> tuple[int, bool, list[ServerId]]:
+        count = sum(p.has_entries and p.identity.cluster == cluster for p in existing)
+        return count, cluster == identity.cluster, sorted(cluster)
+
+    clusters = [p.identity.cluster for p in existing if p.identity.cluster is not None]
+    if identity.has_seen_cluster and identity.cluster is not None:
+        clusters.append(identity.cluster)
+    return replace(_in_cluster(identity, max(clusters, key=support)), has_seen_cluster=True)
+
+
+def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:
+    """Found a cluster with a majority of the initial members, all of them empty.
+
+    Nodes that see the same peers derive the same ID. Nodes that see different ones may propose
+    different IDs, of which one at most gets a majority; if none does, they agree as soon as all
+    initial members are connected.
+    """
+    identity, initial = own.identity, own.initial_members
+    candidates = [p for p in others if p.initial_members]
+    if any(p.initial_members != initial for p in candidates):
+        return identity  # each side could be a majority of its own list
+    founders = frozenset(p.identity.incarnation for p in (own, *candidates))
+    if member_numbers(founders) == initial:
+        return _in_cluster(identity, founders)
+    if identity.cluster is not None:
+        return identity
+    proposed = [p.identity.cluster for p in others if p.identity.cluster is not None]
+    if inviting := [cluster for cluster in proposed if identity.incarnation in cluster]:
+        return _in_cluster(identity, min(inviting, key=sorted))
+    if not proposed and is_majority(member_numbers(founders), initial):
+        return _in_cluster(identity, founders)
+    return identity
+
+
+# --- Clusters without an ID ---------------------------------------------------------------------
+
+
+def _runs_without_id(node: Introduction) -> bool:
+    return node.identity.server_id is not None or node.identity.has_seen_cluster
+
+
+def _join_without_id(
+    own: Introduction, others: Collection[Introduction], *, had_data: bool
+) -> Identity:
+    """Take the bare member number, which earlier releases need, unless it was used before.
+
+    A node that has lost data stays outside until the cluster has an ID.
+    """
+    identity = own.identity
+    is_waiting = identity.has_seen_cluster and identity.server_id is None
+    if is_waiting or (identity.has_seen_cluster and identity.cluster is not None):
+        return identity
+    if had_data:
+        return Identity(incarnation=identity.incarnation, has_seen_cluster=True)
+    has_seen_cluster = identity.has_seen_cluster or any(map(_knows_a_cluster, others))
+    if not (has_seen_cluster or own.initial_members):
+        return identity
+    return Identity(
+        incarnation=identity.incarnation,
+        server_id=member_of(identity.incarnation),
+        has_seen_cluster=has_seen_cluster,
+    )
+
+
+def propose_cluster_id(
+    identity: Identity, server: Server, others: Collection[Introduction]
+) -> Identity:
+    """Let the leader of a cluster without an ID create one, once all members support it (§6).
+
+    The founders are the directories that take part at this moment.
+    """
+    is_stable = server.configuration.new is None and (
+        server.configuration_index <= server.commit_index
+    )
+    if identity.cluster is not None or not isinstance(server.role, Leader) or not is_stable:
+        return identity
+    wanted: Set[ServerId] = {server.server_id, *peers(server)}
+    nodes = [identity, *(p.identity for p in others if member_of(p.identity.incarnation) in wanted)]
+    present = member_numbers([node.incarnation for node in nodes])
+    are_ready = all(is_incarnation(node.incarnation) and node.cluster is None for node in nodes)
+    if not (are_ready and present.issuperset(members(server.configuration))):
+        return identity
+    return _in_cluster(identity, frozenset(n.incarnation for n in nodes if n.server_id is not None))
+
+
+def _accept_cluster_id(identity: Identity, others: Collection[Introduction]) -> Identity:
+    """Keep the identity of a node with entries, but accept a first ID that names it as founder."""
+    for peer in others:
+        cluster = peer.identity.cluster
+        is_founder = cluster is not None and identity.incarnation in cluster
+        if identity.cluster is None and is_founder and peer.has_entries:
+            return replace(identity, cluster=cluster)
+    return identity
