@@ -5,13 +5,16 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Iterable, Iterator
-from errno import EMFILE
+from errno import EFBIG, EMFILE, ENOSPC
 
 from impl.member import Member
-from impl.node.node import FORGETFUL
+from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, show_cluster
+from impl.membership.compat import introduction_in
 from impl.peers.health import Problem
 from impl.peers.transport import ONE_WAY
-from spec.quorum import is_member
+from spec.fencing import Cause
+from spec.replacement import is_voter
+from spec.state import ServerId
 
 log = logging.getLogger(__name__)
 
@@ -46,19 +49,84 @@ def _name(problem: Problem) -> str:
 
 
 def of_data(member: Member) -> Iterator[Problem]:
-    """What keeps it from storing, and who lacks what was stored."""
-    node, marks = member.node, member.marks
+    """Yield what keeps the node from storing, who has lost data, and who is of no cluster."""
     yield from _of_disk(member)
-    forgetful = {i for i in node.forgetful if is_member(node.server.configuration, i)}
-    for peer in sorted({*forgetful, *marks.lost}):
-        if not (peer in marks.lost and marks.lost[peer].is_empty):  # that one returns by itself
-            yield Problem(kind="lost-data", text=FORGETFUL.format(peer))
+    for peer, why in sorted(member.admission.exclusions.items()):
+        if text := _loss_of_peer(member, peer, why):
+            yield Problem(kind="lost-data", text=text)
     if text := _own_loss(member):
         yield Problem(kind="lost-data", text=text, is_ready=False)
+    elif text := _why_no_cluster(member):
+        yield Problem(kind="no-cluster", text=text, is_ready=False)
+    yield from _strangers(member)
+
+
+def _loss_of_peer(member: Member, peer: ServerId, why: str) -> str:
+    if why not in (LOST, REPLACED):
+        return ""
+    offer = member.peers.offers().get(peer)
+    fence = offer and offer.evidence and offer.evidence.fence
+    if fence and fence.cause is Cause.CONTRADICTED:
+        return f"n{peer} has acknowledged writes that the cluster has lost: see its status"
+    if why == LOST and not member.admission.introductions[peer].has_entries and not fence:
+        return f"n{peer} has lost its data, and can rejoin when all members run this version"
+    return (
+        f"n{peer} has lost entries that it had acknowledged: is its directory an older copy? stop "
+        "it, and start it again with an empty one"
+    )
+
+
+def _why_no_cluster(member: Member) -> str:
+    """Return why an empty node stays outside of any cluster, once it had time to join one."""
+    admission, where = member.admission, member.settings.data_dir
+    own, others = admission.introduction, admission.introductions
+    if own.has_entries or not admission.has_waited or member.node.leader_id is not None:
+        return ""
+    differing = [
+        m
+        for m, p in sorted(others.items())
+        if p.initial_members not in (set(), own.initial_members)
+    ]
+    if own.initial_members and differing:
+        return f"n{differing[0]} was started with other --members: give all first members the same"
+    if any(peer.has_entries for peer in others.values()) or member.settings.join:
+        return ""
+    if own.identity.has_seen_cluster:
+        return (
+            f"{where} is empty, and no member of its cluster that has data is connected: "
+            "start one; for a new cluster, stop all nodes and remove their directories"
+        )
+    if not member.settings.bootstrap:
+        return (
+            f"{where} is empty, and no member of an existing cluster is connected: start one; for "
+            "a new cluster, start the first members once with --bootstrap true"
+        )
+    return ""
+
+
+def _strangers(member: Member) -> Iterator[Problem]:
+    """Yield the nodes that were refused, whichever side has opened the connection."""
+    admission, peers = member.admission, member.peers
+    met = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
+    met += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
+    own, found = show_cluster(admission.identity.cluster) or "without an ID", {}
+    for peer, offer, address in met:
+        if offer is None:
+            continue
+        if admission.identity.cluster is not None and offer.introduction is None:
+            found[peer] = f"n{peer} at {address} {OUTDATED}, and is refused: upgrade it"
+        elif admission.is_foreign(peer, offer):
+            other = show_cluster(introduction_in(peer, offer).identity.cluster) or "without an ID"
+            found[peer] = (
+                f"n{peer} at {address} {FOREIGN} ({other}, not {own}), and is refused: check its "
+                "address; if both clusters are meant to be one, save a snapshot of each first"
+            )
+    for peer in sorted(found):
+        yield Problem(kind="foreign-cluster", text=found[peer])
 
 
 def _own_loss(member: Member) -> str:
-    where, peer = member.settings.data_dir, member.marks.missed_by
+    where, admission, fence = member.settings.data_dir, member.admission, member.node.fence
     if member.storage.gone is not None and member.disk.barred:
         cause = f"was touched, and cannot be opened again ({member.disk.barred})"
         return f"{member.storage.gone} {cause}, so this node writes nothing: mend its disk"
@@ -67,21 +135,35 @@ def _own_loss(member: Member) -> str:
             f"{member.storage.gone} was removed or changed, so this node writes nothing: put it "
             "back, or save a snapshot and start the node again with an empty directory"
         )
-    if member.node.contradicted_by is not None:
+    if fence is not None and fence.cause is Cause.CONTRADICTED:
         return (
-            f"n{member.node.contradicted_by} leads without acknowledged writes that {where} has, "
-            "so a member has lost data: stop this node, and keep them by snapshot save --data-dir"
+            f"n{fence.witness} leads without acknowledged writes that {where} has, so a member has "
+            "lost data: stop this node, and keep them by snapshot save --data-dir"
         )
-    if peer is None:
+    replaced_at = [
+        peer for peer, offer in sorted(member.peers.offers().items()) if offer.is_replaced
+    ]
+    peer = fence.witness if fence is not None else next(iter(replaced_at), None)
+    if peer is not None:
+        return (
+            f"{where} lacks data that this node had, as n{peer} knows: it is an older copy; stop "
+            "the node, and start it with the right directory or with an empty one"
+        )
+    if admission.introduction.has_entries and is_voter(member.node.server):
         return ""
-    if member.marks.is_empty:
-        return (
-            f"{where} has no data, but n{peer} knows that this node had some: if it is the right "
-            "directory, the leader lets the node begin anew; that needs a quorum of the others"
-        )
+    is_removed = member.node.removed_by is not None
+    if (
+        (peer := admission.predecessor_witness()) is None
+        or is_removed
+        or admission.introduction.is_member
+    ):
+        return ""
+    needs = (
+        "a quorum of the others" if admission.identity.cluster else "this version on all members"
+    )
     return (
-        f"{where} lacks data that this node had, as n{peer} knows: it is an older copy, or has "
-        "begun anew; stop the node, and start it with the right directory or with an empty one"
+        f"{where} has no data, but n{peer} knows that this node had some: if it is the right "
+        f"directory, the node catches up and becomes a member again; that needs {needs}"
     )
 
 
@@ -89,7 +171,11 @@ def _of_disk(member: Member) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
-    if member.disk.refusal:
+    if member.admission.storage_error and not member.disk.refusal:
+        text = f"the disk of {where} takes no write ({member.admission.storage_error}): check it"
+        is_full = os.strerror(ENOSPC) in text or os.strerror(EFBIG) in text
+        yield Problem(kind="disk-full" if is_full else "disk-barred", text=text, is_ready=False)
+    elif member.disk.refusal:
         text = f"the disk of {where} is full: make room, or let another node take its place"
         yield Problem(kind="disk-full", text=text, is_ready=False)
     elif node.disk_busy_s > max(DISK_HANGS_S, 2 * member.disk.usual_s):

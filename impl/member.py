@@ -14,26 +14,28 @@ from functools import partial
 from impl.admin import tls
 from impl.admin.settings import Settings
 from impl.machine import StateMachine
+from impl.membership.admission import Admission
+from impl.membership.reconciler import Reconciler
+from impl.membership.records import Records
 from impl.node.clock import LoopClock, Timing
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
-from impl.peers.address import ConfigError
+from impl.peers.address import Address, ConfigError
 from impl.peers.book import NOTHING, Book, WithAddresses, load, save
-from impl.peers.marks import Marks
 from impl.peers.transport import PeerLimits, Peers, Security
 from impl.recording import Recorder
-from impl.returning import Returning
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
-from spec.log import base_index
+from spec.identity import as_identified
+from spec.log import base_index, last_index
 from spec.quorum import members
 from spec.raft import SERVER
 from spec.state import Configuration, ServerId
 
 TEND_S = 0.25
-"""How often a member looks after its files, its marks, and members that return."""
+"""How often a member looks after its files, its evidence, and the configuration."""
 
 
 class Member:
@@ -58,10 +60,12 @@ class Member:
         check_first_members(settings, stored)
         self.settings, self.storage = settings, storage
         self._book = machine if isinstance(machine, WithAddresses) else None
-        self._book_at_start = load(settings.data_dir) if self._book else {}
         self._committed, self._saves_from = probes.committed, 0.0
         self.files = SnapshotThread(storage)
-        others = dict(settings.members) | {i: p.peers for i, p in self._book_at_start.items()}
+        self._has_moved = False
+        others = dict(settings.members) | self._usable(
+            load(settings.data_dir) if self._book else {}
+        )
         others.pop(settings.member, None)
         self.peers = Peers(
             cluster=settings.cluster,
@@ -71,15 +75,27 @@ class Member:
             limits=PeerLimits(),
             security=peer_security(settings, contexts),
             given=dict(settings.members),
+            run=clock.random.getrandbits(60),
+        )
+        server = stored.recovered(settings.member)
+        records = Records(
+            storage,
+            self.files,
+            settings.member,
+            clock.random,
+            has_entries=last_index(server.log) > 0,
+        )
+        self.admission = Admission(
+            self.peers, records, stored.configuration, may_bootstrap=settings.bootstrap
         )
         self._recorder = recorder_of(settings)
         self.disk = DiskThread(storage, clock.now, on_failure, synced)
         self.node = Node(
-            server=stored.recovered(settings.member),
+            server=as_identified(records.identity, server, stored.configuration),
             options=SERVER,
             machine=machine,
             disk=self.disk,
-            network=self.peers,
+            network=self.admission,
             clock=clock,
             random=clock.random,
             timing=Timing(
@@ -90,33 +106,25 @@ class Member:
             limits=limits_of(settings),
             files=self.files,
             observe=observe or self._recorder,
-            probes=replace(probes, committed=self._on_committed),
+            probes=replace(
+                probes, committed=self._on_committed, compacts=self.admission.note_history
+            ),
             on_failure=on_failure,
         )
-        self.marks = self.peers.marks = Marks(
-            storage,
-            self.files,
-            lambda: self.node.server,
-            clock.random,
-            self._has_served,
-            self._was_member,
-        )
-        self.node.committed_before = self.marks.committed
-        self.returning = Returning(self.node, self.peers, self._book, dict(settings.members))
+        self.admission.attach(self.node)
+        self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
         self._saving = 0
         """How many times the book waits to be written."""
         self._tasks: list[asyncio.Task[None]] = []
         self._on_failure = on_failure
         if self._book is not None:
             self._book.learned = self._learn
-        self.peers.deliver = self.node.receive
-        self.peers.on_connected = self.node.connected
-        self.peers.on_disconnected = self.node.disconnected
 
     async def start(self) -> None:
         """Connect to the other members, and take part."""
         await self.peers.start()
         self.node.start()
+        self.admission.start()
         self.keep_doing(self._tend())
 
     def keep_doing(self, work: Coroutine[None, None, None]) -> None:
@@ -131,10 +139,23 @@ class Member:
 
     def _learn(self, book: Book) -> None:
         """Connect to every member at the address in the book, now and after the next start."""
-        for member, place in book.items():
-            if member != self.settings.member and self.peers.addresses.get(member) != place.peers:
-                self.peers.add(member, place.peers)
+        for member, address in self._usable(book).items():
+            if member != self.settings.member and self.peers.addresses.get(member) != address:
+                self.peers.add(member, address)
         self._save(book)
+
+    def _usable(self, book: Book) -> dict[ServerId, Address]:
+        """Return the addresses in the book that take precedence over those in the settings.
+
+        A node that is not where the book says has moved, or is a copy whose book leads to the
+        original cluster. It trusts its settings for all the members that they list.
+        """
+        given, own = dict(self.settings.members), book.get(self.settings.member)
+        self._has_moved |= own is not None and own.peers != given.get(
+            self.settings.member, own.peers
+        )
+        trusts_settings = self._has_moved or own is None
+        return {m: p.peers for m, p in book.items() if not (trusts_settings and m in given)}
 
     def _save(self, book: Book) -> None:
         def done(is_written: bool) -> None:
@@ -143,27 +164,18 @@ class Member:
         self._saving += 1
         self.files.keep(partial(save, self.settings.data_dir, dict(book)), done)
 
-    def _has_served(self, peer: ServerId) -> bool:
-        """Has the peer told its address through the log, so that it has stored something?"""
-        books = self._book_at_start, self._book.book if self._book else {}
-        return any(peer in book and book[peer].clients is not None for book in books)
-
-    def _was_member(self, peer: ServerId) -> bool:
-        return peer in (self._book.book if self._book else dict(self.settings.members))
-
     def _on_committed(self, took_s: float) -> None:
         """A write that follows a pause may be the last one before a crash."""
         self._committed(took_s)
         if (now := self.node.clock.now()) >= self._saves_from:
             self._saves_from = now + TEND_S
-            self.marks.save()
+            self.admission.save()
 
     async def _tend(self) -> None:
         while True:
             await asyncio.sleep(TEND_S)
-            self.peers.offer_anew()
-            self.marks.save()
-            self.returning.tend()
+            self.admission.tick()
+            self.reconciler.tick()
             self.disk.look()
             if self._book and self._book.book and not (self._saving or self.storage.gone):
                 self._save(self._book.book)
@@ -188,7 +200,7 @@ class Member:
         await self.peers.close()
         await self.files.close()
         self.disk.close()
-        self.marks.close()
+        self.admission.close()
         if self._recorder is not None:
             self._recorder.close()
         self.storage.close()

@@ -62,6 +62,11 @@ def member_numbers(server_ids: Collection[ServerId]) -> frozenset[ServerId]:
     return frozenset(map(member_of, server_ids))
 
 
+def numbers_in(configuration: Configuration) -> tuple[ServerId, ...]:
+    """Return the members of a configuration as operators name them, ascending (§6)."""
+    return tuple(sorted(member_numbers(members(configuration))))
+
+
 # --- What a node stores, and what it tells its peers --------------------------------------------
 
 
@@ -113,6 +118,12 @@ def is_foreign(own: Introduction, peer: Introduction) -> bool:
     has_founder = other.incarnation in (one.cluster or ()) and other.cluster is None
     are_bound = own.has_entries and peer.has_entries
     return are_bound and one.cluster != other.cluster and not (is_founder or has_founder)
+
+
+def exchanges_messages(own: Introduction, peer: Introduction) -> bool:
+    """Return ``hears``, which also holds while one of two founders is storing a first ID (§5.1)."""
+    are_bound = own.has_entries and peer.has_entries and peer.identity.server_id is not None
+    return not is_foreign(own, peer) if are_bound else hears(own.identity, peer.identity)
 
 
 def may_campaign(identity: Identity, server: Server) -> bool:
@@ -182,14 +193,14 @@ def _in_cluster(identity: Identity, cluster: ClusterId) -> Identity:
 def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
     """Join an existing cluster; of several, the one of which most peers have entries."""
 
-    def support(cluster: ClusterId) -> tuple[int, bool, list[ServerId]]:
+    def _support(cluster: ClusterId) -> tuple[int, bool, list[ServerId]]:
         count = sum(p.has_entries and p.identity.cluster == cluster for p in existing)
         return count, cluster == identity.cluster, sorted(cluster)
 
     clusters = [p.identity.cluster for p in existing if p.identity.cluster is not None]
     if identity.has_seen_cluster and identity.cluster is not None:
         clusters.append(identity.cluster)
-    return replace(_in_cluster(identity, max(clusters, key=support)), has_seen_cluster=True)
+    return replace(_in_cluster(identity, max(clusters, key=_support)), has_seen_cluster=True)
 
 
 def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:

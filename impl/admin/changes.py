@@ -14,15 +14,12 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from impl.node.node import FORGETFUL, Node
+from impl.member import Member
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.peers.address import Address, ConfigError, parse_member, parse_members
 from impl.peers.book import Place, WithAddresses, note
-from impl.peers.transport import Link, Peers
-from impl.returning import Returning
-from spec.events import ChangeLearners
-from spec.membership import Return, next_to_return
-from spec.quorum import is_quorum, members
+from spec.identity import member_numbers, member_of
+from spec.quorum import is_quorum
 from spec.records import replace
 from spec.state import Configuration, Leader, ServerId
 
@@ -46,7 +43,8 @@ class Refusal(Exception):
 class _Change:
     """A change of the membership that was asked for."""
 
-    after: frozenset[ServerId]
+    staying: frozenset[ServerId]
+    """Server IDs; all others here are member numbers."""
     new: Mapping[ServerId, Address]
     away: Mapping[ServerId, Address] = field(default_factory=dict)
     """Those that were to return, and are not wanted any more."""
@@ -56,13 +54,12 @@ class _Change:
 class MembershipChanges:
     """Carries out changes of the membership at one node."""
 
-    node: Node
-    network: Peers
+    member: Member
     machine: WithAddresses
-    own: Place
-    returning: Returning
+    own: Callable[[], Place]
 
     def __post_init__(self) -> None:
+        self.node, self.network = self.member.node, self.member.peers
         self._busy = False
 
     async def ask(self, what: str, words: list[str]) -> dict[str, Any]:
@@ -83,7 +80,7 @@ class MembershipChanges:
             case "REPLACE", [number, place]:
                 removed = self._removing(current, parse_member(number))
                 added = self._adding(current, _one(place))
-                change = _Change(removed.after | frozenset(added.new), added.new, removed.away)
+                change = _Change(removed.staying, added.new, removed.away)
             case _:
                 raise Refusal("ERR", f"MEMBER {what} is not known or has the wrong arguments")
         return await self._change(current, change, dry_run)
@@ -98,29 +95,23 @@ class MembershipChanges:
 
     def leader_address(self) -> bytes | None:
         """Where clients reach the leader, as far as it is known."""
-        leader = self.node.leader_id
-        if leader == self.node.server.server_id:
-            place: Place | None = self.own
+        leader = self.node.leader
+        if leader == self.member.settings.member:
+            place: Place | None = self.own()
         else:
             place = self.machine.book.get(leader) if leader is not None else None
         return str(place.clients).encode() if place and place.clients else None
-
-    def teach(self) -> None:
-        """If this node leads, let it send the log to the learners in the book."""
-        role = self.node.server.role
-        learners = frozenset(m for m, place in self.machine.book.items() if place.learner)
-        wanted = learners.difference(members(self.node.server.configuration))
-        if isinstance(role, Leader) and role.learners != wanted:
-            self.node.handle(ChangeLearners(learners=wanted))
 
     async def do(self, *commands: bytes) -> Outcome:
         """Have commands applied."""
         return await outcome_of(partial(self.node.write, commands))
 
     def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Change:
-        if new[0] in current.old:
+        if new[0] in member_numbers(current.old):
             raise Refusal("REFUSED", f"n{new[0]} is a member already")
-        return _Change(current.old | {new[0]}, dict([new]))
+        if new[1].is_anywhere:
+            raise Refusal("REFUSED", f"nobody can connect to {new[1]}: give the host of n{new[0]}")
+        return _Change(current.old, dict([new]))
 
     def _promoting(self, current: Configuration, member: ServerId) -> _Change:
         place = self.machine.book.get(member)
@@ -131,11 +122,12 @@ class MembershipChanges:
     def _removing(self, current: Configuration, member: ServerId) -> _Change:
         place = self.machine.book.get(member)
         stays_away = {member: place.peers} if place and place.returns else {}
-        if member not in current.old and not stays_away:
+        staying = frozenset(i for i in current.old if member_of(i) != member)
+        if staying == current.old and not stays_away:
             raise Refusal("REFUSED", f"n{member} is no member")
-        if current.old == {member}:
+        if not staying:
             raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
-        return _Change(current.old - {member}, {}, stays_away)
+        return _Change(staying, {}, stays_away)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
         change = self._adding(self.node.server.configuration, new)
@@ -143,7 +135,7 @@ class MembershipChanges:
         if not dry_run:
             place = Place(new[1], learner=True)
             must_be_done(await self.do(note(new[0], place)))
-            self.teach()
+            self.member.reconciler.tick()
         return {"learner": new[0], "done": not dry_run}
 
     async def _change(
@@ -153,71 +145,60 @@ class MembershipChanges:
             raise Refusal("REFUSED", "a change of the membership is under way: wait for its end")
         self._busy = True
         try:
-            await self._reach(change)
-            self._must_be_wise(change)
+            after = change.staying | await self._reach(change)
+            self._must_be_wise(after)
             index = 0
             if not dry_run:
                 places = {**change.away, **change.new}
                 notes = [note(m, Place(address)) for m, address in places.items()]
                 if notes:
                     must_be_done(await self.do(*notes))
-                index = await self._carry_out(current, change)
+                index = await self._execute(current, after)
         finally:
             self._busy = False
         return {
-            "before": sorted(current.old),
+            "before": sorted(member_numbers(current.old)),
             "quorum_before": len(current.old) // 2 + 1,
-            "after": sorted(change.after),
-            "quorum_after": len(change.after) // 2 + 1,
+            "after": sorted(member_numbers(after)),
+            "quorum_after": len(after) // 2 + 1,
             "done": not dry_run,
             "index": index,
         }
 
-    async def _reach(self, change: _Change) -> None:
-        """Connect to the new members first, so that a wrong address changes nothing."""
+    async def _reach(self, change: _Change) -> frozenset[ServerId]:
+        """Connect to the new members, so that a wrong address changes nothing; return their IDs."""
         for member, address in change.new.items():
             if self.network.addresses.get(member) != address:
                 self.network.add(member, address, is_trial=True)
-        if not await soon(lambda: not self.node.reach(change.new)[1], CONNECT_S):
+        server_at = self.member.admission.server_at
+
+        def obstacles() -> list[str]:
+            troubles = self.network.troubles()
+            missing = [m for m in change.new if m in troubles or server_at(m) is None]
+            return [f"n{m} {troubles.get(m, 'has not answered')}" for m in missing]
+
+        if not await soon(lambda: not obstacles(), CONNECT_S):
             remedy = "start it with --join and check its address; nothing was changed"
-            raise Refusal("REFUSED", f"{self.node.reach(change.new)[1]}: {remedy}")
-        for member in change.new:
-            place, link = self.machine.book.get(member), self.network.links[member]
-            if place is not None and place.clients and await _is_empty(link):
-                await self._prepare_return(member)
+            raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
+        return frozenset(filter(None, map(server_at, change.new)))
 
-    async def _prepare_return(self, member: ServerId) -> None:
-        """Wait until a former member without data may be added, however long a snapshot takes."""
-        node = self.node
-        await self.must_lead()
-        while not self.returning.prepare(member):
-            trouble = node.snapshot_trouble
-            if next_to_return(node.server, member) is Return.HAND_OVER and node.heir() is None:
-                trouble = (
-                    f"the leader counts on what n{member} had, and no other can lead: restart it"
-                )
-            if trouble or member in node.server.configuration.old:
-                raise Refusal("REFUSED", f"{trouble or 'it has returned'}; nothing was changed")
-            await asyncio.sleep(POLL_S)
-            await self.must_lead()
-
-    def _must_be_wise(self, change: _Change) -> None:
-        reached, causes = self.node.reach(change.after)
-        if not is_quorum(Configuration(old=change.after), reached):
+    def _must_be_wise(self, after: frozenset[ServerId]) -> None:
+        reached, causes = self.node.reach(after)
+        if not is_quorum(Configuration(old=after), reached):
             raise Refusal(
                 "REFUSED",
-                f"of the {len(change.after)} members there would be, only {len(reached)} can be "
-                f"reached and {len(change.after) // 2 + 1} are needed ({causes}); replace the "
+                f"of the {len(after)} members there would be, only {len(reached)} can be "
+                f"reached and {len(after) // 2 + 1} are needed ({causes}); replace the "
                 "unreachable ones or bring them back first",
             )
 
-    async def _carry_out(self, current: Configuration, change: _Change) -> int:
+    async def _execute(self, current: Configuration, after: frozenset[ServerId]) -> int:
         """Ask for the new members, and wait until C_new is committed; return its index.
 
         Those that are new catch up first. To ask again begins another round, if one takes longer
         than an election timeout (D4.2.1); who cannot catch up is given up.
         """
-        node, new, wanted = self.node, frozenset(change.new), Configuration(old=change.after)
+        node, new, wanted = self.node, after - current.old, Configuration(old=after)
         now = asyncio.get_running_loop().time
         term, asked_at, reached_at = node.server.current_term, -math.inf, now()
         while True:
@@ -230,27 +211,18 @@ class MembershipChanges:
                     "the leader changed meanwhile: the change may be done or not, look at "
                     "member list, then ask again",
                 )
-            if server.configuration not in (current, wanted, replace(current, new=change.after)):
+            if server.configuration not in (current, wanted, replace(current, new=after)):
                 raise Refusal("REFUSED", "another change came first: look at member list")
             if server.configuration == current:
                 if now() - asked_at > node.timing.election_timeout_s[0]:
-                    refusal, asked_at = node.change_membership(change.after), now()
+                    refusal, asked_at = node.change_membership(after), now()
                     if refusal and server.role.target is None:
                         raise Refusal("REFUSED", f"{refusal}; nothing was changed")
-                causes = [FORGETFUL.format(member) for member in new & node.forgetful]
                 if not (unreached := node.reach(new)[1]):
                     reached_at = now()
-                elif now() - reached_at > CONNECT_S:
-                    causes.append(unreached)
-                if causes and not node.change_membership(current.old):
-                    raise Refusal("REFUSED", f"{', '.join(causes)}; nothing was changed")
+                elif now() - reached_at > CONNECT_S and not node.change_membership(current.old):
+                    raise Refusal("REFUSED", f"{unreached}; nothing was changed")
             await asyncio.sleep(POLL_S)
-
-
-async def _is_empty(link: Link) -> bool:
-    """Has a peer no entries? One of version 3 does not say."""
-    await soon(lambda: link.answer, ELECTION_S)
-    return link.answer is not None and link.answer.is_empty
 
 
 def _one(text: str) -> tuple[ServerId, Address]:

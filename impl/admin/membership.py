@@ -27,16 +27,15 @@ from impl.admin.changes import MembershipChanges, Refusal, must_be_done, soon
 from impl.admin.exports import Exports
 from impl.admin.problems import Problems
 from impl.admin.status import Status
-from impl.node.node import Node
+from impl.member import Member
 from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.peers.address import ConfigError, parse_member, whole
 from impl.peers.book import Place, WithAddresses, note
-from impl.peers.transport import Peers
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
-from impl.returning import Returning
 from impl.storage.files import StorageError
+from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, entry_at, last_index
 from spec.quorum import members
 from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
@@ -57,37 +56,40 @@ TEND_S = 0.2
 class Administration:
     """The administrator's side of one node."""
 
-    node: Node
-    network: Peers
+    member: Member
     machine: WithAddresses
-    own: Place
-    returning: Returning
+    own: Callable[[], Place]
     status: Callable[[], Status]
     exports: Exports
     problems: Problems
 
     def __post_init__(self) -> None:
-        self._changes = MembershipChanges(
-            self.node, self.network, self.machine, self.own, self.returning
-        )
+        self.node, self.network = self.member.node, self.member.peers
+        self._changes = MembershipChanges(self.member, self.machine, self.own)
         self._is_taking = False
         self._committed_at_start = self.node.server.commit_index
 
     # --- The book -------------------------------------------------------------------------------
 
     async def tend(self) -> None:
-        """Keep the book and the learners up to date, and log problems, until cancelled."""
-        told_at = Index(0)
+        """Keep this node's addresses in the book, and log problems, until cancelled.
+
+        Each process announces them at least once. So every run of a node acknowledges an entry,
+        by which peers recognise a copy of its directory from before that run.
+        """
+        announced_at: Index | None = None
         while True:
             await asyncio.sleep(TEND_S)
-            me, own = self.node.server.server_id, self.own
+            me, own = self.member.settings.member, self.own()
             known = self.machine.book.get(me)
-            is_told = known and (known.peers, known.clients) == (own.peers, own.clients)
-            may_know = self.node.applied_index >= told_at
-            if not is_told and may_know and self.node.leader_id is not None:
+            is_known = known and (known.peers, known.clients) == (own.peers, own.clients)
+            is_due = announced_at is None or (
+                not is_known and self.node.applied_index >= announced_at
+            )
+            has_address = not own.peers.is_anywhere or me in dict(self.member.settings.members)
+            if is_due and has_address and self.node.leader and self.node.applied_index:
                 outcome = await self._changes.do(note(me, own))
-                told_at = outcome.index if isinstance(outcome, Done) else told_at
-            self._changes.teach()
+                announced_at = outcome.index if isinstance(outcome, Done) else announced_at
             self.exports.close_idle()
             self.problems.log_changes()
 
@@ -133,16 +135,16 @@ class Administration:
         book = self.machine.book
         return {
             **dataclasses.asdict(self.status()),
-            "client": str(self.own.clients or ""),
+            "client": str(self.own().clients or ""),
             "addresses": [self._row(m, p) for m, p in sorted(book.items())],
         }
 
     def _row(self, member: ServerId, place: Place) -> dict[str, Any]:
-        is_member = member in members(self.node.server.configuration)
+        is_member = member in numbers_in(self.node.server.configuration)
         role = "member" if is_member else "learner" if place.is_coming else "removed"
         return {
             "member": member,
-            "role": "leader" if member == self.node.leader_id else role,
+            "role": "leader" if member == self.node.leader else role,
             "peer": str(place.peers),
             "client": str(place.clients or ""),
             "problem": self.network.troubles().get(member, ""),
@@ -227,18 +229,18 @@ class Administration:
         return [_entry_row(entries, Index(i)) for i in range(start, end + 1)]
 
     async def _transfer(self, member: ServerId) -> dict[str, Any]:
-        if self.node.leader_id == member:
+        if self.node.leader == member:
             return {"leader": member}
         await self._changes.must_lead()
         trouble = self.network.troubles().get(member)
         if trouble:
             raise Refusal("REFUSED", f"n{member} cannot be reached ({trouble})")
-        refusal = self.node.transfer_leadership(member)
+        refusal = self.node.transfer_leadership(self.member.admission.server_at(member) or member)
         if refusal:
             raise Refusal("REFUSED", f"{refusal}; nothing was changed")
         node, troubles = self.node, self.network.troubles
-        await soon(lambda: node.leader_id == member or member in troubles(), TRANSFER_S)
-        if node.leader_id != member:
+        await soon(lambda: node.leader == member or member in troubles(), TRANSFER_S)
+        if node.leader != member:
             trouble = self.network.troubles().get(member)
             why = f"cannot be reached ({trouble})" if trouble else "did not take over in time"
             cause = self.problems.of_one(member) or "look at status"
@@ -247,11 +249,12 @@ class Administration:
 
     async def hand_over(self) -> None:
         """Let the best successor lead before this node stops: without problems, if there is one."""
-        heir = self.node.heir(ill=self.problems.of_others())
+        ill = set(filter(None, map(self.member.admission.server_at, self.problems.of_others())))
+        heir = self.node.heir(ill=ill)
         if heir is None:
             return
         try:
-            await self._transfer(heir)
+            await self._transfer(member_of(heir))
         except Refusal as error:
             log.warning("leadership is not handed over: %s", error)
 
@@ -262,7 +265,8 @@ def _entry_row(entries: Log, index: Index) -> dict[str, Any]:
     row: dict[str, Any] = {"index": index, "term": entry.term, "kind": type(entry.payload).__name__}
     match entry.payload:
         case Configuration(old=old, new=new):
-            return {**row, "holds": f"{sorted(old)}" + (f" and {sorted(new)}" if new else "")}
+            halves = [str(sorted(member_numbers(half))) for half in (old, new) if half]
+            return {**row, "holds": " and ".join(halves)}
         case Command() as command:
             _, commands = commands_in(command)
             return {**row, "holds": f"{len(commands)} commands, {len(command.data)} bytes"}

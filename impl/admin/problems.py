@@ -16,12 +16,13 @@ from impl.admin.status import Status
 from impl.admin.tls import Contexts
 from impl.faults import LASTS_S, ProblemLog, of_addresses, of_data
 from impl.member import Member
+from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED
 from impl.node.node import Node
 from impl.node.requests import Done, outcome_of
 from impl.peers.book import Book
 from impl.peers.health import Problem
-from impl.peers.marks import LOST, MISSES
 from impl.peers.transport import Heard
+from spec.identity import member_numbers, member_of, numbers_in
 from spec.quorum import members
 from spec.state import Leader, Server, ServerId
 
@@ -105,11 +106,11 @@ class Problems:
     def log_changes(self) -> None:
         """See ``ProblemLog``. That one member is away is no problem of this node, but is logged."""
         member = self._member
-        everyone = members(member.node.server.configuration)
+        everyone = numbers_in(member.node.server.configuration)
         away = [
             Problem(kind="away", text=f"n{peer} cannot be reached ({trouble}): {AWAY}")
             for peer, trouble in member.peers.troubles().items()
-            if peer in everyone and trouble not in (LOST, MISSES)
+            if peer in everyone and trouble not in (FOREIGN, LOST, OUTDATED, REPLACED)
         ]
         self._log.note(member.node.clock.now(), self.now(), away)
 
@@ -175,16 +176,19 @@ def why_not_ready(status: Status, contact_within_s: float, serial: bool) -> str:
         return f"no contact with a quorum for {status.quorum_contact_s:.1f} s"
     if status.leader is None:
         return "no leader is known"
+    if not status.voter:
+        return "this node is no member of a committed configuration yet"
     return ""
 
 
 def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
     """Does a peer belong no more? Only a leader says so of one that is not in the book."""
-    everyone, place, role = members(server.configuration), book.get(peer), server.role
+    everyone = numbers_in(server.configuration)
+    place, role = book.get(peer), server.role
     if peer in everyone or (place is not None and place.is_coming):
         return False
     if isinstance(role, Leader):
-        return peer not in (role.target or frozenset()) | role.learners
+        return peer not in member_numbers((role.target or frozenset()) | role.learners)
     return bool(everyone) and place is not None  # whoever waits to be added knows of no members
 
 
@@ -193,8 +197,8 @@ def _removed(node: Node) -> Iterator[Problem]:
     server, leader = node.server, node.removed_by
     if leader is not None and members(server.configuration):
         text = (
-            f"n{server.server_id} was removed from the cluster, says its leader n{leader}: "
-            "stop it; without its data it can be added again"
+            f"n{member_of(server.server_id)} was removed from the cluster, says its leader "
+            f"n{leader}: stop it; without its data it can be added again"
         )
         yield Problem(kind="removed", text=text, is_ready=False)
 

@@ -26,6 +26,7 @@ from impl.admin.problems import Problems, Trial, was_removed
 from impl.admin.settings import Settings, read_password
 from impl.admin.status import PeerStatus, Status, resident_bytes, version
 from impl.member import Member, limits_of, open_directory
+from impl.membership.admission import show_cluster
 from impl.node.clock import LoopClock
 from impl.node.node import Observer, Probes
 from impl.peers.address import Address, ConfigError
@@ -38,8 +39,11 @@ from impl.redis.session import About
 from impl.redis.watch import Watchers
 from impl.storage.storage import SqliteStorage
 from impl.store.store import KeyValueStore
+from spec.fencing import Cause
+from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, last_index
 from spec.quorum import is_quorum, members
+from spec.replacement import is_voter
 from spec.state import Leader, ServerId
 
 log = logging.getLogger(__name__)
@@ -98,11 +102,9 @@ class Server:
             now_ms=lambda: self.node.time.most_walls_ms(self.node.server.configuration),
         )
         self.administration = Administration(
-            node=self.node,
-            network=self.peers,
+            member=member,
             machine=self.machine,
-            own=Place(settings.advertised_peer_address, settings.client_address),
-            returning=member.returning,
+            own=self._own_place,
             status=self.status,
             exports=self.exports,
             problems=self.problems,
@@ -125,6 +127,13 @@ class Server:
             interpreter=interpreter or Lanes(),
         )
         self.metrics.observe(self, self.listener.commands)
+
+    def _own_place(self) -> Place:
+        """Return where others reach this node. If it listens on all addresses, the book knows."""
+        peers, clients = self._settings.advertised_peer_address, self._settings.client_address
+        if peers.is_anywhere and (known := self.machine.book.get(self._settings.member)):
+            peers = known.peers
+        return Place(peers, Address(peers.host, clients.port) if clients.is_anywhere else clients)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """See ``Peers.report``."""
@@ -223,18 +232,21 @@ class Server:
     def status(self) -> Status:
         node, server = self.node, self.node.server
         target = server.role.target if isinstance(server.role, Leader) else None
-        everyone = members(server.configuration)
+        everyone = numbers_in(server.configuration)
+        identity, fence = self.member.admission.identity, node.fence
+        is_final = fence is not None and fence.cause is not Cause.NO_CLUSTER
+        problems = self.problems.now()
         return Status(
-            member=server.server_id,
+            member=self._settings.member,
             cluster=self._settings.cluster,
             version=version(),
             uptime_s=self._loop.time() - self._started_at,
             role=type(server.role).__name__.lower(),
             term=server.current_term,
-            leader=node.leader_id,
+            leader=node.leader,
             members=everyone,
             joint=server.configuration.new is not None,
-            learners=tuple(sorted((target or frozenset()) - set(everyone))),
+            learners=tuple(sorted(member_numbers(target or ()) - set(everyone))),
             commit_index=server.commit_index,
             applied_index=node.applied_index,
             last_index=last_index(server.log),
@@ -244,7 +256,11 @@ class Server:
             queued=node.queued,
             quorum_contact_s=self._quorum_contact_s(),
             clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
-            problems=self.problems.now(),
+            voter=fence is None and is_voter(server),
+            cluster_id=show_cluster(identity.cluster),
+            server_id=f"{identity.server_id:x}" if identity.server_id else "",
+            stopped="; ".join(p.text for p in problems if not p.is_ready) if is_final else "",
+            problems=problems,
             peers=tuple(
                 self._peer_status(peer, address)
                 for peer, address in self.peers.addresses.items()
@@ -255,6 +271,8 @@ class Server:
     def _peer_status(self, peer: ServerId, address: Address) -> PeerStatus:
         server = self.node.server
         match_index = server.role.match_index if isinstance(server.role, Leader) else {}
+        known = [i for i in members(server.configuration) if member_of(i) == peer]
+        server_id = self.member.admission.server_at(peer) or next(iter(known), peer)
         problem = self.peers.troubles().get(peer, "")
         heard = self.peers.heard.get(peer)
         return PeerStatus(
@@ -262,8 +280,10 @@ class Server:
             address=str(address),
             connected=not problem,
             problem=problem,
-            match_index=match_index.get(peer),
-            lag=last_index(server.log) - match_index[peer] if peer in match_index else None,
+            match_index=match_index.get(server_id),
+            lag=last_index(server.log) - match_index[server_id]
+            if server_id in match_index
+            else None,
             heard_s=self.peers.heard_s().get(peer),
             problems=heard.health.problems if heard else (),
             round_trip_s=heard.round_trip_s if heard else None,
@@ -275,8 +295,10 @@ class Server:
         node, server = self.node, self.node.server
         heard = self.peers.heard_s()
         if not node.leads:
-            return heard.get(node.leader_id) if node.leader_id is not None else None
-        heard = {**heard, server.server_id: 0.0}
+            return heard.get(node.leader) if node.leader is not None else None
+        server_at = self.member.admission.server_at
+        heard = {i: age for peer, age in heard.items() if (i := server_at(peer))}
+        heard[server.server_id] = 0.0
         for age in sorted(heard.values()):
             if is_quorum(server.configuration, {i for i, h in heard.items() if h <= age}):
                 return age
@@ -284,11 +306,11 @@ class Server:
 
     def _where_clients_go(self) -> Members:
         """The members' addresses for clients; this node's is the leader's during an election."""
-        book, leader = self.machine.book, self.node.leader_id
-        own = self._settings.client_address
+        book, leader = self.machine.book, self.node.leader
+        own = self._own_place().clients or self._settings.client_address
         found = {
             m: book[m].clients or own
-            for m in members(self.node.server.configuration)
+            for m in numbers_in(self.node.server.configuration)
             if m in book and book[m].clients
         }
         found[self._settings.member] = own
@@ -330,10 +352,10 @@ class Server:
                 for number, (keys, expiring) in self._store.key_counts.items()
             },
             "Raft": {
-                "member": server.server_id,
+                "member": self._settings.member,
                 "raft_role": type(server.role).__name__.lower(),
                 "term": server.current_term,
-                "leader": node.leader_id,
+                "leader": node.leader,
                 "commit_index": server.commit_index,
                 "applied_index": node.applied_index,
                 "last_index": last_index(server.log),

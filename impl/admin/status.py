@@ -80,6 +80,12 @@ class Status:
     quorum_contact_s: float | None
     """Seconds since contact with a quorum, which for a follower is its leader; ``None`` if never.
     """
+    voter: bool = True
+    """Does the node know that it is a member of a committed configuration?"""
+    cluster_id: str = ""
+    """Empty until the node has joined a cluster, and while any member runs an earlier release."""
+    server_id: str = ""
+    """Its ID in Raft, in hexadecimal: its member number only if it has founded the cluster."""
     stopped: str = ""
     """Why the node has stopped serving; empty while it serves."""
     clock_ahead_s: float | None = None

@@ -36,7 +36,7 @@ from impl.cli.connection import (
 from impl.peers.address import Address, ConfigError, parse_member, parse_members
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Chunked
-from spec.quorum import is_quorum
+from spec.identity import numbers_in
 from spec.state import ServerId
 
 _FILE = click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
@@ -131,7 +131,7 @@ def _copy(data_dir: Path, file: IO[bytes]) -> None:
     with stopped(data_dir, Path(file.name).parent) as (owner, storage):
         covers, machine = replayed(storage, owner)
         # The clock of one machine of several does not prove that the time in the log is ahead.
-        is_alone = is_quorum(covers.configuration, {owner.server_id})
+        is_alone = numbers_in(covers.configuration) == (owner.server_id,)
         now_ms = time.time_ns() // 1_000_000
         path = Path(file.name)
         with TemporaryFile(dir=path.parent) as contents:

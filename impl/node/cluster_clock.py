@@ -67,7 +67,7 @@ class ClusterClock:
         self, clock: LoopClock, me: ServerId, send: Callable[[ServerId, NodeMessage], object]
     ) -> None:
         self._clock = clock
-        self._me = me
+        self.me = me
         self._send = send
         self._time_at_0 = -1000 * clock.now()
         """The cluster's time when this node's monotonic clock was 0, in milliseconds."""
@@ -96,7 +96,7 @@ class ClusterClock:
         """
         walls_ms = int(1000 * self._clock.now() + self._middle_wall_at_0())
         told = {i for i, peer in self._peers.items() if peer.wall_at_0 is not None}
-        knows_most = is_quorum(configuration, {self._me, *told})
+        knows_most = is_quorum(configuration, {self.me, *told})
         return walls_ms if knows_most else max(walls_ms, self.now_ms())
 
     def not_before(self, time_ms: int) -> None:
@@ -112,7 +112,7 @@ class ClusterClock:
         now = self._clock.now()
         if self._give_up_at is None:
             self._give_up_at = now + WAIT_FOR_ALL_S
-        answered = {self._me, *(i for i, peer in self._peers.items() if peer.has_answered)}
+        answered = {self.me, *(i for i, peer in self._peers.items() if peer.has_answered)}
         is_late = now >= self._give_up_at
         if not is_quorum(configuration, answered) or not (
             is_late or answered.issuperset(members(configuration))
@@ -137,11 +137,11 @@ class ClusterClock:
         for peer in [i for i in self._peers if i not in everyone]:
             del self._peers[peer]
         for peer in everyone:
-            if peer != self._me:
+            if peer != self.me:
                 self._ask_if_due(peer, now)
         wall_at_0, before = self._wall_at_0(), self._last_wall_at_0
         self._last_wall_at_0 = wall_at_0
-        if self.is_known and everyone == (self._me,):
+        if self.is_known and everyone == (self.me,):
             slept_ms = min(wall_at_0 - before, wall_at_0 - self._time_at_0)
             self._time_at_0 += slept_ms if TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS else 0
         if self.is_known:

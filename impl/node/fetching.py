@@ -19,6 +19,7 @@ from impl.node.clock import LoopClock
 from impl.peers.wire import FetchSnapshot, SnapshotPiece
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver
+from spec.identity import member_of
 from spec.messages import InstallSnapshot
 from spec.records import replace
 from spec.state import Server, ServerId, Snapshot
@@ -175,7 +176,7 @@ class Fetching:
         self._fetch = None
         if is_whole:
             self._failure = ""
-            log.info("received a snapshot of n%d", fetch.source)
+            log.info("received a snapshot of n%d", member_of(fetch.source))
             message = replace(fetch.message, snapshot=fetch.snapshot)
             self.install(message.leader_id, message)
 

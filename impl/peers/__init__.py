@@ -2,6 +2,5 @@
 
 ``address`` reads ``host:port``. ``wire`` turns messages into bytes. ``transport`` keeps
 ``connections`` to all members, which begin with a ``handshake``. ``book`` is the replicated list of
-the members' addresses. ``marks`` notices a member that has lost data.
-``health`` names what is wrong with a member.
+the members' addresses. ``health`` names what is wrong with a member.
 """

@@ -3,7 +3,8 @@
 1. The member that connects sends ``Hello``, and the other one answers with its own. Both have
    version 3, which every version of the program accepts.
 2. The member that connects sends an ``Offer``, which names the newest messages that it understands.
-   Version 3 ignores it. Later versions answer with their own. Both use the older of the two.
+   Version 3 ignores it. Later versions answer with their own. Both use the older of the two. The
+   offer also says which server of which cluster the sender is (``impl.membership.admission``).
 3. It sends the offer again when that has changed, and now and then.
 
 So members of different versions work together. A new message is sent only over connections whose
@@ -14,11 +15,13 @@ from __future__ import annotations
 
 import re
 from enum import StrEnum
-from typing import NamedTuple
 
 import msgspec
 
 from impl.peers.wire import PEER, VERSION, ForwardFailed, Health, Hello, Malformed, PeerMessage
+from spec.fencing import Evidence
+from spec.identity import Introduction, member_of
+from spec.state import ServerId
 
 
 class Why(StrEnum):
@@ -53,49 +56,43 @@ def check(hello: Hello, own: Hello) -> None:
         raise Handshake(Why.MEMBER, text)
 
 
-class Mark(NamedTuple):
-    """How far a member's directory has come; ``impl.peers.marks`` compares them."""
-
-    origin: int
-    """Drawn when the directory is first used."""
-    born: int
-    """The index of the snapshot with which it began; 0 if it began with the first entry."""
-    process: int
-    """Drawn at each start."""
-    first: int
-    """The number of the first batch that this process writes to the journal,"""
-    last: int
-    """and of the last one that is durable."""
-
-
 class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a member tells a peer before any message. Former versions tell only ``newest``."""
+    """What a member sends to a peer before any message. Version 4 sends only ``newest``."""
 
     newest: int = VERSION
     """The version of the newest messages that the sender understands."""
-    own: Mark | None = None
-    is_empty: bool = False
-    """Has the sender no entries?"""
-    lost_at: int | None = None
-    """If the sender was told that it had more: the latest ``member_at`` that it has heard."""
-    yours: Mark | None = None
-    """The last mark of the receiver, if the sender counts on what that has stored."""
-    had_data: bool = False
-    """Does the sender count on that, and know from the log that it was something?"""
-    member_at: int = 0
-    """The index of a committed configuration, if the receiver is a member of it."""
-    removed_at: int = 0
-    """The index of the sender's snapshot, if that covers the receiver's removal."""
+    introduction: Introduction | None = None
+    evidence: Evidence | None = None
+    is_replaced: bool = False
+    """Has another directory taken the receiver's place in the sender's configuration?"""
+    run: int | None = None
+    """Generated at each start of the sender's process."""
+    serial: int = 0
+    """Orders the offers of one process, which arrive on two connections."""
     listens_at: str = ""
     looks_at: str = ""
     """Where the sender connects to the receiver."""
     is_twin: bool = False
     """Does another process answer there with the receiver's number?"""
 
+    # Version 5 detects lost data by these; see ``impl.membership.compat``.
+    own: tuple[int, int, int, int, int] | None = None
+    is_empty: bool = False
+    lost_at: int | None = None
+    yours: tuple[int, int, int, int, int] | None = None
+    had_data: bool = False
+    removed_at: int = 0
+
     @property
     def process(self) -> int | None:
         """Which process sends it, if that is known."""
-        return self.own and self.own.process
+        return self.run if self.own is None else self.own[2]
+
+    def is_from(self, member: ServerId) -> bool:
+        """Return whether the offer speaks only for this member number."""
+        identity = self.introduction and self.introduction.identity
+        named = (identity.incarnation, identity.server_id or member) if identity else ()
+        return all(member_of(server) == member for server in named)
 
     def frame(self) -> bytes:
         """Version 3 ignores it: it sees the failure of request 0, and counts its own from 1."""

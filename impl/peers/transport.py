@@ -14,14 +14,14 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from itertools import count
+from typing import Any, Protocol
 
 import msgspec
 
 from impl.peers.address import Address, ConfigError
 from impl.peers.connections import Incoming, Outgoing
 from impl.peers.handshake import Handshake, Offer, Why
-from impl.peers.marks import Marks
 from impl.peers.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.messages import AppendEntriesMismatch
 from spec.records import replace
@@ -96,6 +96,26 @@ class Heard:
         return min(self.round_trips_s, default=None)
 
 
+class Gate(Protocol):
+    """Decides by offers whose messages count; see ``impl.membership.admission``."""
+
+    @property
+    def exclusions(self) -> Mapping[ServerId, str]:
+        """Why connected peers take no part."""
+
+    def offer(self, peer: ServerId) -> Offer:
+        """Return what a peer is sent before any message."""
+
+    def on_offer(self) -> None:
+        """Take note that a peer has sent an offer."""
+
+    def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether the sender of an offer is bound to another cluster."""
+
+    def is_heard(self, peer: ServerId) -> bool:
+        """Return whether the messages of a peer count."""
+
+
 class Link:
     """Keeps a connection to one peer for as long as the node runs."""
 
@@ -114,6 +134,7 @@ class Link:
         self.address = address
         self._is_trial = is_trial
         """Is the peer to be found at this address and no other, until it was?"""
+        self._is_leaving = False
         self._connection: Outgoing | None = None
         self._queue: list[bytes] = []
         self._queued = 0
@@ -126,7 +147,7 @@ class Link:
         """Since when the peer could have connected to this node, if it has not."""
 
     def hear(self, address: str) -> None:
-        """The peer has connected, and says where it is."""
+        """Remember where a peer that has connected says it is."""
         with suppress(ConfigError):
             if (
                 address
@@ -150,7 +171,7 @@ class Link:
         """The peer has answered an offer with its own."""
         self.answer, self.answered_at = offer, self._peers.now()
         self._peers.look_for_twins(self.peer)
-        self._peers.heed(self.peer, offer)
+        self._peers.on_offer()
         if (version := min(self._peers.newest, offer.newest)) != self.version:
             self.version = version
             self.keep_alive()
@@ -196,7 +217,16 @@ class Link:
         offer = self._peers.offer_to(self.peer)
         if is_due or (self.answer is not None and offer != self._offered):
             self._offered = offer
-            connection.transport.write(offer.frame())
+            connection.transport.write(self._peers.numbered(offer).frame())
+
+    def try_elsewhere(self) -> None:
+        """Leave a process that takes no part, if the peer may be at another address."""
+        if self._connection is not None and len(self._places()) > 1:
+            self._is_leaving = True
+            self._connection.transport.abort()
+
+    def _places(self) -> list[Address]:
+        return [*dict.fromkeys((*self._known, *self.heard))]
 
     def keep_alive(self) -> None:
         """Tell the peer how this node is; tell one of version 3 only that it is alive."""
@@ -219,8 +249,8 @@ class Link:
         pause = first
         while True:
             was_up = await self._connect_once()
-            if not was_up:
-                places = [*dict.fromkeys((*self._known, *self.heard))]
+            if not was_up or self._is_leaving:
+                places, self._is_leaving = self._places(), False
                 at = places.index(self.address) if self.address in places else -1
                 self.address = places[(at + 1) % len(places)]
             pause = first if was_up else min(longest, 2 * pause)
@@ -261,6 +291,15 @@ class Link:
         self.trouble = trouble
 
 
+def _reachable(address: str, transport: asyncio.Transport) -> str:
+    """Return the address that a peer has named, with its real host if it listens on all."""
+    with suppress(ConfigError):
+        named, origin = Address.parse(address), transport.get_extra_info("peername")
+        if named.is_anywhere and origin:
+            return str(Address(origin[0], named.port))
+    return address
+
+
 def _why_not_connected(error: OSError) -> str:
     match error:
         case TimeoutError():
@@ -288,13 +327,16 @@ class Peers:
         limits: PeerLimits,
         security: Security,
         given: Mapping[ServerId, Address] | None = None,
+        run: int | None = None,
     ) -> None:
+        """``run`` is a random number that identifies this process."""
         own = str((given or {}).get(member, listen))
         self.hello = Hello(
             version=VERSION, cluster_id=cluster, sender=member, receiver=member, address=own
         )
         """How this node introduces itself."""
-        self.marks: Marks | None = None
+        self.gate: Gate | None = None
+        self._run, self._serials = run, count(1)
         self.addresses = dict(addresses)
         """The addresses of all members but this one."""
         self.given = given or {}
@@ -310,7 +352,6 @@ class Peers:
         self.on_refused: Callable[[Why], None] = lambda _why: None
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """For a peer: what is wrong with this node, and was the peer removed?"""
-        self._unheard: Mapping[ServerId, str] = {}
         self.heard: dict[ServerId, Heard] = {}
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
@@ -349,6 +390,8 @@ class Peers:
         if before is not None and not is_trial:  # the peer may know better than the log where it is
             link.heard = before.heard
         self._tasks[peer] = asyncio.get_running_loop().create_task(link.run())
+        if before is not None and before.is_open:
+            self.on_disconnected(peer)
 
     async def close(self) -> None:
         """Stop listening and drop all connections."""
@@ -368,7 +411,7 @@ class Peers:
     def send(self, to: ServerId, message: PeerMessage) -> bool:
         """Queue a message; ``False`` if it certainly will not be sent. It is encoded once."""
         link = self.links.get(to)
-        if link is None or not link.is_open or self.ignores(to):
+        if link is None or not link.is_open or self.is_cut_off:
             return False
         if link.version < TERMS_SINCE and type(message) is AppendEntriesMismatch:
             message = replace(message, retry_term=Term(0))
@@ -384,8 +427,9 @@ class Peers:
 
     def troubles(self) -> Mapping[ServerId, str]:
         """The peers that this node cannot reach now, each with the reason."""
+        excluded = self.gate.exclusions if self.gate else {}
         troubles = {
-            peer: link.trouble or self._unheard.get(peer) or link.why_unheard(self._from.get(peer))
+            peer: link.trouble or excluded.get(peer) or link.why_unheard(self._from.get(peer))
             for peer, link in self.links.items()
         }
         return {peer: trouble for peer, trouble in troubles.items() if trouble}
@@ -419,6 +463,8 @@ class Peers:
 
     def hear(self, peer: ServerId, health: Health) -> None:
         """Keep what a peer says of itself, and measure the round trip."""
+        if self.gate is not None and not self.gate.is_heard(peer):
+            return
         now = self.now()
         heard = self.heard.setdefault(peer, Heard(health, now))
         heard.health, heard.at = health, now
@@ -446,27 +492,67 @@ class Peers:
 
     def welcome(self, connection: Incoming, hello: Hello) -> None:
         """Answer a peer's new connection. Raises ``Handshake``."""
+        connection.address = _reachable(hello.address, connection.transport)
         if hello.sender not in self.addresses:
-            self._meet(hello)
-        self.links[hello.sender].hear(hello.address)
+            self._meet(replace(hello, address=connection.address))
         connection.transport.write(self.greeting(hello.sender))
 
     def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
-        """What a peer is told before any message."""
-        offer = self.marks.offer(peer) if self.marks else Offer()
-        places = {"listens_at": str(self._listen), "looks_at": str(self.links[peer].address)}
-        return msgspec.structs.replace(offer, newest=self.newest, is_twin=is_twin, **places)
+        """Return what a peer is sent before any message."""
+        return msgspec.structs.replace(
+            self.gate.offer(peer) if self.gate else Offer(),
+            newest=self.newest,
+            run=self._run,
+            is_twin=is_twin,
+            listens_at=str(self._listen),
+            looks_at=str(self.links[peer].address),
+        )
+
+    def numbered(self, offer: Offer) -> Offer:
+        """Return the offer with the next serial number."""
+        return msgspec.structs.replace(offer, serial=next(self._serials))
 
     def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
-        """A connection takes the place of the peer's older one, unless a twin has opened it."""
-        old = self._from.get(peer)
+        """Let a connection replace the peer's older one, unless a twin or a stranger opened it."""
+        old, link = self._from.get(peer), self.links[peer]
+        if old is not connection and old is not None and self._is_foreign(peer, offer):
+            return
         connection.is_twin |= old is not connection and self._is_twin(peer, offer)
-        if not connection.is_twin:
-            self._from[peer] = connection
+        if connection.is_twin:
+            return
+        if not self._is_foreign(peer, offer):
+            link.hear(connection.address)
             self.spoken[peer] = offer.newest
-            self.heed(peer, offer)
-            if old is not None and old is not connection:
-                old.transport.abort()
+        self._from[peer], connection.is_current = connection, True
+        if old is not None and old is not connection:
+            old.is_current = False
+            old.transport.abort()
+        answer = link.answer
+        if answer and answer.process == offer.process and answer.serial < offer.serial:
+            link.answer = msgspec.structs.replace(offer, is_twin=answer.is_twin)
+        self.on_offer()
+
+    def on_offer(self) -> None:
+        """Let the gate decide again."""
+        if self.gate is not None:
+            self.gate.on_offer()
+
+    def incoming_offer(self, peer: ServerId) -> Offer | None:
+        """Return the offer that precedes the next message from a peer."""
+        connection = self._from.get(peer)
+        return connection.offer if connection else None
+
+    def offers(self) -> Mapping[ServerId, Offer]:
+        """Return the latest offer of each connected peer; a stranger's only if it is alone."""
+        found = {}
+        for peer, link in self.links.items() if not self.is_cut_off else ():
+            offers = [offer for offer in (self.incoming_offer(peer), link.answer) if offer]
+            if offers:
+                found[peer] = max(offers, key=lambda o: (not self._is_foreign(peer, o), o.serial))
+        return found
+
+    def _is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        return self.gate is not None and self.gate.is_foreign(peer, offer)
 
     def has_twin(self, connection: Incoming) -> bool:
         """Has the other process answered since? If not, it may only be the one before a restart."""
@@ -477,7 +563,9 @@ class Peers:
     def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
         """Of two processes with one number, the one counts that this node is connected to."""
         answer = self.links[peer].answer
-        return answer is not None and answer.process != offer.process
+        if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
+            return False
+        return answer.process != offer.process
 
     def look_for_twins(self, peer: ServerId) -> None:
         """Another process answers, or none: who was judged otherwise before connects anew."""
@@ -485,23 +573,10 @@ class Peers:
             if each.peer == peer and each.offer and each.is_twin != self._is_twin(peer, each.offer):
                 each.transport.abort()
 
-    def heed(self, peer: ServerId, offer: Offer) -> None:
-        """An offer decides whether the peer is heard, and whether others are."""
-        if self.marks is not None:
-            self.marks.heed(peer, offer)
-            self._unheard = self.marks.unheard(self.links)
-
-    def offer_anew(self) -> None:
-        """Tell the peers what has changed here; call it often."""
-        if self.marks is not None and not self.is_cut_off:
-            self.marks.review()
-            self._unheard = self.marks.unheard(self.links)
-            for link in self.links.values():
-                link.offer()
-
-    def ignores(self, peer: ServerId) -> bool:
-        """Does no message go to this peer, and none that comes from it count?"""
-        return self.is_cut_off or peer in self._unheard
+    def offer_changes(self) -> None:
+        """Send each peer the offer again if it has changed."""
+        for link in self.links.values() if not self.is_cut_off else ():
+            link.offer()
 
     def lost(self, connection: Incoming, peer: ServerId) -> None:
         """A connection is gone, and with it the answers that ``peer`` would have sent."""
@@ -518,11 +593,18 @@ class Peers:
             if not certificate or not self.security.names(certificate, sender):
                 raise Handshake(Why.CERTIFICATE, f"its certificate does not name n{sender}")
 
+    def _is_wrong_process(self, peer: ServerId, answer: Offer) -> bool:
+        """Return whether the process is excluded, or is connected to a twin of this node."""
+        is_excluded = self.gate is not None and peer in self.gate.exclusions
+        return is_excluded or answer.is_twin or self._is_foreign(peer, answer)
+
     async def _keep_alive(self) -> None:
         while True:
             await asyncio.sleep(self.limits.keep_alive_s / 2)
-            for link in self.links.values():
+            for peer, link in self.links.items():
                 link.keep_alive()
+                if link.answer and self._is_wrong_process(peer, link.answer):
+                    link.try_elsewhere()
             for connection in list(self.incoming):
                 idle = self.now() - connection.heard_at
                 if connection.peer is not None and idle > self.limits.idle_s:

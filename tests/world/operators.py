@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from itertools import count
 
-from spec.quorum import members
+from spec.identity import numbers_in
 from spec.state import Leader, ServerId
 from tests.soak.faults import ask
 from tests.world.disk import Disks
@@ -99,7 +99,7 @@ class Operator:
         if not leaders:
             return ()
         found = max(leaders, key=lambda server: server.current_term).configuration
-        return () if found.new is not None else members(found)
+        return () if found.new is not None else numbers_in(found)
 
     async def recover(self, node: Node) -> None:
         """A node without its data comes back by itself. Raises ``AssertionError``: it does not."""

@@ -10,7 +10,7 @@ import shutil
 import pytest
 
 from impl.peers.book import Place, note
-from spec.quorum import members
+from spec.identity import numbers_in
 from tests.world.judges import agree
 from tests.world.operators import Operator
 from tests.world.servers import Node
@@ -39,7 +39,7 @@ async def until(holds) -> None:
 
 
 def members_at(node: Node) -> tuple[int, ...]:
-    return members(node.server.node.server.configuration)
+    return numbers_in(node.server.node.server.configuration)
 
 
 async def all_have(operator: Operator, value: bytes) -> None:

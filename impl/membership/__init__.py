@@ -1,0 +1,6 @@
+"""Who may take part in the cluster. The rules are ``spec.identity``, ``fencing``, ``replacement``.
+
+``records`` stores a directory's identity and its evidence about lost data. ``admission`` stands
+between the node and its connections, and decides whose messages count. ``reconciler`` lets a leader
+replace members that have lost their disks. ``compat`` translates the handshake of earlier releases.
+"""

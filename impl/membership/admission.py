@@ -1,0 +1,366 @@
+"""The gate between a node and its connections: whose messages count, and as which server's.
+
+Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
+which has the sender's introduction and evidence. From these the rules of ``spec.identity`` and
+``spec.fencing`` derive this node's identity, its fence, and the server behind each connection.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from functools import partial
+from hashlib import sha256
+
+from impl.membership.compat import evidence_in, has_had_data, introduction_in, says_data_was_lost
+from impl.membership.records import Records
+from impl.node.node import Node
+from impl.peers.handshake import Offer
+from impl.peers.transport import Peers
+from impl.peers.wire import NodeMessage, PeerMessage
+from spec.fencing import (
+    Cause,
+    Fence,
+    check_evidence,
+    check_message,
+    fence_of,
+    with_history,
+    with_own_mark,
+    with_witnessed,
+)
+from spec.identity import (
+    ClusterId,
+    Identity,
+    Introduction,
+    as_identified,
+    exchanges_messages,
+    introduce,
+    is_foreign,
+    is_incarnation,
+    may_campaign,
+    member_of,
+    next_identity,
+    numbers_in,
+    propose_cluster_id,
+)
+from spec.messages import AppendEntries, InstallSnapshot
+from spec.quorum import is_member, members
+from spec.replacement import newcomers, response_for_lost_partner
+from spec.state import Configuration, ServerId
+
+log = logging.getLogger(__name__)
+
+BOOTSTRAP_WAIT_S = 1.5
+"""How long an empty node listens before it bootstraps, unless an election timeout is longer.
+
+The members of an existing cluster try to connect to it at least this often.
+"""
+
+# Why a peer takes no part, as a predicate of the sentence "n2 ...".
+LOST = "has lost its data"
+FOREIGN = "is of another cluster"
+OUTDATED = "runs a version without cluster IDs"
+UNDECIDED = "has joined no cluster yet"
+REPLACED = "has a directory that was replaced"
+
+
+def show_cluster(cluster: ClusterId | None) -> str:
+    """Return a cluster ID as operators see it; empty if there is none."""
+    return "" if cluster is None else sha256(repr(sorted(cluster)).encode()).hexdigest()[:16]
+
+
+class Admission:
+    """The node's network, in terms of server IDs; ``attach`` the node before anything else."""
+
+    def __init__(
+        self, peers: Peers, records: Records, initial: Configuration, *, may_bootstrap: bool
+    ) -> None:
+        """``initial`` is the configuration with which the directory was created."""
+        self._peers, self._records, self._initial = peers, records, initial
+        self._may_bootstrap = may_bootstrap
+        self.flush = peers.flush
+        self.evidence = records.evidence
+        self.introductions: dict[ServerId, Introduction] = {}
+        """Those of the connected peers, by member number."""
+        self.exclusions: dict[ServerId, str] = {}
+        """Why connected peers take no part, by member number."""
+        self.has_waited = False
+        self._routes: dict[ServerId, ServerId] = {}
+        """The member number at which each server is reached."""
+        self._sources: dict[ServerId, ServerId] = {}
+        """The server whose messages arrive from each member number."""
+        self._is_storing = self._is_switching = False
+
+    def attach(self, node: Node) -> None:
+        """Start to decide for this node."""
+        self._node = node
+        self._peers.gate = self
+        self._peers.deliver = self._deliver
+        self._peers.on_connected = self._peers.on_disconnected = self._on_connection
+        self._update_fence()
+
+    def start(self) -> None:
+        """Start the wait that precedes bootstrapping, now that peers can connect."""
+        wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
+        self._node.clock.call_later(wait_s, self._end_wait)
+
+    def _end_wait(self) -> None:
+        self.has_waited = True
+        self._review()
+
+    @property
+    def identity(self) -> Identity:
+        """The identity that is durable."""
+        return self._records.identity
+
+    @property
+    def introduction(self) -> Introduction:
+        """What this node says of itself."""
+        return introduce(self.identity, self._node.server, may_bootstrap=self._may_bootstrap)
+
+    @property
+    def storage_error(self) -> str:
+        """Why the identity cannot be stored; empty if it can."""
+        return self._records.error
+
+    def server_at(self, member: ServerId) -> ServerId | None:
+        """Return the ID of the server with which messages are exchanged at a member number."""
+        return next((server for server, at in self._routes.items() if at == member), None)
+
+    def participants(self) -> list[Introduction]:
+        """Return the introductions of the peers to which messages are sent."""
+        return [self.introductions[m] for m in self._routes.values() if m in self.introductions]
+
+    def predecessor_witness(self) -> ServerId | None:
+        """Return a peer that has met another directory of this member, if one is connected."""
+        offers = self._peers.offers()
+        return next(
+            (m for m in sorted(offers) if says_data_was_lost(self.identity, offers[m])), None
+        )
+
+    # --- The node's network -----------------------------------------------------------------
+
+    def send(self, to: ServerId, message: PeerMessage) -> bool:
+        """Queue a message for a server; return ``False`` if it certainly will not be sent."""
+        member = self._routes.get(to)
+        if member is None:
+            return self._respond_for_lost_partner(to, message)
+        if type(message) is InstallSnapshot:  # the receiver needs the history that it covers
+            self.note_history()
+            self._peers.links[member].offer()
+        return self._peers.send(member, message)
+
+    def _respond_for_lost_partner(self, to: ServerId, message: PeerMessage) -> bool:
+        node = self._node
+        if isinstance(message, NodeMessage) or len(node.server.configuration.old) > 2:
+            return False
+        arrived = newcomers(self.identity, node.server, self.participants())
+        response = response_for_lost_partner(node.server, arrived, to, message)
+        if response is not None:
+            node.clock.call_soon(partial(node.receive, to, response))
+        return response is not None
+
+    def _deliver(self, member: ServerId, message: PeerMessage) -> None:
+        source = self._sources.get(member)
+        if source is None:
+            return
+        if type(message) is AppendEntries:
+            self.evidence = check_message(self.evidence, self._node.server, message)
+            if self.evidence.fence is not None:
+                self._review()
+        self._node.receive(source, message)
+
+    def troubles(self) -> Mapping[ServerId, str]:
+        """Return the servers that cannot be reached now, each with the reason."""
+        by_member, found = self._peers.troubles(), {}
+        for server in (*members(self._node.server.configuration), *self._routes, *by_member):
+            member = member_of(server)
+            if member in by_member:
+                found[server] = by_member[member]
+            elif self.server_at(member) not in (None, server):
+                found[server] = LOST
+        return found
+
+    @property
+    def spoken(self) -> Mapping[ServerId, int]:
+        """The newest wire version of each server, when its member last connected."""
+        spoken, servers = self._peers.spoken, members(self._node.server.configuration)
+        known = [i for i in (*servers, *self._routes) if member_of(i) in spoken]
+        return {**spoken, **{i: spoken[member_of(i)] for i in known}}
+
+    def removed_by(self) -> ServerId | None:
+        """Return the member number of a leader which says that this node is no member."""
+        return self._peers.removed_by()
+
+    # --- The transport's gate ---------------------------------------------------------------
+
+    def offer(self, peer: ServerId) -> Offer:
+        """Return what a peer is sent before any message."""
+        own = self.introduction
+        return Offer(
+            introduction=own,
+            evidence=self.evidence,
+            is_replaced=self.exclusions.get(peer) == REPLACED,
+            is_empty=not own.has_entries and own.identity.server_id is None,
+            had_data=has_had_data(self.evidence, peer),
+        )
+
+    def on_offer(self) -> None:
+        """Decide again, since a peer has sent an offer."""
+        self._review()
+
+    def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether the sender of an offer is bound to another cluster."""
+        return is_foreign(self.introduction, introduction_in(peer, offer))
+
+    def is_heard(self, peer: ServerId) -> bool:
+        """Return whether messages from this member number count."""
+        return peer in self._sources
+
+    def _on_connection(self, member: ServerId) -> None:
+        """Treat what was in flight as lost, since a connection has opened or closed."""
+        if (source := self._sources.get(member)) is not None:
+            self._node.disconnected(source)
+        self._routes = {server: at for server, at in self._routes.items() if at != member}
+        self._review()
+
+    # --- Deciding ---------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """Update, store and send the evidence; call it several times a second."""
+        self._review()
+        if self._records.error:
+            self._choose_identity()
+        self.save()
+        self._peers.offer_changes()
+
+    def save(self) -> None:
+        """Store the evidence, with all that peers have acknowledged by now."""
+        self._collect_evidence(self._peers.offers())
+        if self._node.is_term_durable or self.evidence.fence is not None:
+            self._records.write_evidence(self.evidence)
+
+    def note_history(self) -> None:
+        """Add what is committed to the history, before a snapshot hides it."""
+        self.evidence = with_history(self.evidence, self._node.server)
+
+    def close(self) -> None:
+        """Store the evidence a last time."""
+        if self._node.is_term_durable or self.evidence.fence is not None:
+            self._records.close(self.evidence)
+
+    def _review(self) -> None:
+        offers = self._peers.offers()
+        before = self._node.fence, self._routes
+        self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
+        if not self._records.error:  # after an error, only ``tick`` tries again
+            self._choose_identity()
+        self._collect_evidence(offers)
+        self._update_fence()
+        self._update_routes(offers)
+        if (self._node.fence, self._routes) != before:
+            self._peers.offer_changes()
+
+    def _choose_identity(self) -> None:
+        if self._is_storing:
+            return
+        own, others = self.introduction, self.introductions.values()
+        had_data = not own.has_entries and self.predecessor_witness() is not None
+        wanted = next_identity(own, others, has_waited=self.has_waited, had_data=had_data)
+        wanted = propose_cluster_id(wanted, self._node.server, others)
+        if wanted == own.identity and not self._records.error:
+            return
+        is_other = (wanted.server_id, wanted.cluster) != (
+            self.identity.server_id,
+            self.identity.cluster,
+        )
+        self._is_switching |= is_other and not own.has_entries
+        self._is_storing = True
+        self._update_fence()
+        self._records.write_identity(wanted, partial(self._on_identity_stored, self.identity))
+
+    def _on_identity_stored(self, former: Identity) -> None:
+        self._is_storing = False
+        if self._records.error:
+            return
+        if self._is_switching:
+            self._is_switching = False
+            self._node.restart_as(as_identified(self.identity, self._node.server, self._initial))
+        if self.identity.cluster not in (None, former.cluster):
+            is_new = is_incarnation(self._node.server.server_id)
+            what = "joins cluster %s as a new server" if is_new else "is a founder of cluster %s"
+            log.info(what, show_cluster(self.identity.cluster))
+        self._review()
+        self._peers.offer_changes()
+
+    def _collect_evidence(self, offers: Mapping[ServerId, Offer]) -> None:
+        server, own = self._node.server, self.introduction
+        evidence = with_history(self.evidence, server)
+        if self._node.is_term_durable and self._node.fence is None:
+            evidence = with_own_mark(evidence, server)
+        for member, offer in offers.items():
+            peer, theirs = introduction_in(member, offer), evidence_in(member, offer)
+            if exchanges_messages(own, peer) and peer.identity.server_id is not None:
+                evidence = check_evidence(evidence, server, theirs)
+                if peer.has_entries or own.identity.cluster is not None:
+                    evidence = with_witnessed(evidence, server, peer.identity.server_id, theirs)
+        self.evidence = evidence
+
+    def _update_fence(self) -> None:
+        fence = fence_of(self.identity, self.evidence)
+        if fence is None and self._is_switching:
+            fence = Fence(cause=Cause.NO_CLUSTER)
+        self._node.set_fence(fence)
+        self._node.may_campaign = may_campaign(self.identity, self._node.server)
+
+    def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
+        """Find the server behind each connection, and notify the node of changes."""
+        node, routes, sources = self._node, self._routes, self._sources
+        exclusions = {member: self._why_excluded(member, offers[member]) for member in offers}
+        self.exclusions = {member: why for member, why in exclusions.items() if why}
+        self._routes, self._sources = {}, {}
+        for member, link in self._peers.links.items():
+            # Version 3 answers no offer. Only a cluster without an ID sends to it all the same.
+            if link.is_open and (to := self._server_in(member, link.answer or Offer())):
+                self._routes[to] = member
+            offer = self._peers.incoming_offer(member)
+            if offer is not None and (source := self._server_in(member, offer)):
+                self._sources[member] = source
+        for server in self._routes.keys() - routes.keys():
+            node.connected(server)
+        for server in {*sources.values(), *routes} - {*self._sources.values(), *self._routes}:
+            node.disconnected(server)
+
+    def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
+        """Return the server that has sent an offer, if messages are exchanged with it."""
+        peer = introduction_in(member, offer)
+        is_heard = self._node.fence is None and exchanges_messages(self.introduction, peer)
+        return (
+            peer.identity.server_id if is_heard and not self._why_excluded(member, offer) else None
+        )
+
+    def _why_excluded(self, member: ServerId, offer: Offer) -> str:
+        own, peer = self.introduction, introduction_in(member, offer)
+        if own.identity.cluster is not None and offer.introduction is None:
+            return OUTDATED
+        if is_foreign(own, peer):
+            return FOREIGN
+        if evidence_in(member, offer).fence is not None:
+            return LOST
+        if own.identity.server_id is None:
+            return ""
+        if not exchanges_messages(own, peer):
+            is_lost = own.identity.cluster is None and has_had_data(self.evidence, member)
+            return LOST if is_lost else UNDECIDED
+        return REPLACED if self._was_replaced(member, peer, offer) else ""
+
+    def _was_replaced(self, member: ServerId, peer: Introduction, offer: Offer) -> bool:
+        """Return whether a peer takes itself for a member whose place a successor has taken."""
+        server, server_id = self._node.server, peer.identity.server_id
+        return (
+            peer.is_member
+            and server_id is not None
+            and not is_member(server.configuration, server_id)
+            and member in numbers_in(server.configuration)
+            and evidence_in(member, offer).own.committed[0] < server.configuration_index
+        )

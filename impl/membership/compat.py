@@ -1,0 +1,38 @@
+"""The handshake with releases before wire version 6, which have no identity and no evidence.
+
+Such a peer is a server with its bare member number, in a cluster without an ID. Between it and this
+release an empty directory is detected if it has version 5, and a stale copy is not detected.
+"""
+
+from __future__ import annotations
+
+from impl.peers.handshake import Offer
+from spec.fencing import Evidence, HighWaterMark, has_met_predecessor
+from spec.identity import Identity, Introduction, member_of
+from spec.state import ServerId
+
+
+def introduction_in(member: ServerId, offer: Offer) -> Introduction:
+    """Return the introduction that a peer has sent, or would send if it could."""
+    if offer.introduction is not None:
+        return offer.introduction
+    is_fenced = offer.lost_at is not None
+    identity = Identity(incarnation=member, server_id=None if is_fenced else member)
+    return Introduction(identity=identity, has_entries=not offer.is_empty)
+
+
+def evidence_in(member: ServerId, offer: Offer) -> Evidence:
+    """Return the evidence that a peer has sent; an earlier release has none."""
+    return offer.evidence or Evidence(own=HighWaterMark(incarnation=member))
+
+
+def says_data_was_lost(identity: Identity, offer: Offer) -> bool:
+    """Return whether a peer knows that this node's member number has had other data."""
+    if offer.evidence is not None:
+        return has_met_predecessor(identity, offer.evidence)
+    return offer.had_data or offer.yours is not None or offer.removed_at > 0
+
+
+def has_had_data(evidence: Evidence, member: ServerId) -> bool:
+    """Return the field ``had_data`` for a peer: version 5 fences itself by it if it is empty."""
+    return any(member_of(mark.incarnation) == member for mark in evidence.witnessed)

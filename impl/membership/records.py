@@ -1,0 +1,140 @@
+"""The files ``store/identity`` and ``store/marks``: a directory's ``Identity`` and ``Evidence``.
+
+The identity is replaced atomically, and is durable before it is used. The marks are overwritten in
+place and are rarely fsynced: older marks only detect less, and never raise a false alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from random import Random
+
+import msgspec
+
+from impl.storage.files import StorageError
+from impl.storage.storage import SqliteStorage
+from impl.storage.threads import SnapshotThread
+from spec.fencing import Cause, Evidence, Fence, HighWaterMark
+from spec.identity import NONCE_BITS, Identity, incarnation_of
+from spec.records import replace
+from spec.state import ServerId
+
+
+class _Marks(msgspec.Struct):
+    """The contents of ``store/marks``. All fields but ``evidence`` are those of commit 60b23bd."""
+
+    origin: int
+    born: int | None = None
+    missed_by: ServerId | None = None
+    """The peer that has shown that the directory is a stale copy."""
+    marks: dict[ServerId, object] = {}
+    evidence: Evidence | None = None
+
+
+class Records:
+    """Reads both files at the start, and writes them on the thread for files."""
+
+    def __init__(
+        self,
+        storage: SqliteStorage,
+        files: SnapshotThread,
+        member: ServerId,
+        random: Random,
+        *,
+        has_entries: bool,
+    ) -> None:
+        self._storage, self._files = storage, files
+        self.identity = _load_identity(storage, member, random, has_entries=has_entries)
+        """The identity that is durable."""
+        self.error = ""
+        """Why the last identity could not be written."""
+        self._written = storage.read_marks()
+        self._marks = _Marks(origin=self.identity.incarnation)
+        if self._written is not None:
+            self._marks = msgspec.json.decode(self._written, type=_Marks)
+        self.evidence = _evidence_in(self._marks, self.identity)
+        """The evidence that was found at the start."""
+        self._is_writing = self._must_sync = False
+
+    def write_identity(self, identity: Identity, done: Callable[[], None]) -> None:
+        """Store an identity, then call ``done``. After an ``error`` the disk may have either."""
+
+        def write() -> None:
+            try:
+                content = msgspec.json.encode(identity, order="deterministic")
+                self._storage.write_identity(content, has_cluster=identity.cluster is not None)
+            except StorageError as error:
+                self.error = str(error)
+            else:
+                self.error = ""
+
+        def finish(_: bool) -> None:
+            if not self.error:
+                self.identity = identity
+            done()
+
+        self._files.keep(write, finish)
+
+    def write_evidence(self, evidence: Evidence) -> None:
+        """Store the evidence if it has changed; fsync it if it has a new fence or a new peer."""
+        before = self._marks
+        content = self._encode(evidence)
+        self._must_sync |= _outline(before) != _outline(self._marks)
+        if self._is_writing or (content == self._written and not self._must_sync):
+            return
+        must_sync, self._must_sync, self._is_writing = self._must_sync, False, True
+
+        def done(is_written: bool) -> None:
+            self._is_writing, self._written = False, content
+            self._must_sync |= must_sync and not is_written
+
+        self._files.keep(partial(self._storage.write_marks, content, is_durable=must_sync), done)
+
+    def close(self, evidence: Evidence) -> None:
+        """Store the evidence a last time, after the thread has ended."""
+        with suppress(StorageError):
+            self._storage.write_marks(self._encode(evidence), is_durable=False)
+
+    def _encode(self, evidence: Evidence) -> bytes:
+        fence = evidence.fence
+        self._marks = _Marks(
+            origin=self._marks.origin,
+            born=self._marks.born,
+            missed_by=fence.witness if fence and fence.cause is Cause.STALE_COPY else None,
+            evidence=replace(evidence, fence=None),
+        )
+        return msgspec.json.encode(self._marks)
+
+
+def _outline(marks: _Marks) -> object:
+    witnessed = marks.evidence.witnessed if marks.evidence else ()
+    return marks.missed_by, [mark.incarnation for mark in witnessed]
+
+
+def _load_identity(
+    storage: SqliteStorage, member: ServerId, random: Random, *, has_entries: bool
+) -> Identity:
+    """Read the identity, or create one. Entries without one are those of an earlier release."""
+    content = storage.read_identity()
+    if content is None:
+        identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
+        storage.write_identity(msgspec.json.encode(identity), has_cluster=False)
+    else:
+        identity = msgspec.json.decode(content, type=Identity)
+    if has_entries and identity.server_id is None:
+        return replace(identity, server_id=member)
+    return identity
+
+
+def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:
+    """Return the stored evidence; of the marks of 60b23bd, keep which peers have had data."""
+    blank = HighWaterMark(incarnation=identity.incarnation)
+    met = tuple(HighWaterMark(incarnation=member) for member in sorted(marks.marks))
+    evidence = marks.evidence or Evidence(own=blank, witnessed=met)
+    if evidence.own.incarnation != identity.incarnation:
+        evidence = replace(evidence, own=blank)
+    if marks.missed_by is not None:
+        evidence = replace(evidence, fence=Fence(cause=Cause.STALE_COPY, witness=marks.missed_by))
+    return evidence
