@@ -122,9 +122,9 @@ class Member:
 
     async def start(self) -> None:
         """Connect to the other members, and take part."""
+        self.admission.start()
         await self.peers.start()
         self.node.start()
-        self.admission.start()
         self.keep_doing(self._tend())
 
     def keep_doing(self, work: Coroutine[None, None, None]) -> None:

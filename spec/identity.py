@@ -22,7 +22,7 @@ from dataclasses import dataclass
 
 from spec.log import last_index
 from spec.membership import peers
-from spec.quorum import is_majority, members
+from spec.quorum import is_majority, is_quorum, members
 from spec.raft import recover
 from spec.records import replace
 from spec.state import Configuration, Leader, Server, ServerId
@@ -126,11 +126,15 @@ def exchanges_messages(own: Introduction, peer: Introduction) -> bool:
     return not is_foreign(own, peer) if are_bound else hears(own.identity, peer.identity)
 
 
-def may_campaign(identity: Identity, server: Server) -> bool:
+def may_campaign(identity: Identity, server: Server, *, has_waited: bool = True) -> bool:
     """Return whether a server may start an election (§5.2).
 
     Without a cluster ID, empty servers that elected each other would mix with the existing ones.
+    A server that is a quorum by itself needs no peer's vote, so no peer could stop a stale copy
+    from before the cluster grew. Like an empty node, it first waits for peers to connect.
     """
+    if not has_waited and is_quorum(server.configuration, {server.server_id}):
+        return False
     is_newcomer = identity.has_seen_cluster and last_index(server.log) == 0
     return identity.cluster is not None or not is_newcomer
 

@@ -43,15 +43,16 @@ from spec.identity import (
     numbers_in,
     propose_cluster_id,
 )
+from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
-from spec.quorum import is_member, members
+from spec.quorum import is_member
 from spec.replacement import newcomers, response_for_lost_partner
 from spec.state import Configuration, ServerId
 
 log = logging.getLogger(__name__)
 
 BOOTSTRAP_WAIT_S = 1.5
-"""How long an empty node listens before it bootstraps, unless an election timeout is longer.
+"""How long a node listens before it bootstraps or leads alone; or an election timeout, if longer.
 
 The members of an existing cluster try to connect to it at least this often.
 """
@@ -97,10 +98,10 @@ class Admission:
         self._peers.gate = self
         self._peers.deliver = self._deliver
         self._peers.on_connected = self._peers.on_disconnected = self._on_connection
-        self._update_fence()
 
     def start(self) -> None:
-        """Start the wait that precedes bootstrapping, now that peers can connect."""
+        """Fence the node if it must be, and start the wait that precedes bootstrapping."""
+        self._update_fence()
         wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
         self._node.clock.call_later(wait_s, self._end_wait)
 
@@ -173,7 +174,7 @@ class Admission:
     def troubles(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
         by_member, found = self._peers.troubles(), {}
-        for server in (*members(self._node.server.configuration), *self._routes, *by_member):
+        for server in (*peers_of(self._node.server), *self._routes, *by_member):
             member = member_of(server)
             if member in by_member:
                 found[server] = by_member[member]
@@ -184,7 +185,7 @@ class Admission:
     @property
     def spoken(self) -> Mapping[ServerId, int]:
         """The newest wire version of each server, when its member last connected."""
-        spoken, servers = self._peers.spoken, members(self._node.server.configuration)
+        spoken, servers = self._peers.spoken, peers_of(self._node.server)
         known = [i for i in (*servers, *self._routes) if member_of(i) in spoken]
         return {**spoken, **{i: spoken[member_of(i)] for i in known}}
 
@@ -311,7 +312,9 @@ class Admission:
         if fence is None and self._is_switching:
             fence = Fence(cause=Cause.NO_CLUSTER)
         self._node.set_fence(fence)
-        self._node.may_campaign = may_campaign(self.identity, self._node.server)
+        self._node.may_campaign = may_campaign(
+            self.identity, self._node.server, has_waited=self.has_waited
+        )
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
         """Find the server behind each connection, and notify the node of changes."""

@@ -39,6 +39,7 @@ def test_what_waits_for_a_connection_that_has_just_ended_is_lost_without_a_word(
         limits=PeerLimits(), now=lambda: 0.0, on_connected=lambda peer: None, given={}
     )
     peers.offer_to = lambda peer: SimpleNamespace(frame=lambda: b"offer")
+    peers.numbered = lambda offer: offer
     link = Link(cast(Peers, peers), ServerId(2), Address("127.0.0.1", 1))
     link.is_up(cast(Outgoing, SimpleNamespace(transport=transport)))
     assert link.send(b"one")

@@ -325,7 +325,7 @@ def test_a_directory_of_an_older_format_is_refused_in_one_line(tmp_path: Path) -
     cluster[1].start(cluster.first)
     assert cluster[1].wait() == 1
     (line,) = [line for line in cluster[1].log.splitlines() if "settings:" not in line]
-    assert "written in format 1, and this version reads format 2" in line
+    assert "written in format 1, and this version reads formats 2" in line
 
 
 def _is_ready(node: Node) -> bool:

@@ -24,10 +24,13 @@ from impl.peers.book import Place
 from impl.peers.health import Problem
 from impl.peers.transport import Heard
 from impl.peers.wire import Health
+from spec.cluster import initial_server
+from spec.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Index, Leader, ServerId
 
 ONE, TWO, THREE = (ServerId(i) for i in (1, 2, 3))
 ALL = frozenset({ONE, TWO, THREE})
+FOUNDER = Introduction(identity=Identity(incarnation=ONE, server_id=ONE), has_entries=True)
 
 
 def heard(round_trip_s: float = 0.001) -> Heard:
@@ -46,7 +49,6 @@ def problems(
     busy_s: float = 0.0,
     clock: Problem | None = None,
     removed_by: ServerId | None = None,
-    forgetful: frozenset[ServerId] = frozenset(),
     snapshot_trouble: str = "",
     barred: str = "",
     certificate_days: float = 5,
@@ -54,7 +56,7 @@ def problems(
     crowd: tuple[int, str, int] | None = None,
 ) -> Problems:
     """Those of node 1 of a cluster of three, as far as they are not said here."""
-    server = SimpleNamespace(server_id=ONE, configuration=Configuration(old=old), role=Follower())
+    server = initial_server(ONE, old)
     member = SimpleNamespace(
         node=SimpleNamespace(
             server=server,
@@ -63,10 +65,9 @@ def problems(
             why_no_leader=lambda: "no quorum: reached 1 of 3",
             time=SimpleNamespace(problem=clock),
             removed_by=removed_by,
-            forgetful=forgetful,
             snapshot_trouble=snapshot_trouble,
             disk_busy_s=busy_s,
-            contradicted_by=None,
+            fence=None,
             clock=SimpleNamespace(wall_ms=lambda: 1000 * time.time()),
         ),
         peers=SimpleNamespace(
@@ -75,10 +76,18 @@ def problems(
             addresses={TWO: "", THREE: ""},
             incoming=(),
             links={},
+            offers=dict,
         ),
         disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0, barred=barred),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
-        marks=SimpleNamespace(lost={}, missed_by=None),
+        admission=SimpleNamespace(
+            exclusions={},
+            storage_error="",
+            identity=FOUNDER.identity,
+            introduction=FOUNDER,
+            introductions={},
+            predecessor_witness=lambda: None,
+        ),
         settings=SimpleNamespace(
             member=ONE, data_dir=Path("d"), election_timeout_min=0.15, max_clients=100
         ),
@@ -109,6 +118,8 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
         server=SimpleNamespace(server_id=server, configuration=Configuration(old=ALL)),
         leads=server == leader,
         leader_id=leader,
+        leader=leader,
+        fence=None,
         disk_busy_s=0.0,
         _compaction=SimpleNamespace(is_overdue=False),
         _network=SimpleNamespace(troubles=lambda: troubles),
@@ -131,7 +142,6 @@ def test_a_missing_leader_is_told_apart_from_a_missing_quorum(
             "n1 was removed from the cluster, says its leader n2",
             False,
         ),
-        (problems(forgetful=frozenset({THREE})), "lost-data", "n3 has lost entries", True),
         (problems(clock=Problem(kind="clock", text="NTP")), "clock", "NTP", True),
         (
             problems(troubles={TWO: "refused", THREE: "is of cluster 'x'"}, old=frozenset()),

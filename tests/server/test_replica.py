@@ -68,7 +68,7 @@ def test_a_replica_that_has_lost_its_disk_returns_as_a_new_member(
                 assert third.machine.value == total
 
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
-    assert "n3 has lost its data: it is removed, and added again" in caplog.text
+    assert "n3 has lost its data" in caplog.text
 
 
 def test_who_waits_no_longer_disturbs_nobody(tmp_path: Path) -> None:

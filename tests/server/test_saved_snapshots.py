@@ -30,11 +30,9 @@ from impl.admin.status import Status
 from impl.machine import Failure, StateMachine
 from impl.node.clock import LoopClock
 from impl.node.compaction import Compaction, CompactionLimits
-from impl.node.node import Node
 from impl.node.writes import command_of
 from impl.peers.address import Address
 from impl.peers.book import Place, WithAddresses
-from impl.peers.transport import Peers
 from impl.storage.files import StorageDamaged, StorageError
 from impl.storage.snapshots import Chunked
 from impl.storage.storage import open_storage
@@ -487,11 +485,9 @@ def test_a_node_that_has_just_started_saves_no_part_of_what_it_has(tmp_path: Pat
     node = SimpleNamespace(server=server, removed_by=None)
     exports = exports_of(FakeNode(b"chunk"), tmp_path)
     administration = Administration(
-        node=cast(Node, node),
-        network=cast(Peers, None),
+        member=SimpleNamespace(node=node, peers=None),
         machine=state_of({}),
-        own=Place(MEMBERS[ONE]),
-        returning=None,
+        own=lambda: Place(MEMBERS[ONE]),
         status=cast(Callable[[], Status], None),
         exports=exports,
         problems=cast(Problems, None),

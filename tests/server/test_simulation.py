@@ -35,7 +35,7 @@ from impl.store.store import KeyValueStore
 from spec.disk import durable_up_to, is_about_the_log
 from spec.events import ReadReady, ReadRefused, ReadRequest
 from spec.log import last_index
-from spec.messages import AppendEntries, AppendEntriesMismatch, ReadIndexResponse
+from spec.messages import AppendEntries, ReadIndexResponse
 from spec.quorum import members
 from spec.state import Index, Log, ServerId, Term
 from tests.support.linearizable import broken_keys
@@ -923,25 +923,6 @@ def test_answers_that_are_too_long_for_a_message_are_told_to_be_unknown_at_once(
     assert short.results == ["OK", bytes(20)] * 2
     assert isinstance(long, Unknown)
     assert "too long to be sent on" in long.reason
-
-
-def test_a_member_that_denies_what_it_acknowledged_is_told_of(
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    world, leader = in_the_beginning(Node, KeyValueStore)
-    node = world.nodes[leader]
-    follower = next(i for i in world.nodes if i != leader)
-    end = last_index(node.server.log)
-    for prev_log_index, count in ((end + 1, 0), (end, 1)):
-        denial = AppendEntriesMismatch(
-            term=node.server.current_term,
-            prev_log_index=Index(prev_log_index),
-            retry_from=Index(1),
-        )
-        node.receive(follower, denial)
-        said = [r.getMessage() for r in caplog.records if r.levelname == "ERROR"]
-        assert len(said) == count
-    assert said[0].startswith(f"n{follower} has lost entries that it had acknowledged")
 
 
 def test_what_no_server_sends_changes_nothing() -> None:

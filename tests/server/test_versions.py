@@ -1,9 +1,12 @@
-"""Members of 256bd4b and of this version work together, so that a cluster can go up and back."""
+"""Rolling upgrades from earlier releases, and going back before the last member is upgraded."""
 
 from __future__ import annotations
 
 import asyncio
+import shutil
 import signal
+import time
+from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
 
@@ -11,18 +14,18 @@ import pytest
 import redis
 
 from impl.client import Client
-from tests.support.old_version import OLD, old_source
-from tests.support.processes import ROOT, SLOW, Nodes, eventually
+from tests.support.old_version import old_source
+from tests.support.processes import ROOT, SLOW, Node, Nodes, eventually
 
 pytestmark = pytest.mark.xdist_group("processes")
 
 
-@pytest.fixture(scope="module")
-def old_root(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The source of the old version."""
-    root = old_source(tmp_path_factory.mktemp("old"))
+@pytest.fixture
+def old_root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
+    """Extract the source of an earlier release."""
+    root = old_source(tmp_path / "old", request.param)
     if root is None:
-        pytest.skip(f"needs the history of the repository back to {OLD}, and git")
+        pytest.skip(f"needs the history of the repository back to {request.param}, and git")
     return root
 
 
@@ -38,9 +41,9 @@ def use(nodes: Nodes) -> None:
     client.eval("return redis.call('INCRBYFLOAT', KEYS[1], ARGV[1])", 1, "script", "0.5")
 
 
-def restart_each(nodes: Nodes, root: Path) -> None:
-    """Let one node after the other run the source in ``root``; use all of them in between."""
-    for node in nodes.values():
+def restart_each(nodes: Nodes, members: Iterable[int], root: Path) -> None:
+    """Let one member after the other run the source in ``root``; use all nodes in between."""
+    for node in (nodes[member] for member in members):
         node.signal(signal.SIGTERM)
         assert node.wait() == 0
         node.root = root
@@ -53,6 +56,12 @@ def is_ready(nodes: Nodes, member: int) -> bool:
     return nodes[member].get("/readyz")[0] == 200
 
 
+def has_one_cluster_id(nodes: Nodes) -> bool:
+    ids = {node.status()["cluster_id"] for node in nodes.values()}
+    return len(ids) == 1 and "" not in ids
+
+
+@pytest.mark.parametrize("old_root", ["256bd4b", "60b23bd"], indirect=True)
 def test_a_cluster_goes_up_and_back_under_load(old_root: Path, tmp_path: Path) -> None:
     """Snapshots are due all the time, so that they too go from one version to the other."""
     nodes = Nodes(
@@ -68,8 +77,8 @@ def test_a_cluster_goes_up_and_back_under_load(old_root: Path, tmp_path: Path) -
         addresses = [f"127.0.0.1:{node.clients}" for node in nodes.values()]
         acknowledged = 0
         async with Client(addresses, timeout_s=30) as client:
-            for root in (ROOT, old_root):
-                restarting = asyncio.create_task(asyncio.to_thread(restart_each, nodes, root))
+            for step in (((1, 2), ROOT), ((1,), old_root), ((3, 1), ROOT)):
+                restarting = asyncio.create_task(asyncio.to_thread(restart_each, nodes, *step))
                 while not restarting.done():
                     assert await client.increment("load") == acknowledged + 1
                     acknowledged += 1
@@ -82,12 +91,49 @@ def test_a_cluster_goes_up_and_back_under_load(old_root: Path, tmp_path: Path) -
         states = [redis.Redis(port=node.clients, socket_timeout=60) for node in nodes.values()]
         found = [state.mget("uses", "text", "script", "lock", "a", "b") for state in states]
         assert all(800 < state.ttl("lock") <= 900 for state in states)
+        eventually(partial(has_one_cluster_id, nodes), "the cluster has an ID")
+        nodes[1].kill()
+        nodes[1].root = old_root
+        nodes[1].start(nodes.first)
+        assert nodes[1].wait() == 1
+        assert "written in format 3" in nodes[1].log
     finally:
         nodes.stop()
     assert value == acknowledged > 0
-    restarts = 2 * 3  # each way, each node
+    restarts = 5
     uses = 3 * restarts
-    assert found == 3 * [[b"%d" % uses, uses * b"x", b"%d" % (restarts / 2), b"held", None, b"2"]]
+    assert found == 3 * [[b"%d" % uses, uses * b"x", b"2.5", b"held", None, b"2"]]
     for node in nodes.values():
         assert "closes the connection" not in node.log
         assert "Traceback" not in node.log
+
+
+def lose_disk(nodes: Nodes, node: Node) -> None:
+    node.kill()
+    shutil.rmtree(node.directory)
+    node.start(nodes.first)
+
+
+@pytest.mark.parametrize(
+    ("old_root", "emptied"), [("c53e6ad", 3), ("60b23bd", 3), ("60b23bd", 2)], indirect=["old_root"]
+)
+def test_a_disk_lost_during_an_upgrade_is_replaced_after_it(old_root, emptied, tmp_path) -> None:
+    nodes = Nodes(tmp_path, 3, **SLOW)
+    for node in nodes.values():
+        node.root = old_root
+    try:
+        nodes.start()
+        restart_each(nodes, (1, 3), ROOT)
+        leader = redis.Redis(port=nodes.leader().clients, socket_timeout=60)
+        leader.execute_command("RAFT", "TRANSFER", "1")
+        lose_disk(nodes, nodes[emptied])
+        eventually(lambda: "lost-data" in str(nodes[1].status()["problems"]), "it is reported")
+        time.sleep(2)
+        assert nodes[1].status()["members"] == [1, 2, 3]
+        assert not is_ready(nodes, emptied)
+        restart_each(nodes, (2,), ROOT)
+        eventually(partial(is_ready, nodes, emptied), "it is a member again")
+        assert has_one_cluster_id(nodes)
+        assert redis.Redis(port=nodes[emptied].clients).get("uses") == b"9"
+    finally:
+        nodes.stop()

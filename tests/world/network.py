@@ -59,7 +59,7 @@ class NetworkLoop(Loop):
         """Connect, if somebody listens; while the way is cut, that takes for ever."""
         here = HERE.get()
         while True:
-            listener = self._listeners.get((host, port))
+            listener = self._listeners.get((host, port)) or self._listeners.get(("0.0.0.0", port))
             way = name_of(here), name_of(listener and listener[0])
             await asyncio.sleep(LATENCY_S[1] + self.slow_s.get(way, 0))
             if not {way, way[::-1]} & self.cut:

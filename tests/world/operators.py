@@ -67,6 +67,13 @@ class Operator:
         self._places[node.member] = before
         return twin
 
+    def prepare(self, member: int, *, joins: bool = True) -> Node:
+        """Return a new node that is not started yet."""
+        self._places[member] = f"127.0.0.1:{8000 + member}"
+        node = self._node(member, joins=joins)
+        self.nodes.append(node)
+        return node
+
     async def replace(self, old: Node) -> None:
         """Let a new node take the place of one. Raises ``AssertionError`` if that cannot be."""
         member = max(self._places) + 1

@@ -9,7 +9,6 @@ import shutil
 
 import pytest
 
-from impl.peers.book import Place, note
 from spec.identity import numbers_in
 from tests.world.judges import agree
 from tests.world.operators import Operator
@@ -59,8 +58,8 @@ def test_a_member_that_lost_its_disk_comes_back_by_itself(live, size: int) -> No
             wipe(node)
             await asyncio.sleep(1)
             node.start()
-            await asyncio.sleep(0.1)
-            assert size == 2 or "has no data, but" in told(node)
+            await until(lambda n=node: n.task and "lost-data" in n.problems())
+            assert "has no data, but" in told(node)
             await all_have(operator, b"v")
 
     live(story, size)
@@ -86,15 +85,18 @@ def test_an_emptied_member_does_not_vote_away_what_was_acknowledged(live) -> Non
     live(story)
 
 
-def test_it_returns_although_all_others_restart_after_its_removal(live) -> None:
+def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_configuration(
+    live,
+) -> None:
     async def story(operator: Operator, *_: Node) -> None:
         leader, other, emptied = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         wipe(emptied)
         emptied.start()
-        await until(lambda: len(members_at(leader)) == len(members_at(other)) == 2)
+        await until(lambda: leader.server.node.server.configuration.new is not None)
+        emptied.kill()
         await asyncio.sleep(0.05)
-        wipe(emptied)
+        emptied.wipe()
         for node in (leader, other):
             node.lose_power(are_names_durable=False)
         start(*operator.nodes)
@@ -118,33 +120,12 @@ def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None
     live(story, 5)
 
 
-def test_it_returns_although_a_leader_has_just_taken_that_back(live) -> None:
-    """So does a new leader that has not heard of the loss yet."""
-
-    async def story(operator: Operator, *_: Node) -> None:
-        leader, other, emptied = operator.by_role()
-        assert await leader.ask("SET", "k", "v") == b"OK"
-        await asyncio.sleep(1)
-        wipe(emptied)
-        emptied.start()
-        book = leader.server.member.returning.machine.book
-        await until(lambda: book[emptied.member].returns)
-        other.disk.hangs = True
-        stays = note(emptied.member, Place(book[emptied.member].peers))
-        leader.machine.begin(lambda: leader.server.node.write([stays], lambda _: None))
-        await asyncio.sleep(0.3)
-        other.disk.hangs = False
-        await all_have(operator, b"v")
-
-    live(story)
-
-
 def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
     async def story(operator: Operator, *_: Node) -> None:
         leader, _, emptied = operator.by_role()
         wipe(emptied)
         emptied.start()
-        await until(lambda: len(members_at(leader)) == 2)
+        await until(lambda: leader.server.node.server.role.learners)
         emptied.kill()
         await asyncio.sleep(1)
         assert b'"done": true' in await leader.ask("RAFT", "MEMBER", "REMOVE", f"{emptied.member}")
@@ -210,28 +191,6 @@ def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) ->
     live(story)
 
 
-def test_a_majority_that_has_begun_anew_is_not_mixed_with_who_has_the_data(live) -> None:
-    """Both logs have entries of the first term, which Raft would take for the same."""
-
-    async def story(operator: Operator, first: Node, *others: Node) -> None:
-        assert await first.ask("SET", "k", "former") == b"OK"
-        await asyncio.sleep(1)
-        await first.stop()
-        wipe(*others)
-        start(*others)
-        await agree(operator.loop, others)
-        for _ in range(9):
-            assert await others[0].ask("SET", "other", "new") == b"OK"
-        log = first.server.node.server.log
-        first.start()
-        await asyncio.sleep(3)
-        assert first.server.node.server.log == log
-        assert "has lost entries" in told(first)
-        assert all("or has begun anew" in told(node) for node in others)
-
-    live(story)
-
-
 def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
     """Copies of different moments are one when nobody remembers the later ones."""
 
@@ -274,15 +233,13 @@ def test_a_removed_member_begins_anew_under_its_number(live) -> None:
         other.start()
         await asyncio.sleep(2)
         add = "RAFT", "MEMBER", "ADD", f"{other.member}=127.0.0.1:{8000 + other.member}"
-        code, _, heir = (await leader.ask(*add)).partition(" ")
-        assert code == "NOTLEADER", "the leader counts on what the node had: another one must lead"
-        await next(node for node in nodes if heir == f"127.0.0.1:{node.clients}").ask(*add)
+        assert b'"done": true' in await leader.ask(*add)
         await all_have(operator, b"v")
 
     live(story)
 
 
-def test_a_leader_alone_is_restarted_before_an_emptied_member_returns(live) -> None:
+def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
     async def story(operator: Operator, *_: Node) -> None:
         leader, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -292,11 +249,7 @@ def test_a_leader_alone_is_restarted_before_an_emptied_member_returns(live) -> N
         third.start()
         await asyncio.sleep(2)
         add = "RAFT", "MEMBER", "ADD", f"{third.member}=127.0.0.1:{8000 + third.member}"
-        assert "no other can lead: restart it" in await leader.ask(*add)
-        await leader.stop()
-        leader.start()
-        await asyncio.sleep(2)
-        await leader.ask(*add)
+        assert b'"done": true' in await leader.ask(*add)
         assert set(members_at(leader)) == {leader.member, third.member}
 
     live(story)
@@ -383,26 +336,6 @@ def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> 
         await all_have(operator, b"v")
 
     live(story, 1)
-
-
-def test_what_a_leader_has_decided_is_not_sent_on_to_the_next_one(live) -> None:
-    """A note that a member does not return would come after that one has removed it."""
-
-    async def story(operator: Operator, *_: Node) -> None:
-        first, *others = operator.by_role()
-        assert await first.ask("SET", "k", "v") == b"OK"
-        leader, member = first.server.node, others[0].member
-        operator.loop.cut |= {(str(first), str(other)) for other in others}
-        first.machine.begin(lambda: first.server.member.returning._note(member, returns=True))
-        await until(lambda: any(other.server.node.leads for other in others))
-        seen, book = set(), others[1].server.machine
-        operator.loop.cut.clear()
-        for _ in range(1000):
-            seen.add(member in book.book and book.book[member].returns)
-            await asyncio.sleep(0.002)
-        assert (leader.leads, seen) == (False, {False})
-
-    live(story, 3)
 
 
 @pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])

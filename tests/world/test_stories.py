@@ -143,7 +143,7 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
 
 def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) -> None:
     async def story(operator: Operator, node: Node) -> None:
-        node.is_spoilt, node.server.member.returning = True, None
+        node.is_spoilt, node.server.member.reconciler = True, None
         assert (await node.task).startswith("an internal error: AttributeError")
 
     live(story, 1)
