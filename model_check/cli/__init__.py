@@ -5,5 +5,6 @@
 of these names, and ``mutants`` prints the table of known bugs. ``subject`` makes the model that the
 flags name, ``own_model`` that of a user, with its settings; ``modules`` reads its files, and
 ``imports`` keeps Python's own apart from them. ``options`` has flags that commands share,
-``report`` writes results, and ``rerun`` makes a test of a counterexample.
+``report`` writes results, and ``rerun`` makes a test of a counterexample. ``scenarios`` explores
+all those of ``--with lost-disk``.
 """

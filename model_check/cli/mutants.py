@@ -7,8 +7,10 @@ import textwrap
 from dataclasses import dataclass
 
 from model_check.explorer.onwards import explored
+from model_check.model import AnyModel
+from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
-from model_check.raft.mutants import Mutant, every, load
+from model_check.raft.mutants import Mutant, every, load, load_lost_disk
 from model_check.raft.setup import Setup
 from model_check.search.result import EXIT_MUTANTS, EXIT_OK
 
@@ -43,8 +45,12 @@ def run(mutant: Mutant, workers: int) -> Row:
     if mutant.not_in_spec:
         ends = f"not expressible here: {mutant.not_in_spec}"
         return Row(mutant=mutant, as_expected=True, ends=ends)
-    setup = mutant.setup
-    model = RaftModel(setup, load(mutant))
+    model: AnyModel
+    if scenario := mutant.scenario:
+        model = LostDiskModel(scenario, load_lost_disk(mutant))
+        bounds = f"lost-disk {scenario.name}"
+    else:
+        model, bounds = RaftModel(mutant.setup, load(mutant)), in_short(mutant.setup)
     result = explored(model, mutant.schedule, workers=workers, only=mutant.only)
     found = ", ".join(result.missing_witnesses)
     ends = "killed: the witness is not reached"
@@ -63,7 +69,7 @@ def run(mutant: Mutant, workers: int) -> Row:
         as_expected=as_expected,
         ends=ends,
         by=f"`{found}`" if found else "nothing",
-        bounds=in_short(setup),
+        bounds=bounds,
         steps=str(result.depth) if result.trace else "",
         states=f"{result.states:,}",
         seconds=result.seconds,

@@ -13,7 +13,8 @@ import spec
 from model_check.cli.own_model import foreign_model
 from model_check.model import AnyStep, Model, Property
 from model_check.raft.claims import of_steps
-from model_check.raft.flags import Parser, UsageError, add_bounds, joined, setup_of
+from model_check.raft.flags import Parser, UsageError, add_bounds, joined, scenarios_of, setup_of
+from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
@@ -73,6 +74,25 @@ def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bo
     )
 
 
+def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
+    """Return a model for each scenario that the flags or their mutant select, if any."""
+    mutant = None if options.model else mutant_of(options)
+    scenarios = scenarios_of(joined(mutant.flags, options) if mutant else options)
+    if not scenarios or options.model:
+        return []
+    for flag in ("set", "refinement"):
+        if getattr(options, flag):
+            raise UsageError(f"--{flag} does not apply to lost-disk")
+    if mutant is None:
+        return [LostDiskModel(scenario) for scenario in scenarios]
+    if not mutant.scenario:
+        raise UsageError(f"mutant {mutant.name} does not apply to lost-disk")
+    from model_check.raft.mutants import load_lost_disk
+
+    bug = f"the known bug {mutant.name}: {mutant.title}"
+    return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
+
+
 def changed_rules() -> str:
     """The functions of ``spec`` that differ from the last commit, if git knows."""
     command = ["git", "diff", "--unified=0", "HEAD", "--", "."]
@@ -90,6 +110,10 @@ def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
     """What the flags describe, as it is: for runs that are taken step by step."""
     if options.model:
         return foreign_model(options)
+    if models := lost_disk_models(options):
+        if len(models) > 1:
+            raise UsageError("--with lost-disk needs a --scenario here")
+        return models[0]
     return raft_model(options, reduced=False, early_timeouts=False)
 
 

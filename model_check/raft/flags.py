@@ -7,6 +7,7 @@ from functools import cache
 from typing import Any, NoReturn
 
 from model_check.errors import ModelError
+from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
 from model_check.raft.setup import (
     FEATURES,
     PROFILES,
@@ -19,6 +20,9 @@ from model_check.raft.setup import (
     Snapshots,
 )
 from spec.state import ServerId
+
+LOST_DISK = "lost-disk"
+"""The value of ``--with`` that selects the model of ``lost_disk`` instead of a ``Setup``."""
 
 
 class UsageError(ModelError):
@@ -78,7 +82,14 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
         help=f"what is beyond a profile, a comma list of {', '.join(FEATURES)}, or all: membership "
         "and transfer are events, pre-vote is the rules of dissertation 9.6 and 6.2; single-server "
         "is changes of the membership of all servers by one at a time, without a joint "
-        "configuration (4.1), leases are rules (6.4.1) and clocks that keep to them",
+        "configuration (4.1), leases are rules (6.4.1) and clocks that keep to them; or "
+        f"{LOST_DISK} alone: bootstrap, lost disks and stale copies, with fixed bounds",
+    )
+    bounds.add_argument(
+        "--scenario",
+        choices=SCENARIOS,
+        metavar="NAME",
+        help=f"only this scenario of {LOST_DISK}: {', '.join(SCENARIOS)}",
     )
     add("config-changes", 1, 10, "membership changes begun in one log (default 1)")
     bounds.add_argument(
@@ -119,9 +130,9 @@ class _Add(argparse.Action):
 def _features(text: str) -> frozenset[str]:
     names = TOGETHER if text == "all" else tuple(part.strip() for part in text.split(","))
     for name in names:
-        if name not in FEATURES:
+        if name not in (*FEATURES, LOST_DISK):
             raise argparse.ArgumentTypeError(
-                f"unknown feature {name!r}: there are {', '.join(FEATURES)}, or all"
+                f"unknown feature {name!r}: there are {', '.join((*FEATURES, LOST_DISK))}, or all"
             )
     return frozenset(names)
 
@@ -148,6 +159,7 @@ NEEDS = {
     "pending_everywhere": ("parallel-write",),
     "snapshots": ("snapshot",),
     "clocks_jump": ("leases",),
+    "scenario": (LOST_DISK,),
 }
 """Flags that say something only about features, of which one must be switched on."""
 OF_RAFT = ("servers", "terms", "log_length", "profile", *NEEDS)
@@ -178,8 +190,25 @@ def joined(known: argparse.Namespace, given: argparse.Namespace) -> argparse.Nam
     return argparse.Namespace(**values, features=known.features | given.features)
 
 
+def scenarios_of(flags: argparse.Namespace) -> tuple[Scenario, ...]:
+    """Return the scenarios that the flags select; none without ``--with lost-disk``."""
+    if LOST_DISK not in flags.features:
+        return ()
+    if others := sorted(flags.features - {LOST_DISK}):
+        raise UsageError(f"--with {LOST_DISK} cannot be combined with {', '.join(others)}")
+    for name in OF_RAFT:
+        if name != "scenario" and getattr(flags, name) is not None:
+            flag = f"--{name.replace('_', '-')}"
+            raise UsageError(
+                f"{flag} does not apply to {LOST_DISK}: each --scenario has its bounds"
+            )
+    return (SCENARIOS[flags.scenario],) if flags.scenario else tuple(SCENARIOS.values())
+
+
 def setup_of(flags: argparse.Namespace) -> Setup:
     features: frozenset[str] = flags.features
+    if LOST_DISK in features:
+        raise UsageError(f"--with {LOST_DISK} does not apply here")
     for name, those in NEEDS.items():
         if getattr(flags, name) is not None and not features & set(those):
             wanted = " or ".join(f"--with {feature}" for feature in those)

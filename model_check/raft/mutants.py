@@ -14,7 +14,8 @@ Each is a file of ``model_check/known_bugs``, whose name is that of the mutant:
   replaces ``old``, which must occur exactly once; without ``new``, it is taken out.
 
 ``B..`` are bugs that were seen, ``C..`` controls, which are harmless within their bounds. ``E..``
-and ``X..`` are other sabotages of one rule, ``L..`` those that only goals notice.
+and ``X..`` are other sabotages of one rule, ``L..`` those that only goals notice. ``D..`` are
+faults in the rules for lost disks; ``explore`` names their scenario.
 """
 
 from __future__ import annotations
@@ -32,7 +33,9 @@ from typing import Any
 import msgspec
 
 from model_check.errors import ModelError
-from model_check.raft.flags import UsageError, parse, parse_setup
+from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
+from model_check.raft.lost_disk import driver
+from model_check.raft.lost_disk.scenarios import Scenario
 from model_check.raft.servers import Rules
 from model_check.raft.setup import Setup
 from spec.progress import GOALS
@@ -43,6 +46,8 @@ PATCHED = (
     *("spec.elections", "spec.raft", "spec.disk", "spec.sessions", "spec.clients"),
 )
 """The modules with rules, in the order of their imports."""
+OF_LOST_DISK = ("spec.identity", "spec.fencing", "spec.replacement")
+"""Those that a mutant of the lost-disk model patches instead."""
 _compiled = lru_cache(4 * len(PATCHED))(compile)
 
 
@@ -99,6 +104,19 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         return parse_setup(self.explore)
 
     @property
+    def scenario(self) -> Scenario | None:
+        """Return the scenario that shows the bug, if it is one of the lost-disk model."""
+        scenarios = scenarios_of(self.flags)
+        if len(scenarios) > 1:
+            raise ValueError("explore must name a --scenario")
+        return scenarios[0] if scenarios else None
+
+    @property
+    def patchable(self) -> tuple[str, ...]:
+        """Return the modules that it may patch, in the order of their imports."""
+        return OF_LOST_DISK if self.scenario else PATCHED
+
+    @property
     def only(self) -> list[str]:
         """The properties to judge, if not all: one, or all goals."""
         goals = [goal.name for goal in GOALS]
@@ -121,7 +139,7 @@ def find(name: str) -> Mutant:
     try:
         content = msgspec.toml.decode((FILES / f"{name}.toml").read_bytes())
         mutant = msgspec.convert({**content, "file name": name}, Mutant)
-        assert mutant.setup
+        assert mutant.scenario or mutant.setup
     except (ValueError, UsageError) as error:
         raise BadMutant(name, str(error)) from None
     return mutant
@@ -134,6 +152,11 @@ def load(mutant: Mutant) -> Rules:
     return Rules(step=copies["spec.raft"].step, disk=disk, clients=clients)
 
 
+def load_lost_disk(mutant: Mutant) -> driver.Rules:
+    """Return the rules for lost disks with the bug in them."""
+    return driver.Rules(**{name.removeprefix("spec."): m for name, m in modules(mutant).items()})
+
+
 def modules(mutant: Mutant) -> dict[str, ModuleType]:
     """Freshly executed copies of the rules, patched; ``spec`` itself stays as it is.
 
@@ -141,14 +164,14 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
     """
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
-    if strange := {patch.module for patch in mutant.patches} - set(PATCHED):
+    if strange := {patch.module for patch in mutant.patches} - set(mutant.patchable):
         raise BadMutant(mutant.name, f"{', '.join(sorted(strange))} holds no rules")
     copies: dict[str, ModuleType] = {}
 
     def import_(name: str, *more: Any, **named: Any) -> ModuleType:
         return copies.get(name) or builtins.__import__(name, *more, **named)
 
-    for name in PATCHED:
+    for name in mutant.patchable:
         copies[name] = copy = ModuleType(name)
         copy.__dict__["__builtins__"] = {**vars(builtins), "__import__": import_}
         is_patched = any(patch.module == name for patch in mutant.patches)

@@ -1,92 +1,137 @@
-"""A member that has lost its disk comes back under its old number (§6, §7).
-
-What leads there takes more steps than a search can exhaust. So it begins in the middle: S2 was away
-when S4 took its place, S3 has lost its disk since and was removed, and S2 knows of none of it.
-"""
+"""``--with lost-disk``: its scenarios are exhausted, its mutants killed, and its flags checked."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+import json
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
-from model_check import check
-from model_check.model import Outcome
-from model_check.raft.model import RaftModel
-from model_check.raft.setup import Membership, Setup, Snapshots
-from spec.cluster import initial_server
-from spec.events import ChangeMembership, ClientRequest, Restart, TakeSnapshot
-from spec.log import last_index
-from spec.membership import Return, next_to_return
-from spec.messages import AppendEntries, InstallSnapshot
-from spec.records import replace
-from spec.state import Index, Server
-from tests.support.cluster import S1, S2, S3, S4, Cluster
+from model_check import Reductions, check
+from model_check.cli import check as check_command
+from model_check.cli.command_line import main
+from model_check.cli.mutants import run
+from model_check.raft import flags
+from model_check.raft.lost_disk.driver import Driver, Rules
+from model_check.raft.lost_disk.model import LostDiskModel
+from model_check.raft.lost_disk.scenarios import SCENARIOS, Machine
+from model_check.raft.mutants import Mutant, every
+from spec.messages import PreVote, PreVoteResponse
+from spec.replacement import response_for_lost_partner
+from spec.state import Index, ServerId, Term
 
-SAFETY = "election_safety", "leader_completeness", "state_machine_safety", "log_matching"
-
-
-def removed() -> dict[int, Server]:
-    """S1 leads S4, and has a snapshot of the first entry; it does not know what S3 had."""
-    cluster = Cluster(size=3, outside=1)
-    cluster.elect(S1, S2)
-    cluster.request(S1, "x")
-    cluster.exchange(S1, S2, S3)
-    cluster.heartbeat(S1)
-    cluster.exchange(S1, S2)
-    cluster.snapshot(S1, upto=1)
-    for members in ((S1, S3, S4), (S1, S4)):
-        cluster.change(S1, *members)
-        for _ in range(4):
-            cluster.exchange(S1, *set(members) - {S1})
-            cluster.retry(S1)
-    leader = cluster.servers[S1]
-    assert leader.configuration_index == leader.commit_index == 5
-    match_index = leader.role.match_index.put(S3, Index(0))
-    next_index = leader.role.next_index.put(S3, Index(6))
-    role = replace(leader.role, match_index=match_index, next_index=next_index)
-    return cluster.servers | {S1: replace(leader, role=role), S3: initial_server(S3, ())}
+MUTANTS = [mutant for mutant in every() if mutant.scenario]
+QUICK_SCENARIOS = {"grow", "longer-list", "learner", "stuck", "stranger", "duplicate", "stale-pair"}
+SLOW_MUTANTS = {"D03", "D04", "D05", "D06", "D07", "D08", "D13", "D15"}
+Capture = pytest.CaptureFixture[str]
 
 
-class Returning(RaftModel):
-    """Who has an empty log hears leaders alone; the driver adds it when the rule allows that."""
-
-    def __init__(self, servers: dict[int, Server], *, is_careful: bool) -> None:
-        back = Membership(changes=3, targets=(frozenset({S1, S3, S4}),))
-        more = Snapshots(count=5 if is_careful else 1)
-        super().__init__(Setup(servers=4, terms=2, log_length=7, membership=back, snapshots=more))
-        self._first, self._is_careful = tuple(servers[i] for i in sorted(servers)), is_careful
-
-    def initial_states(self) -> Sequence[tuple[Any, ...]]:
-        return [self._first]
-
-    def actions(self, process: int, state: Any) -> Sequence[Any]:
-        found = super().actions(process, state) if last_index(state.log) else ()
-        return [event for event in found if self._may_be(event, state)]
-
-    def _may_be(self, event: Any, state: Server) -> bool:
-        if isinstance(event, ChangeMembership) and self._is_careful:
-            new = event.members - state.configuration.old
-            return all(next_to_return(state, i) is Return.ADD for i in new)
-        if isinstance(event, TakeSnapshot):
-            return event.last_included_index == state.commit_index
-        return not isinstance(event, ClientRequest | Restart)  # elections tell enough
-
-    def deliver(self, process: int, state: Any, source: int, message: Any) -> Any:
-        if not (last_index(state.log) or isinstance(message, AppendEntries | InstallSnapshot)):
-            return Outcome(state=state)
-        return super().deliver(process, state, source, message)
-
-    def witnesses(self) -> Sequence[Any]:
-        return ()
-
-    def goals(self) -> Sequence[Any]:
-        return ()
+def long_if(is_long: bool) -> list[pytest.MarkDecorator]:
+    return [pytest.mark.long] * is_long
 
 
-@pytest.mark.parametrize("is_careful", [True, False])
-def test_a_server_comes_back_with_a_snapshot_that_covers_its_removal(is_careful: bool) -> None:
-    """Otherwise it votes for S2 as if nothing had happened, and two servers lead."""
-    found = check(Returning(removed(), is_careful=is_careful), only=SAFETY)
-    assert found.result == ("exhausted" if is_careful else "violated"), found.states
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=long_if(name not in QUICK_SCENARIOS)) for name in SCENARIOS]
+)
+def test_scenario_is_exhausted_and_reaches_what_it_lists(name: str) -> None:
+    scenario = SCENARIOS[name]
+    result = check(LostDiskModel(scenario), workers=2)
+    assert (result.result, result.exit_code, result.refuted) == ("exhausted", 0, ())
+    reached = [t.property.name for t in result.witnesses if not t.holds]
+    reached += [goal.name for goal in result.goals if goal.holds and goal.applicable]
+    assert sorted(reached) == sorted(scenario.reaches)
+
+
+@pytest.mark.parametrize(
+    "mutant", [pytest.param(m, marks=long_if(m.name in SLOW_MUTANTS), id=m.name) for m in MUTANTS]
+)
+def test_mutant_is_killed_with_a_counterexample(mutant: Mutant) -> None:
+    row = run(mutant, workers=2)
+    assert row.as_expected, str(row)
+    assert row.steps
+
+
+def test_every_property_beyond_figure_3_kills_a_mutant() -> None:
+    figure_3 = {"election_safety", "leader_append_only", "log_matching", "state_machine_safety"}
+    names = {p.name for p in LostDiskModel(SCENARIOS["pair"]).properties()}
+    assert names - figure_3 <= {mutant.noticed_by for mutant in MUTANTS}
+
+
+def test_reductions_do_not_change_what_is_reached() -> None:
+    model = LostDiskModel(SCENARIOS["stranger"])
+    results = [check(model), check(model, reductions=Reductions(obsolete=False, domination=False))]
+    reduced, plain = ({t.property.name: (t.holds, t.applies()) for t in r.tallies} for r in results)
+    assert reduced == plain
+
+
+def test_bootstrap_false_closes_the_window_for_a_second_cluster() -> None:
+    result = check(LostDiskModel(replace(SCENARIOS["grow"], bootstrap_after_loss=(False,))))
+    assert result.result == "exhausted"
+    assert result.missing_witnesses == ("second_cluster_commits",)
+
+
+def test_survivor_of_a_pair_assumes_the_pre_vote_of_its_partner() -> None:
+    """The model runs without pre-votes."""
+    survivor = Driver(SCENARIOS["pair"], 1, Rules()).new_directory().server
+    request = PreVote(
+        term=Term(1), candidate_id=ServerId(1), last_log_index=Index(0), last_log_term=Term(0)
+    )
+    granted = PreVoteResponse(term=Term(1), vote_granted=True)
+    successor = Machine(2).incarnation(1)
+    assert response_for_lost_partner(survivor, {successor}, ServerId(2), request) == granted
+    assert response_for_lost_partner(survivor, set(), ServerId(2), request) is None
+
+
+# --- The command line ---------------------------------------------------------------------------
+
+
+@pytest.fixture
+def two_scenarios(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(flags, "SCENARIOS", {n: SCENARIOS[n] for n in ("longer-list", "stranger")})
+
+
+@pytest.mark.usefixtures("two_scenarios")
+def test_one_command_explores_all_scenarios(tmp_path: Path, capsys: Capture) -> None:
+    assert main(["--with", "lost-disk", "--json", str(tmp_path / "out.json")]) == 0
+    printed = capsys.readouterr().out
+    assert all(bound in printed for bound in SCENARIOS["stranger"].bounds())
+    assert printed.endswith("(exhausted)\n")
+    found = json.loads((tmp_path / "out.json").read_text())
+    assert list(found["scenarios"]) == ["longer-list", "stranger"]
+    assert found["states"] == sum(each["states"] for each in found["scenarios"].values())
+
+
+@pytest.mark.usefixtures("two_scenarios")
+def test_a_stopped_scenario_is_not_reported_as_exhausted(capsys: Capture) -> None:
+    assert main(["--with", "lost-disk", "--max-states", "200", "--quiet"]) == 3
+    assert capsys.readouterr().out.endswith("not explored (--scenario stranger)\n")
+
+
+def test_a_counterexample_names_incarnations(capsys: Capture) -> None:
+    assert main(["--mutant", "D01"]) == 12
+    printed = capsys.readouterr().out
+    assert "S1' in {S1'}" in printed
+    assert str(Machine(1).incarnation(1)) not in printed
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ("--with lost-disk --terms 2", "--terms does not apply to lost-disk"),
+        ("--with lost-disk,snapshot", "cannot be combined with snapshot"),
+        ("--with lost-disk --refinement", "--refinement does not apply"),
+        ("--with lost-disk --mutant B01", "does not apply to lost-disk"),
+        ("--with lost-disk --property log_matching", "needs a --scenario"),
+        ("simulate --with lost-disk", "needs a --scenario"),
+        ("--scenario pair", "--scenario needs --with lost-disk"),
+    ],
+)
+def test_flags_that_do_not_apply_are_refused(arguments: str, error: str, capsys: Capture) -> None:
+    assert main(arguments.split()) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert error in line
+
+
+def test_all_does_not_include_lost_disks() -> None:
+    assert not flags.scenarios_of(check_command.flags().parse_args(["--with", "all"]))

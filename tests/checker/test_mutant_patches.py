@@ -19,7 +19,6 @@ from model_check.claims import NO_EXCEPTION
 from model_check.cli.command_line import main
 from model_check.raft import mutants
 from model_check.raft.mutants import (
-    PATCHED,
     BadMutant,
     Mutant,
     Patch,
@@ -71,7 +70,8 @@ ROWS = [
     "B59", "B60", "B61", "B62", "B63", "B64", "B65",
 ]  # fmt: skip
 MUTANTS = every()
-MADE = [mutant for mutant in MUTANTS if not mutant.not_in_spec]
+OF_RAFT = [mutant for mutant in MUTANTS if not mutant.scenario]
+MADE = [mutant for mutant in OF_RAFT if not mutant.not_in_spec]
 
 Packet = tuple[ServerId, ServerId, Message]
 World = tuple[tuple[Server, ...], frozenset[Packet], frozenset[Fact]]
@@ -195,7 +195,7 @@ def is_extended(setup: Setup) -> bool:
     return setup != plain
 
 
-@each([mutant for mutant in MUTANTS if small(mutant)])
+@each([mutant for mutant in OF_RAFT if small(mutant)])
 def test_dumb_search_finds_the_claim_that_kills(mutant: Mutant) -> None:
     assert mutant.noticed_by in ever_false(load(mutant).step, mutant.setup, mutant.noticed_by)
 
@@ -209,11 +209,11 @@ def test_dumb_search_finds_nothing_in_the_rules_themselves(profile: str) -> None
 # --- The patches --------------------------------------------------------------------------------
 
 
-@each(MADE)
+@each([mutant for mutant in MUTANTS if not mutant.not_in_spec])
 def test_every_patch_applies_exactly_once(mutant: Mutant) -> None:
     assert mutant.patches
-    assert all(patch.module in PATCHED and patch.old != patch.new for patch in mutant.patches)
-    for module in PATCHED:
+    assert all(p.module in mutant.patchable and p.old != p.new for p in mutant.patches)
+    for module in mutant.patchable:
         patched(mutant, module)
 
 

@@ -1,0 +1,92 @@
+"""``--with lost-disk`` without ``--scenario``: explore every scenario, one after the other."""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+from model_check.cli.report import SCHEMA_VERSION, summary, to_json
+from model_check.raft.flags import UsageError
+from model_check.raft.lost_disk.model import LostDiskModel
+from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
+from model_check.search.limits import Limits, uncollected
+from model_check.search.result import EXIT_OK, Result
+from model_check.search.run import check
+
+OF_ONE_SEARCH = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
+"""Flags that need a ``--scenario``."""
+
+
+def run_scenarios(
+    models: Sequence[LostDiskModel], options: argparse.Namespace, workers: int
+) -> int:
+    """Explore each model up to the first that fails, and return the exit code of the last."""
+    for flag in OF_ONE_SEARCH:
+        if getattr(options, flag) not in (None, []):
+            raise UsageError(f"--{flag} with lost-disk needs a --scenario")
+    if not options.quiet:
+        print(f"Raft with lost disks, from the first start, in {len(models)} scenarios")
+        print(*(f"  {bound}" for bound in COMMON_BOUNDS), "", sep="\n")
+    results: list[Result] = []
+    for model in models:
+        results.append(_explore(model, options, workers, results))
+        if results[-1].exit_code != EXIT_OK:
+            break
+    last = results[-1]
+    if not options.quiet:
+        states, seconds = sum(r.states for r in results), sum(r.seconds for r in results)
+        print(f"scenarios {len(results)}   states {states:,}   {seconds:.1f} s\n")
+    failed = f" (--scenario {models[len(results) - 1].scenario.name})"
+    print(f"{last}{failed if last.exit_code != EXIT_OK else ''}")
+    if options.json:
+        text = json.dumps(_to_json(models, results), indent=2) + "\n"
+        Path(options.json).write_text(text, encoding="utf-8")
+    return last.exit_code
+
+
+@uncollected()
+def _explore(
+    model: LostDiskModel, options: argparse.Namespace, workers: int, earlier: Sequence[Result]
+) -> Result:
+    """Explore one scenario; the limits on states and time are for all of them together."""
+    if not options.quiet:
+        print(
+            model.name, *(f"  {bound}" for bound in model.scenario.bounds()), sep="\n", flush=True
+        )
+    states, seconds = options.max_states, options.max_seconds
+    result = check(
+        model,
+        reductions=options.reduction,
+        workers=workers,
+        limits=Limits(
+            states=states and max(states - sum(r.states for r in earlier), 1),
+            seconds=seconds and max(seconds - sum(r.seconds for r in earlier), 0.001),
+            memory_bytes=options.max_memory,
+        ),
+        with_facts=not options.no_facts,
+        with_goals=not options.no_goals,
+    )
+    if options.quiet:
+        return result
+    if options.details or result.exit_code != EXIT_OK or result.refuted:
+        print(summary(result, details=options.details), end="\n\n")
+    else:
+        reached = [*(t.property.name for t in result.expected), *(g.name for g in result.goals)]
+        print(f"  reachable: {', '.join(reached)}\n" * bool(reached), end="")
+        print(f"  {result.result}: {result.states:,} states, {result.seconds:.1f} s\n")
+    return result
+
+
+def _to_json(models: Sequence[LostDiskModel], results: Sequence[Result]) -> dict[str, object]:
+    """Return the totals, and under ``scenarios`` the usual result of each."""
+    return {
+        "schema_version": SCHEMA_VERSION,
+        "result": results[-1].result,
+        "exit_code": results[-1].exit_code,
+        "states": sum(r.states for r in results),
+        "transitions": sum(r.transitions for r in results),
+        "seconds": round(sum(r.seconds for r in results), 3),
+        "scenarios": {m.scenario.name: to_json(r) for m, r in zip(models, results, strict=False)},
+    }
