@@ -17,6 +17,8 @@ from impl.__main__ import main as impl
 from tests.support.guide import ROOT, Command, blocks, commands, fits, shell
 from tests.support.processes import eventually, free_port
 
+pytestmark = pytest.mark.slow
+
 PAGES = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
 TESTED_ELSEWHERE = {"operations.md"}
 COPIED, LINKED = ("spec",), ("model_check", "impl", "examples")

@@ -9,6 +9,8 @@ import pytest
 from tests import sabotages
 from tests.sabotages import ROOT, apply, find, judge, names
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("name", names())
 def test_a_sabotage_fits_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:

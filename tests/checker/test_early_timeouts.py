@@ -19,6 +19,8 @@ from spec.raft import Options, step
 from spec.relevance import after_timeout, possible_before_timeout
 from spec.state import Follower, Server
 
+pytestmark = pytest.mark.slow
+
 
 def model(
     bounds: tuple[int, int, int],

@@ -24,6 +24,8 @@ from spec.invariants import PROPERTIES, WITNESSES
 from spec.progress import GOALS
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 
+pytestmark = pytest.mark.slow
+
 MUTANTS = [mutant for mutant in every() if not mutant.scenario]
 """Those of the lost-disk model are tested in ``test_lost_disks``."""
 RUNNABLE = [m for m in MUTANTS if not m.not_in_spec]

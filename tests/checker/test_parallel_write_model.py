@@ -15,6 +15,8 @@ from spec.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
 from tests.support.reduction_evidence import ALL_REDUCTIONS, Seen
 
+pytestmark = pytest.mark.slow
+
 SMALL = [(1, 2, 2), (2, 1, 1), (2, 2, 1), (3, 1, 1)]
 
 

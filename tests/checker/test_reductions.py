@@ -23,6 +23,8 @@ from spec.messages import Message
 from spec.state import Server
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN, Seen, explored, successors
 
+pytestmark = pytest.mark.slow
+
 SMALL = [
     (1, 3, 2, "paper"),
     (1, 3, 2, "server"),

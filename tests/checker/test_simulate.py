@@ -10,6 +10,8 @@ from model_check.raft.mutants import find, load
 from model_check.raft.setup import Setup
 from model_check.search.walks import simulate
 
+pytestmark = pytest.mark.slow
+
 WIDE = Setup(servers=5, terms=8, log_length=6)
 
 

@@ -37,6 +37,7 @@ QUIET = (
 )
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.skipif(not (CHROMIUM and DRIVER), reason="chromium or chromedriver is missing"),
     pytest.mark.xdist_group("browser"),
 ]

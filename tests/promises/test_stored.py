@@ -15,7 +15,7 @@ import redis
 from tests.promises.record_release import BINARY, DATA, IN_2100_MS
 from tests.support.processes import SLOW, Node, Nodes, eventually
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 DATABASE_0 = {f"k{i}".encode(): str(i).encode() for i in range(2, 20)} | {
     b"k1": b"changed",

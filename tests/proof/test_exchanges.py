@@ -9,6 +9,8 @@ from model_check.proof.code.check import Subject, proof_of
 from model_check.proof.code.exchanges import EXCHANGES
 from model_check.proof.code.paths import Explorer
 
+pytestmark = pytest.mark.slow
+
 PREMISES = {
     "election": (
         *("elections_ask_all", "messages_carry_current_term", "due_votes_are_given"),

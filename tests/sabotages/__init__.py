@@ -3,7 +3,7 @@
 Each is a file of this folder:
 
 * ``title``: what is wrong;
-* ``noticed_by``: the test that fails then, as pytest names it. `make test` must run it;
+* ``noticed_by``: the test that fails then, as pytest names it;
 * any number of ``[[patch]]``: in ``file``, ``new`` replaces ``old``, which must occur exactly once.
 
 ``python -m tests.sabotages`` tries all of them, or those that it is given by name. Known bugs of
@@ -75,7 +75,7 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
         if any(patch.file.endswith(".c") for patch in patches):  # else any test fails
             build = [sys.executable, "-c", "import model_check.engine.kernel"]
             subprocess.run(build, cwd=root, env=environment, check=True)
-        command = [sys.executable, "-m", "pytest", "-rfE", "--tb=no", test]
+        command = [sys.executable, "-m", "pytest", "-m", "", "-rfE", "--tb=no", test]
         try:
             done = subprocess.run(
                 command,

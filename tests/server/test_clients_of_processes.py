@@ -22,7 +22,7 @@ from impl.client import Client
 from tests.support.processes import PATIENCE_S, Nodes, eventually
 from tests.support.redis_commands import ask, encoded
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 def connected(port: int, protocol: int) -> Any:

@@ -18,7 +18,7 @@ from impl.__main__ import main
 from impl.cli.local_cluster import LocalCluster
 from tests.support.processes import PATIENCE_S, ROOT, eventually, free_port
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 def up(directory: Path, *options: str) -> subprocess.Popen[str]:

@@ -13,6 +13,7 @@ from tests.support.processes import PATIENCE_S, Nodes, free_port
 from tests.support.redis_commands import real_redis
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.xdist_group("processes"),
     pytest.mark.skipif(shutil.which("redis-server") is None, reason="Redis is not installed"),
 ]

@@ -21,7 +21,7 @@ from impl.admin.restoring import read_state
 from impl.admin.saved_snapshots import verify
 from tests.support.processes import PATIENCE_S, SLOW, Node, Nodes, eventually, free_port
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 @pytest.fixture

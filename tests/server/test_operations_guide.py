@@ -14,7 +14,7 @@ from impl.cli.local_cluster import is_free
 from tests.support.guide import ROOT, Command, commands, shell
 from tests.support.processes import PORTS
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 PORT = re.compile(r"\b79(?=[0-2][\d$])")
 """The page's nodes listen on 7901 to 7924."""

@@ -17,7 +17,7 @@ from impl.peers.wire import LENGTH
 from tests.support.processes import PATIENCE_S, Node, Nodes, eventually, limit_files
 from tests.support.redis_commands import encoded
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 REDIS_CLI = shutil.which("redis-cli")
 REDIS_BENCHMARK = shutil.which("redis-benchmark")

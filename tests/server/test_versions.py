@@ -17,7 +17,7 @@ from impl.client import Client
 from tests.support.old_version import old_source
 from tests.support.processes import ROOT, SLOW, Node, Nodes, eventually
 
-pytestmark = pytest.mark.xdist_group("processes")
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 @pytest.fixture
