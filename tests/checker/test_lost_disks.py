@@ -23,7 +23,7 @@ from spec.state import Index, ServerId, Term
 
 MUTANTS = [mutant for mutant in every() if mutant.scenario]
 QUICK_SCENARIOS = {"grow", "longer-list", "learner", "stuck", "stranger", "duplicate", "stale-pair"}
-SLOW_MUTANTS = {"D03", "D04", "D05", "D06", "D07", "D08", "D13", "D15"}
+SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15"}
 Capture = pytest.CaptureFixture[str]
 
 
