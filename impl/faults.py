@@ -119,7 +119,7 @@ def _strangers(member: Member) -> Iterator[Problem]:
             other = show_cluster(introduction_in(peer, offer).identity.cluster) or "without an ID"
             found[peer] = (
                 f"n{peer} at {address} {FOREIGN} ({other}, not {own}), and is refused: check its "
-                "address; if both clusters are meant to be one, save a snapshot of each first"
+                "address; if it belongs here, save a snapshot of it, and start it empty"
             )
     for peer in sorted(found):
         yield Problem(kind="foreign-cluster", text=found[peer])

@@ -23,18 +23,8 @@ dissertation (https://github.com/ongardie/dissertation). A file uses only those 
 16. ``sessions``   a command that is sent again takes effect once (§8)
 17. ``clients``    what clients ask, what they are told, and what they observe (§8)
 18. ``relevance``  which messages and which knowledge can still matter
-19. ``claims``     what a claim is
-20. ``claims_on_clients``     answers, reads, leases and sessions (§8)
-21. ``claims_on_disks``       what is durable (D10.2.1)
-22. ``claims_on_elections``   terms, votes, leaders and election timers (§5.1, §5.2)
-23. ``claims_on_leadership``  check-quorum, pre-vote and leadership transfer
-24. ``claims_on_logs``        replication, commitment and storage (§5.3, §5.4)
-25. ``claims_on_membership``  membership changes (§6)
-26. ``claims_on_progress``    what leads to a leader and to a committed log (§5.2, §5.3)
-27. ``claims_on_snapshots``   log compaction (§7)
-28. ``witnesses``  what must happen somewhere
-29. ``invariants`` **the claims**: Figure 3, and what it rests on
-30. ``progress``   what must stay possible: elections and commits
+19. ``invariants`` **Figure 3**; the folder ``properties`` has all other properties
+20. ``progress``   what must stay possible: elections and commits
 
 Two files are not about Raft: ``entries`` is a long sequence that is cheap to append to, ``records``
 copies records in which some fields differ.

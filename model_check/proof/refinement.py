@@ -37,7 +37,6 @@ from model_check.proof.membership import JointState
 from model_check.proof.reads import ReadState
 from model_check.proof.state import State
 from model_check.proof.witness import Call, Seen, witness
-from spec.claims import Step
 from spec.events import Effects, Event, PersistEntries, Receive, Send, TakeSnapshot
 from spec.log import base_index, last_index
 from spec.messages import (
@@ -54,6 +53,7 @@ from spec.messages import (
     StaleTerm,
     TimeoutNow,
 )
+from spec.properties.base import Step
 from spec.quorum import is_quorum, members
 from spec.state import Candidate, Configuration, Entry, Index, Leader, Reads, Server, ServerId
 

@@ -26,12 +26,13 @@ from model_check.model import (
 from model_check.raft.servers import Action, Servers
 from model_check.raft.setup import Setup
 from spec import progress
-from spec.claims import Claim, Step
 from spec.clients import Client, ClientFact
 from spec.cluster import Committed, Fact, remembers
 from spec.disk import ServerOnDisk, WriteCompletes, recovered
 from spec.events import Restart
-from spec.invariants import DURABLY, PROPERTIES, WITNESSES
+from spec.properties.base import SpecProperty, Step
+from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.properties.commitment import DURABLY
 from spec.records import maker
 from spec.state import Log, Server
 
@@ -123,7 +124,7 @@ def witnesses(setup: Setup, *, plain: bool) -> list[Witness]:
     ]
 
 
-def _as_in_spec(claim: Claim, plain: bool) -> dict[str, Any]:
+def _as_in_spec(claim: SpecProperty, plain: bool) -> dict[str, Any]:
     """What a property or a witness of the model is made of."""
     first_paragraph = (claim.predicate.__doc__ or "").split("\n\n")[0]
     return {
@@ -135,7 +136,7 @@ def _as_in_spec(claim: Claim, plain: bool) -> dict[str, Any]:
     }
 
 
-def quantifiers(claim: Claim, *, plain: bool = True) -> tuple[Quantifier, ...]:
+def quantifiers(claim: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, ...]:
     """What a claim's signature quantifies over."""
     kinds = _kinds(claim)
     if _speaks_of_steps(claim):
@@ -154,7 +155,7 @@ def quantifiers(claim: Claim, *, plain: bool = True) -> tuple[Quantifier, ...]:
     return tuple(found)
 
 
-def predicate_of(claim: Claim, *, plain: bool) -> Predicate:
+def predicate_of(claim: SpecProperty, *, plain: bool) -> Predicate:
     """A claim's predicate, which applies only to the processes of which it speaks."""
     if _speaks_of_steps(claim):
         return of_steps(claim.predicate, _kinds(claim)[0])
@@ -222,12 +223,12 @@ def _seen(relation: Callable[..., bool], durably: bool) -> Callable[[object, obj
     return stands
 
 
-def _kinds(claim: Claim) -> list[Any]:
+def _kinds(claim: SpecProperty) -> list[Any]:
     """The types of a claim's parameters."""
     return [kind for name, kind in _hints(claim.predicate).items() if name != "return"]
 
 
-def _speaks_of_steps(claim: Claim) -> bool:
+def _speaks_of_steps(claim: SpecProperty) -> bool:
     hints = _hints(claim.predicate)
     return "step" in hints or "before" in hints
 

@@ -13,8 +13,8 @@ from typing import Any
 from model_check.model import AllWhere, AnyFact, AnyState, Property
 from model_check.search.trace import Clash, clash_of_values
 from spec.cluster import Committed, Elected, Fact
-from spec.invariants import has_committed_entry
 from spec.log import agreement, base_index, last_index
+from spec.properties.commitment import has_committed_entry
 from spec.state import Index, Server, ServerId
 
 

@@ -19,7 +19,7 @@ from model_check.replay.repeats import Repeats
 from model_check.replay.views import Views
 from model_check.search.trace import Clash
 from spec.cluster import Fact
-from spec.invariants import PROPERTIES
+from spec.properties.catalog import PROPERTIES
 from spec.state import Server, ServerId
 
 Predicate = Callable[..., bool | None]

@@ -29,7 +29,6 @@ from model_check.raft.mutants import (
     patched,
 )
 from model_check.raft.setup import Setup
-from spec.claims import Claim, Step
 from spec.cluster import Fact, facts, initial_server
 from spec.events import (
     ClientRequest,
@@ -42,10 +41,11 @@ from spec.events import (
     RetryTimeout,
     Send,
 )
-from spec.invariants import PROPERTIES, WITNESSES
 from spec.log import last_index
 from spec.messages import Message
 from spec.progress import GOALS
+from spec.properties.base import SpecProperty, Step
+from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import PAPER, SERVER
 from spec.state import (
     Command,
@@ -146,7 +146,7 @@ def happened(
     return (servers, sent, history), false
 
 
-def is_false(claim: Claim, values) -> bool:
+def is_false(claim: SpecProperty, values) -> bool:
     """Is a claim false of these values? One that fails is."""
     try:
         return claim.predicate(*values) is False

@@ -20,8 +20,8 @@ from model_check.raft.mutants import (
 )
 from model_check.raft.servers import RULES
 from model_check.raft.setup import ParallelWrite, Setup
-from spec.invariants import PROPERTIES, WITNESSES
 from spec.progress import GOALS
+from spec.properties.catalog import PROPERTIES, WITNESSES
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 
 pytestmark = pytest.mark.slow

@@ -8,9 +8,9 @@ import pytest
 
 from model_check.model import AllWhere, AnyState, AnyStep
 from model_check.raft.claims import predicate_of, quantifiers
-from spec.claims import Claim, Step
 from spec.events import ElectionTimeout
-from spec.invariants import PROPERTIES
+from spec.properties.base import SpecProperty, Step
+from spec.properties.catalog import PROPERTIES
 from spec.raft import PAPER, step
 from spec.state import Index
 from tests.support.cluster import S1, S2, Cluster
@@ -38,7 +38,7 @@ def cluster() -> Cluster:
 
 
 @pytest.mark.parametrize("claim", OF_STATES, ids=lambda c: c.name)
-def test_claims_about_servers_say_nothing_of_others(claim: Claim, cluster: Cluster) -> None:
+def test_claims_about_servers_say_nothing_of_others(claim: SpecProperty, cluster: Cluster) -> None:
     predicate = predicate_of(claim, plain=False)
     leader, follower = cluster.servers[S1], cluster.servers[S2]
     of_servers = (leader, follower)[: len(quantifiers(claim))]
@@ -48,7 +48,7 @@ def test_claims_about_servers_say_nothing_of_others(claim: Claim, cluster: Clust
 
 @pytest.mark.parametrize("claim", OF_STEPS, ids=lambda c: c.name)
 def test_claims_about_steps_of_servers_say_nothing_of_others(
-    claim: Claim, cluster: Cluster
+    claim: SpecProperty, cluster: Cluster
 ) -> None:
     before, event = cluster.servers[S2], ElectionTimeout()
     after, effects = step(PAPER, before, event)

@@ -17,7 +17,6 @@ from model_check.replay.judging import States, Steps
 from model_check.replay.model import CLAIMS, RecordedCluster
 from model_check.replay.repeats import Repeats
 from model_check.search.trace import clash_of_state
-from spec.claims import Step
 from spec.cluster import Committed, Elected, facts, initial_server
 from spec.entries import Entries
 from spec.events import (
@@ -34,6 +33,7 @@ from spec.events import (
     TransferLeadership,
 )
 from spec.log import base_index
+from spec.properties.base import Step
 from spec.raft import SERVER, step
 from spec.state import Command, Leader, Log, RequestId
 

@@ -7,7 +7,8 @@ from dataclasses import replace
 import pytest
 
 from spec.cluster import Committed, Elected
-from spec.invariants import PROPERTIES, WITNESSES, Holders
+from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.properties.commitment import Holders
 from spec.state import Index, Server
 from tests.support.cluster import KINDS, S1, S2, S3, SHAPES, ClaimBroken, Cluster, Shape, cases
 

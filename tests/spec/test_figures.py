@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from spec.claims import Claim
 from spec.disk import ServerOnDisk
-from spec.invariants import PROPERTIES, WITNESSES
+from spec.properties.base import SpecProperty
+from spec.properties.catalog import PROPERTIES, WITNESSES
 from tests.support.cluster import KINDS, Cluster
 from tests.support.transcript import BadCommand, obey, played
 
@@ -34,7 +34,7 @@ def test_figures_apply_every_property_and_show_every_witness() -> None:
     assert {c.name for c in PROPERTIES + WITNESSES if of_servers_alone(c)} <= set(applied)
 
 
-def of_servers_alone(claim: Claim) -> bool:
+def of_servers_alone(claim: SpecProperty) -> bool:
     """Does it show in a profile, without clients, disks and learners, as transcripts do?"""
     if claim.feature or claim.rule in ("leases", "single_server_changes"):
         return False

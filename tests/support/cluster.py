@@ -14,7 +14,6 @@ from enum import Enum, auto
 from inspect import signature
 from typing import Annotated, Any, Self, get_origin, get_type_hints
 
-from spec.claims import Claim, Step
 from spec.cluster import Committed, Elected, Fact, facts, initial_server, remembered
 from spec.disk import durable_up_to, is_about_the_log
 from spec.elections import hears_leader
@@ -36,7 +35,6 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
-from spec.invariants import PROPERTIES, WITNESSES
 from spec.log import last_index
 from spec.messages import (
     AppendEntries,
@@ -46,6 +44,8 @@ from spec.messages import (
     RequestVote,
     RequestVoteResponse,
 )
+from spec.properties.base import SpecProperty, Step
+from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import PAPER, Options, recover, step
 from spec.state import (
     Command,
@@ -82,13 +82,13 @@ class Shape(Enum):
     PRESENT_AND_HISTORY = auto()
 
 
-def parameter_kinds(claim: Claim) -> tuple[Any, ...]:
+def parameter_kinds(claim: SpecProperty) -> tuple[Any, ...]:
     """The annotations of the claim's parameters, in order."""
     hints = get_type_hints(claim.predicate, include_extras=True)
     return tuple(kind for name, kind in hints.items() if name != "return")
 
 
-def shape_of(claim: Claim) -> Shape:
+def shape_of(claim: SpecProperty) -> Shape:
     """Told from the signature alone."""
     kinds = parameter_kinds(claim)
     if kinds == (Step,):
@@ -236,7 +236,7 @@ class Cluster:
                 for case in cases(KINDS[claim.name], self.servers.values(), self.history):
                     self.judge(claim, *case)
 
-    def judge(self, claim: Claim, *case: Any) -> None:
+    def judge(self, claim: SpecProperty, *case: Any) -> None:
         """Count a claim where it applies and is true; a property must never be false."""
         verdict = claim.predicate(*case)
         if verdict is False and claim.needs is None:

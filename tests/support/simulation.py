@@ -24,11 +24,11 @@ from impl.redis.session import Session
 from impl.storage.files import StorageError
 from impl.storage.snapshots import SnapshotFileReceiver
 from impl.store.store import KeyValueStore
-from spec.claims import Step
 from spec.cluster import facts
 from spec.events import Effects, Event, Persist
-from spec.invariants import PROPERTIES, WITNESSES
 from spec.log import base_index
+from spec.properties.base import Step
+from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import SERVER
 from spec.state import Command, Configuration, Index, Server, ServerId
 from tests.support.cluster import SHAPES, Cluster, Shape

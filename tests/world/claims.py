@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 
-from spec.claims import Step
 from spec.cluster import Elected, facts
 from spec.events import Effects, Event
-from spec.invariants import PROPERTIES
+from spec.properties.base import Step
+from spec.properties.catalog import PROPERTIES
 from spec.raft import SERVER
 from spec.state import Server
 from tests.support.cluster import SHAPES, ClaimBroken, Cluster, Shape

@@ -69,7 +69,7 @@ from model_check.proof.reads import WholeState
 from model_check.proof.refinement import check_step
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
-from spec.claims import Step
+from spec.properties.base import Step
 from spec.state import Command, Configuration, IndexOf, NoOp, Server
 
 CLUSTER = (ME, *z3.Consts("second third", SERVER))

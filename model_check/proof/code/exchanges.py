@@ -46,11 +46,10 @@ from model_check.proof.code.values import (
     made,
 )
 from model_check.proof.prover import is_lower
-from spec import claims_on_elections as elections
-from spec import claims_on_progress as progress
 from spec import events, messages
-from spec.claims import Step
-from spec.claims_on_logs import rejection_goes_back
+from spec.properties import elections, progress
+from spec.properties.base import Step
+from spec.properties.logs import rejection_goes_back
 from spec.state import Candidate, Follower, Server, Snapshot
 
 ASKER: Any = Id(ME)

@@ -1,0 +1,12 @@
+"""The properties beyond Figure 3, a file for each topic; ``docs/invariants.md`` lists them by tier.
+
+They are read like those of ``spec.invariants``. The decorator of each names its ``Tier``.
+
+* ``base``: tiers, ``Step``, and how properties count majorities
+* ``commitment``, ``logs``, ``elections``: Figure 2
+* ``membership``, ``snapshots``, ``reads``, ``clients``: §6 to §8
+* ``check_quorum``, ``pre_vote``, ``transfer``, ``disks``: the extensions of the dissertation
+* ``progress``: the steps that lead to a leader and a committed log
+* ``reachability``: witnesses, which show that no property holds vacuously
+* ``catalog``: all of them in one list
+"""
