@@ -30,12 +30,12 @@ import hiredis
 import msgspec
 import uvloop
 
-from impl.admin.server import serve
-from impl.admin.settings import Settings, configure
 from impl.cli.local_cluster import choose_ports
 from impl.cli.nodes import prepare_process
+from impl.config.settings import Settings, configure
+from impl.membership.address_book import WithAddresses
 from impl.node.writes import command_of
-from impl.peers.book import WithAddresses
+from impl.server.server import serve
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
 from spec.entries import Entries

@@ -20,16 +20,16 @@ from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
 import impl.node.node
-from impl.node.clock import Timing
+from impl.clock.local import Timing
 from impl.node.limits import Limits
 from impl.node.node import Node
-from impl.peers.wire import PEER, Frames, PeerMessage, Wire
+from impl.redis.change_stream import Watchers
 from impl.redis.connection import Client
 from impl.redis.listener import ClientLimits, ClientListener
 from impl.redis.session import Session
-from impl.redis.watch import Watchers
 from impl.storage import journal
 from impl.store.store import KeyValueStore
+from impl.transport.wire import PEER, Frames, PeerMessage, Wire
 from spec.entries import Entries
 from spec.events import ElectionTimeout, Persist, Restart
 from spec.raft import SERVER, recover

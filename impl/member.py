@@ -1,6 +1,6 @@
 """One member of a cluster: the node with its disk, its snapshot files and its peers, on asyncio.
 
-``impl.replica`` runs a ``Member`` for an object of one's own, and ``impl.admin.server`` runs one
+``impl.replica`` runs a ``Member`` for an object of one's own, and ``impl.server.server`` runs one
 with a key-value store, Redis clients and administration around it.
 """
 
@@ -11,23 +11,23 @@ from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from functools import partial
 
-from impl.admin import tls
-from impl.admin.settings import Settings
+from impl.clock.local import LoopClock, Timing
+from impl.config import tls
+from impl.config.address import Address, ConfigError
+from impl.config.settings import Settings
 from impl.machine import StateMachine
+from impl.membership.address_book import NOTHING, Book, WithAddresses, load, save
 from impl.membership.admission import Admission
 from impl.membership.reconciler import Reconciler
 from impl.membership.records import Records
-from impl.node.clock import LoopClock, Timing
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
-from impl.peers.address import Address, ConfigError
-from impl.peers.book import NOTHING, Book, WithAddresses, load, save
-from impl.peers.transport import PeerLimits, Peers, Security
 from impl.recording import Recorder
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
+from impl.transport.links import PeerLimits, Peers, Security
 from spec.identity import as_identified
 from spec.log import base_index, last_index
 from spec.quorum import members

@@ -23,8 +23,8 @@ from impl.cli.connection import (
     shows_rows,
     why_unreachable,
 )
+from impl.config.address import Address
 from impl.connection import Connection, encode
-from impl.peers.address import Address
 
 WARM_UP_S = 0.5
 """Time before the measurement."""

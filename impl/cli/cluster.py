@@ -26,8 +26,8 @@ from impl.cli.connection import (
     shows_rows,
     usage,
 )
+from impl.config.address import Address, ConfigError, parse_members
 from impl.connection import cause_of
-from impl.peers.address import Address, ConfigError, parse_members
 
 WATCH_MS = 10_000
 CATCH_UP_S = 600.0

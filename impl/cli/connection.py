@@ -20,10 +20,10 @@ from typing import Any, NoReturn, TypeVar
 import click
 import hiredis
 
-from impl.admin.settings import read_password
 from impl.client import NOT_DONE
+from impl.config.address import Address, ConfigError
+from impl.config.settings import read_password
 from impl.connection import Connection, Word, cause_of, encode, tls_failure
-from impl.peers.address import Address, ConfigError
 
 MAX_HOPS = 3
 """How many times a command follows a leader that has changed."""

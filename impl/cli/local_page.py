@@ -15,8 +15,8 @@ from threading import Thread
 from typing import Any
 from urllib.parse import unquote
 
-from impl.admin.metrics import PAGE
 from impl.cli.local_cluster import HOST, ask_http
+from impl.health.metrics import PAGE
 
 Actions = Mapping[str, Callable[[int], None]]
 """What can be done to a node, by the name of the button."""

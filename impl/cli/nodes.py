@@ -16,16 +16,16 @@ from typing import Any
 import click
 import uvloop
 
-from impl.admin.dev_certificates import make_development_certificates
-from impl.admin.logs import start_logging
-from impl.admin.server import serve
-from impl.admin.settings import Configured, Settings, configure, parse_cluster
-from impl.admin.settings import show as shown
-from impl.admin.tls import for_clients, for_members
 from impl.cli.connection import Refused, usage
 from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.cli.local_page import LocalPage
-from impl.peers.address import ConfigError
+from impl.config.address import ConfigError
+from impl.config.dev_certificates import make_development_certificates
+from impl.config.settings import Configured, Settings, configure, parse_cluster
+from impl.config.settings import show as shown
+from impl.config.tls import for_clients, for_members
+from impl.health.logging_setup import start_logging
+from impl.server.server import serve
 from impl.storage.files import DirectoryInUse, StorageDamaged, StorageError
 
 GC_THRESHOLDS = (5_000, 5, 1_000_000)
@@ -50,7 +50,7 @@ FORMS = {
 
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add ``--config``, and one flag for each row of ``impl.admin.settings.Settings``."""
+    """Add ``--config``, and one flag for each row of ``impl.config.settings.Settings``."""
     for setting in reversed(fields(Settings)):
         flag = "--" + setting.name.replace("_", "-")
         kind = str(setting.type).partition(" ")[0]

@@ -16,10 +16,9 @@ import click
 import hiredis
 import msgspec
 
-from impl.admin.exports import describe
-from impl.admin.restoring import replayed, restore, stopped
-from impl.admin.saved_snapshots import About, Verified, head, new_file, verify
-from impl.admin.settings import parse_cluster
+from impl.backup.restore import replayed, restore, stopped
+from impl.backup.saved_snapshots import About, Verified, head, new_file, verify
+from impl.backup.snapshot_download import describe
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
@@ -33,7 +32,8 @@ from impl.cli.connection import (
     shows_rows,
     usage,
 )
-from impl.peers.address import Address, ConfigError, parse_member, parse_members
+from impl.config.address import Address, ConfigError, parse_member, parse_members
+from impl.config.settings import parse_cluster
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Chunked
 from spec.identity import numbers_in

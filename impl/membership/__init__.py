@@ -3,4 +3,5 @@
 ``records`` stores a directory's identity and its evidence about lost data. ``admission`` stands
 between the node and its connections, and decides whose messages count. ``reconciler`` lets a leader
 replace members that have lost their disks. ``compat`` translates the handshake of earlier releases.
+``address_book`` is the replicated list of the members' addresses.
 """

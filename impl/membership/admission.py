@@ -15,9 +15,9 @@ from hashlib import sha256
 from impl.membership.compat import evidence_in, has_had_data, introduction_in, says_data_was_lost
 from impl.membership.records import Records
 from impl.node.node import Node
-from impl.peers.handshake import Offer
-from impl.peers.transport import Peers
-from impl.peers.wire import NodeMessage, PeerMessage
+from impl.transport.handshake import Offer
+from impl.transport.links import Peers
+from impl.transport.wire import NodeMessage, PeerMessage
 from spec.fencing import (
     Cause,
     Fence,

@@ -9,9 +9,9 @@ import logging
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from impl.membership.address_book import WithAddresses
 from impl.membership.admission import Admission
 from impl.node.node import Node
-from impl.peers.book import WithAddresses
 from spec.identity import member_numbers, member_of
 from spec.replacement import newcomers, next_learners, next_members
 from spec.state import ServerId

@@ -6,14 +6,12 @@ Begin with ``node``, the loop that all else hangs on. Each of the others is one 
 - ``writes``       the queue of writes, the log entries that carry them, and their answers
 - ``forwarding``   writes for a leader elsewhere
 - ``reads``        reads, which the leader confirms
-- ``replication``  what is sent to each follower, and when
+- ``flow_control`` what is sent to each follower, and when
 - ``persistence``  what is written, and the messages that wait for it
 - ``applying``     committed entries go through the state machine
 - ``compaction``   when a snapshot is taken, and what others get of it
-- ``fetching``     receives the snapshots of other nodes
-- ``clock``        time and timeouts
-- ``grace``        how long others may be silent because they apply much
-- ``cluster_clock``  the time in the log, by which keys expire
+- ``snapshot_receiver``  receives the snapshots of other nodes
+- ``apply_grace_period``  how long others may be silent because they apply much
 - ``limits``       bounds of queues and messages
 
 Disks, networks and clocks are given to it from outside; tests give it fakes.

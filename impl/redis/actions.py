@@ -16,10 +16,10 @@ from typing import TypeAlias, cast
 import msgspec
 
 from impl.machine import Result
-from impl.redis.commands import Operation, unchanged
+from impl.redis.change_stream import Xread, found
+from impl.redis.commands.data import Operation, unchanged
 from impl.redis.replies import NO_ARRAY, OK, encode
-from impl.redis.watch import Xread, found
-from impl.store.conditions import conditional, since
+from impl.store.preconditions import conditional, since
 
 pack = msgspec.msgpack.Encoder().encode
 """An operation as the log has it."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from impl.machine import Failure
-from impl.redis.commands import SYNTAX, Refused, shown
-from impl.store.patterns import matches
+from impl.redis.commands.data import SYNTAX, Refused, shown
+from impl.store.glob import matches
 from impl.store.store import DATABASES
 
 MAX_LENGTH = 1000

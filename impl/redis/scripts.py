@@ -1,8 +1,8 @@
 """EVAL and related commands: Lua scripts whose effects are one entry of the log.
 
 The node that gets a script reads the values at its keys and runs it in a separate process
-(``impl/redis/lua.py``). The changes that the script makes are one command, like a transaction. This
-is carried out if the keys have not changed meanwhile; otherwise the script is run again. So no
+(``impl/scripting/lua.py``). The changes that the script makes are one command, like a transaction.
+This is carried out if the keys have not changed meanwhile; otherwise the script is run again. So no
 replica runs scripts, and a script whose process ends early has changed nothing.
 
 A script may use keys that its call does not name. The process asks for what is there, and waits.
@@ -28,9 +28,9 @@ import msgspec
 from impl.machine import Failure, Result, decode_result
 from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_of
 from impl.redis.actions import Script
-from impl.redis.commands import Operation, Refused, number, shown, within, wrong_number
+from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
-from impl.store.conditions import conditional, since
+from impl.store.preconditions import conditional, since
 from spec.state import Index
 
 log = logging.getLogger(__name__)
@@ -114,7 +114,7 @@ class Process:
         ours, theirs = socket.socketpair()
         with theirs:
             # The loop would fork, which takes the longer the more memory the node has.
-            command, end = [sys.executable, "-m", "impl.redis.lua"], theirs.fileno()
+            command, end = [sys.executable, "-m", "impl.scripting.lua"], theirs.fileno()
             self._process = subprocess.Popen(command, stdin=end, stdout=end)
         self._reader, self._writer = await asyncio.open_connection(sock=ours)
 

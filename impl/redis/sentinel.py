@@ -14,10 +14,10 @@ import hashlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from impl.config.address import Address
 from impl.machine import Failure
-from impl.peers.address import Address
-from impl.redis.commands import Refused
-from impl.store.patterns import matches
+from impl.redis.commands.data import Refused
+from impl.store.glob import matches
 
 DEFAULT_NAME = b"mymaster"
 """The name in Redis' own documentation; it is understood beside the name of the cluster."""

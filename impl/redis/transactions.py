@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 from impl.machine import Failure
 from impl.redis.actions import Step
-from impl.redis.commands import Command, Convert, Operation, Refused
+from impl.redis.commands.data import Command, Convert, Operation, Refused
 
 MAX_QUEUED_BYTES = 16 << 20
 """How much one transaction may ask for, with ``STEP_COST`` for each command."""

@@ -165,7 +165,7 @@ class Cluster:
             self.name = member.cluster
         self._offered: set[tuple[ServerId, Term | Snapshot]] = set()
         """The snapshots that leaders sent to each node, and their terms. Who has fetched one
-        takes it as if the last leader had sent it (``impl.node.fetching``)."""
+        takes it as if the last leader had sent it (``impl.node.snapshot_receiver``)."""
         for member in self.members.values():
             member.server = self._sharing(member.server)
         if not self.members:

@@ -9,7 +9,7 @@ import hiredis
 
 from impl.cli.bench import Load, _bench
 from impl.cli.connection import Access
-from impl.peers.address import Address
+from impl.config.address import Address
 
 
 async def interrupted(without_leader):

@@ -22,9 +22,9 @@ from impl.client import (
 )
 from impl.machine import Failure
 from impl.redis.actions import Admin, Local, Read, Wait, Write
+from impl.redis.change_stream import Watchers
 from impl.redis.connection import TOO_MANY
-from impl.redis.watch import Watchers
-from impl.store import timeline
+from impl.store import revisions as timeline
 from impl.store.sessions import EXPIRED
 from tests.support.redis_commands import Connection, Server
 

@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from impl.node.clock import LoopClock
-from impl.node.cluster_clock import WAIT_FOR_ALL_S, ClusterClock
-from impl.peers.wire import Forward, ForwardDone, ForwardFailed
+from impl.clock.cluster import WAIT_FOR_ALL_S, ClusterClock
+from impl.clock.local import LoopClock
+from impl.transport.wire import Forward, ForwardDone, ForwardFailed
 from spec.state import Configuration, Index, ServerId
 
 START_MS = 1_700_000_000_000

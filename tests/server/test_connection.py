@@ -11,14 +11,16 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from impl.node.clock import LoopClock
+from impl.clock.local import LoopClock
 from impl.node.requests import NotDone
-from impl.redis import connection, gathering, memory, turns
+from impl.redis import batching as gathering
+from impl.redis import connection, memory
+from impl.redis import fairness as turns
+from impl.redis.change_stream import Watchers
 from impl.redis.connection import Client
+from impl.redis.fairness import LARGE
 from impl.redis.listener import ClientLimits, ClientListener
 from impl.redis.memory import UNCOUNTED
-from impl.redis.turns import LARGE
-from impl.redis.watch import Watchers
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 from tests.support.replicas import state_of
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import hiredis
 import pytest
 
-from impl.redis import catalogue
-from impl.redis.other_commands import KNOWN
-from impl.redis.syntax import OptionReader, parse
+from impl.redis.commands import command_info as catalogue
+from impl.redis.commands.server import KNOWN
+from impl.redis.commands.syntax import OptionReader, parse
 from tests.support.redis_commands import Server, Words, ask, real_redis
 
 needs_redis = pytest.mark.skipif(

@@ -6,8 +6,8 @@ import asyncio
 from types import SimpleNamespace
 from typing import cast
 
-from impl.peers.address import Address
-from impl.peers.transport import Link, Outgoing, PeerLimits, Peers, Security
+from impl.config.address import Address
+from impl.transport.links import Link, Outgoing, PeerLimits, Peers, Security
 from spec.state import ServerId
 
 

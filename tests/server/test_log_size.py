@@ -9,13 +9,13 @@ from types import SimpleNamespace
 import pytest
 
 from impl.node.compaction import GIVING_S, Compaction, CompactionLimits
-from impl.node.fetching import PAUSE_S, Fetching
 from impl.node.limits import Limits
-from impl.peers.wire import FetchSnapshot, SnapshotPiece
+from impl.node.snapshot_receiver import PAUSE_S, Fetching
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver
 from impl.store import database
 from impl.store.store import KeyValueStore
+from impl.transport.wire import FetchSnapshot, SnapshotPiece
 from spec.log import base_index, last_index
 from spec.messages import InstallSnapshot
 from spec.state import (
@@ -170,7 +170,7 @@ def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
 def test_a_log_waits_for_who_is_sent_a_snapshot_over_a_slow_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("impl.node.fetching.MOST_PIECES", 1)
+    monkeypatch.setattr("impl.node.snapshot_receiver.MOST_PIECES", 1)
     world = World(
         limits=Limits(compaction=replace(LIMITS.compaction, piece_bytes=160)),
         machine=lambda: KeyValueStore(history_bytes=4 * KB),

@@ -11,8 +11,8 @@ from contextlib import suppress
 
 import pytest
 
-from impl.admin import logs
-from impl.admin.logs import BURST, WINDOW_S, RateLimit, set_level, start_logging
+from impl.health import logging_setup as logs
+from impl.health.logging_setup import BURST, WINDOW_S, RateLimit, set_level, start_logging
 from spec.state import ServerId
 
 

@@ -11,17 +11,17 @@ import aiohttp
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from impl.admin.metrics import (
+from impl.conditions import Problem
+from impl.config.address import Address
+from impl.health.metrics import (
     MOST_CONNECTIONS,
     SOON_S,
     Metrics,
     application,
     serve_http,
 )
-from impl.admin.problems import why_not_ready
-from impl.admin.status import PeerStatus, Status
-from impl.peers.address import Address
-from impl.peers.health import Problem
+from impl.health.readiness import why_not_ready
+from impl.health.status import PeerStatus, Status
 from spec.state import Index, ServerId, Term
 
 ANY_PORT = Address("127.0.0.1", 0)

@@ -17,8 +17,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from impl.admin.restoring import read_state
-from impl.admin.saved_snapshots import verify
+from impl.backup.restore import read_state
+from impl.backup.saved_snapshots import verify
 from tests.support.processes import PATIENCE_S, SLOW, Node, Nodes, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -244,7 +244,7 @@ def test_tls_by_member_and_password_for_clients(tmp_path: Path) -> None:
 
 def _a_client_cannot_speak_to_a_peer_port(cluster: Nodes, certificates: Path) -> None:
     """Its certificate is of the same authority, but names no member."""
-    from impl.peers.wire import HANDSHAKE, VERSION, Hello
+    from impl.transport.wire import HANDSHAKE, VERSION, Hello
     from spec.state import ServerId
 
     hello = Hello(version=VERSION, cluster_id="raft", sender=ServerId(2), receiver=ServerId(1))

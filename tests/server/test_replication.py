@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+from impl.node.flow_control import Replication
 from impl.node.limits import Limits
-from impl.node.replication import Replication
 from spec.raft import SERVER
 from tests.support.cluster import S1, S2, S3, Cluster, leader_role
 

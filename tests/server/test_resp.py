@@ -19,15 +19,15 @@ from impl.machine import Failure
 from impl.redis import parser as resp_parser
 from impl.redis import transactions
 from impl.redis.actions import Admin, Local, Read, Write
-from impl.redis.lua import Interpreter
+from impl.redis.client_registry import Roster
+from impl.redis.fairness import MOST_UNDER_WAY, LogTurns, LoopTurns
 from impl.redis.memory import UNCOUNTED, ClientMemory
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
-from impl.redis.roster import Roster
 from impl.redis.scripts import Job
 from impl.redis.session import Session
-from impl.redis.turns import MOST_UNDER_WAY, LogTurns, LoopTurns
-from impl.store import timeline
+from impl.scripting.lua import Interpreter
+from impl.store import revisions as timeline
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 WORDS = st.lists(

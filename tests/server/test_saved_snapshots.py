@@ -21,18 +21,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.__main__ import main
-from impl.admin.exports import PIECE_BYTES, Exports, describe
-from impl.admin.membership import Administration
-from impl.admin.problems import Problems
-from impl.admin.restoring import read_state, replayed, restore, stopped
-from impl.admin.saved_snapshots import About, head, new_file, verify
-from impl.admin.status import Status
+from impl.backup.restore import read_state, replayed, restore, stopped
+from impl.backup.saved_snapshots import About, head, new_file, verify
+from impl.backup.snapshot_download import PIECE_BYTES, Exports, describe
+from impl.clock.local import LoopClock
+from impl.config.address import Address
+from impl.health.readiness import Problems
+from impl.health.status import Status
 from impl.machine import Failure, StateMachine
-from impl.node.clock import LoopClock
+from impl.membership.address_book import Place, WithAddresses
 from impl.node.compaction import Compaction, CompactionLimits
 from impl.node.writes import command_of
-from impl.peers.address import Address
-from impl.peers.book import Place, WithAddresses
+from impl.server.raft_commands import Administration
 from impl.storage.files import StorageDamaged, StorageError
 from impl.storage.snapshots import Chunked
 from impl.storage.storage import open_storage
@@ -207,8 +207,8 @@ def test_a_claim_of_terabytes_costs_no_memory(tmp_path: Path) -> None:
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (1 << 30, 1 << 30))
 from pathlib import Path
-from impl.admin.restoring import read_state
-from impl.admin.saved_snapshots import verify
+from impl.backup.restore import read_state
+from impl.backup.saved_snapshots import verify
 try:
     read_state(verify(Path({str(path)!r})))
 except Exception as error:
@@ -321,7 +321,7 @@ def test_a_stopped_node_is_saved_with_all_that_is_in_its_log(
         each.chmod(0o500)
     directory.chmod(0o500)
     before = {each: each.stat().st_mtime_ns for each in directory.rglob("*")}
-    monkeypatch.setattr("impl.admin.restoring.os.access", lambda path, _: path != directory)
+    monkeypatch.setattr("impl.backup.restore.os.access", lambda path, _: path != directory)
     words[2] = str(tmp_path / "rescued")
     rescued = run.invoke(main, words)
     assert rescued.exit_code == 0, rescued.output
@@ -436,7 +436,7 @@ def test_a_state_that_cannot_be_written_lets_the_next_one_be_drawn(
         asyncio.run(exports_of(node, tmp_path).take())
     node.index = 7
     full = Path("/dev/full").open("wb")  # noqa: SIM115 (closed by what fails to write)
-    monkeypatch.setattr("impl.admin.exports.TemporaryFile", lambda **_: full)
+    monkeypatch.setattr("impl.backup.snapshot_download.TemporaryFile", lambda **_: full)
     with pytest.raises(StorageError, match="No space left"):
         asyncio.run(exports_of(node, tmp_path).take())
     assert node.ended == 3
@@ -528,7 +528,7 @@ def test_what_nobody_reads_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyP
         about = await exports.take()
         exports.close_idle()
         assert exports.read(about.sha256, 0)
-        monkeypatch.setattr("impl.admin.exports.IDLE_S", -1.0)
+        monkeypatch.setattr("impl.backup.snapshot_download.IDLE_S", -1.0)
         exports.close_idle()
         return exports.read(about.sha256, 0)
 

@@ -19,7 +19,7 @@ from impl.machine import Result
 from impl.node.requests import Answer, Done
 from impl.redis import scripts
 from impl.redis.actions import Script
-from impl.redis.other_commands import KNOWN
+from impl.redis.commands.server import KNOWN
 from impl.redis.scripts import ATTEMPTS, Ask, Computed, Job, Lanes, Process
 from tests.support.redis_commands import (
     DATA_COMMANDS,

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from impl.admin.server import listening
-from impl.admin.settings import Configured, configure, read_password
+from impl.config.address import Address, ConfigError
+from impl.config.settings import Configured, configure, read_password
 from impl.member import check_first_members, first_members
-from impl.peers.address import Address, ConfigError
+from impl.server.server import listening
 from impl.storage.journal import Stored
 from spec.state import Configuration, ServerId, Term
 

@@ -29,9 +29,9 @@ from impl.node.node import Node
 from impl.node.persistence import STUCK_S, Persistence
 from impl.node.reads import Reads
 from impl.node.requests import Done, NotDone, Outcome, Unknown
-from impl.peers.wire import Forward, Impossible
-from impl.store.conditions import conditional
+from impl.store.preconditions import conditional
 from impl.store.store import KeyValueStore
+from impl.transport.wire import Forward, Impossible
 from spec.disk import durable_up_to, is_about_the_log
 from spec.events import ReadReady, ReadRefused, ReadRequest
 from spec.log import last_index

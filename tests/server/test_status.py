@@ -10,8 +10,8 @@ from random import Random
 import hiredis
 import pytest
 
-from impl.admin.server import Server
 from impl.client import Client
+from impl.server.server import Server
 from spec.log import last_index
 from tests.world.judges import agree
 from tests.world.network import NetworkLoop

@@ -19,13 +19,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl import freeing
+from impl import background_free as freeing
 from impl.machine import Failure, Result, decode_result, encode_result, restore_at_once
-from impl.redis.commands import COMMANDS
-from impl.store import database, sessions, shards, store, timeline
-from impl.store.patterns import matcher, matches
+from impl.redis.commands.data import COMMANDS
+from impl.store import cow_map as shards
+from impl.store import database, sessions, store
+from impl.store import revisions as timeline
+from impl.store.cow_map import ShardedMap
+from impl.store.glob import matcher, matches
 from impl.store.sessions import EXPIRED
-from impl.store.shards import ShardedMap
 from impl.store.store import KeyValueStore
 from spec.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 import redis
 
-from impl.admin.restoring import read_state, replayed, restore, stopped
-from impl.admin.saved_snapshots import verify
+from impl.backup.restore import read_state, replayed, restore, stopped
+from impl.backup.saved_snapshots import verify
+from impl.config.address import Address
 from impl.machine import Result
-from impl.peers.address import Address
-from impl.peers.book import WithAddresses
+from impl.membership.address_book import WithAddresses
 from spec.state import ServerId
 from tests.support.processes import Node, eventually
 

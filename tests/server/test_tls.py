@@ -18,10 +18,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.admin.dev_certificates import make_development_certificates
-from impl.admin.tls import Contexts, Files, Paper, names_member
 from impl.cli.connection import Access, Endpoint, Unreachable
-from impl.peers.address import Address, ConfigError
+from impl.config.address import Address, ConfigError
+from impl.config.dev_certificates import make_development_certificates
+from impl.config.tls import Contexts, Files, Paper, names_member
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)

@@ -19,13 +19,16 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from impl.admin.dev_certificates import make_development_certificates
-from impl.admin.tls import Contexts, Files
+from impl.config.address import Address
+from impl.config.dev_certificates import make_development_certificates
+from impl.config.tls import Contexts, Files
 from impl.node.node import Node
-from impl.peers.address import Address
-from impl.peers.handshake import Offer, Why, offer_in
-from impl.peers.transport import KEEP_ALIVE, PeerLimits, Peers, Security
-from impl.peers.wire import (
+from impl.redis.change_stream import Watchers
+from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, room_for_clients
+from impl.store.store import KeyValueStore
+from impl.transport.handshake import Offer, Why, offer_in
+from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
+from impl.transport.wire import (
     HANDSHAKE,
     LENGTH,
     NEWEST,
@@ -36,9 +39,6 @@ from impl.peers.wire import (
     Impossible,
     PeerMessage,
 )
-from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, room_for_clients
-from impl.redis.watch import Watchers
-from impl.store.store import KeyValueStore
 from spec.messages import AppendEntriesMismatch, TimeoutNow
 from spec.state import Index, ServerId, Term
 from tests.support.processes import free_port

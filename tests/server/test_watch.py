@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from impl.machine import restore_at_once
 from impl.redis.actions import Wait
-from impl.redis.watch import Watchers, Xread, parse
-from impl.store import timeline
+from impl.redis.change_stream import Watchers, Xread, parse
+from impl.store import revisions as timeline
 from impl.store.store import KeyValueStore
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from impl.peers.handshake import Offer, offer_in
-from impl.peers.wire import (
+from impl.transport.handshake import Offer, offer_in
+from impl.transport.wire import (
     HANDSHAKE,
     LENGTH,
     PEER,

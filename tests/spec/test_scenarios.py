@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from statistics import median
 
-from impl.node.clock import Timing
+from impl.clock.local import Timing
 from spec.log import last_index
 from spec.membership import is_outside
 from tests.support import simulation

@@ -9,7 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 
 import pytest
 
-from impl.store import database, sessions, shards, store, timeline
+from impl.store import cow_map as shards
+from impl.store import database, sessions, store
+from impl.store import revisions as timeline
 
 FOR_ITSELF = {
     "on_change": "who is told",

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import sys
 
-import impl.admin.server
 import impl.member
+import impl.server.server
 from impl.__main__ import main
 from impl.node.node import Node
 from tests.server import test_simulation
@@ -18,5 +18,5 @@ if __name__ == "__main__":
     if issubclass(sabotage, Node):
         impl.member.Node = sabotage
     else:
-        impl.admin.server.KeyValueStore = sabotage
+        impl.server.server.KeyValueStore = sabotage
     main()

@@ -14,16 +14,16 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any
 
-from impl.node.clock import Timing
+from impl.clock.local import Timing
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node
 from impl.node.requests import Done, NotDone, Outcome, Unknown
-from impl.peers.wire import LENGTH, NEWEST, PEER, NodeMessage, PeerMessage
 from impl.redis.session import Session
 from impl.storage.files import StorageError
 from impl.storage.snapshots import SnapshotFileReceiver
 from impl.store.store import KeyValueStore
+from impl.transport.wire import LENGTH, NEWEST, PEER, NodeMessage, PeerMessage
 from spec.cluster import facts
 from spec.events import Effects, Event, Persist
 from spec.log import base_index

@@ -3,7 +3,7 @@
 ``loop``      an event loop whose time is virtual, and machines that die and pause
 ``network``   connections in memory, which are cut, slow, or break in the middle of a message
 ``disk``      what is wrong with the disk of each machine; the files are real
-``servers``   ``impl.admin.server.Server`` on such machines, started again by a supervisor
+``servers``   ``impl.server.server.Server`` on such machines, started again by a supervisor
 ``logs``      what they log
 ``operators`` who sets them up, replaces and moves them
 ``plan``      what befalls them and when: each seed draws some of it

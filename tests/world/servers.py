@@ -9,14 +9,14 @@ from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
-from impl.admin.server import Server
-from impl.admin.settings import configure
+from impl.clock.local import LoopClock
+from impl.conditions import Problem
+from impl.config.address import ConfigError
+from impl.config.settings import configure
 from impl.member import open_directory
-from impl.node.clock import LoopClock
 from impl.node.node import Observer
-from impl.peers.address import ConfigError
-from impl.peers.health import Problem
 from impl.redis.scripts import Lanes
+from impl.server.server import Server
 from impl.storage.files import StorageError
 from tests.soak.faults import SETTINGS, ask
 from tests.support.redis_commands import InProcess

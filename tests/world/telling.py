@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from impl.admin.problems import why_not_ready
+from impl.health.readiness import why_not_ready
 from tests.soak.clients import PlainClient, Unheard, Void
 from tests.world.servers import Node
 from tests.world.troubles import KINDS, Troubles

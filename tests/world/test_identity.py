@@ -7,8 +7,8 @@ import shutil
 
 import pytest
 
-from impl.admin.problems import why_not_ready
 from impl.connection import Connection, encode
+from impl.health.readiness import why_not_ready
 from tests.world.judges import agree
 from tests.world.operators import Operator
 from tests.world.servers import Node

@@ -12,12 +12,12 @@ from msgspec import DecodeError
 
 from impl.connection import Connection, encode
 from impl.machine import restore_at_once
-from impl.peers.wire import NEWEST
 from impl.redis import session
 from impl.redis.actions import pack
-from impl.redis.commands import table
+from impl.redis.commands.data import table
 from impl.store import database
 from impl.store.store import KeyValueStore
+from impl.transport.wire import NEWEST
 from tests.world.judges import agree
 from tests.world.network import NetworkLoop
 from tests.world.servers import Node

@@ -1,0 +1,196 @@
+"""From a data directory to a state, and from a saved snapshot to data directories; no node runs.
+
+A restored cluster is a new one: its servers begin with the saved state as their snapshot, with the
+members that they are given, and under a name of their own, so that a server of the former cluster
+that is still about can neither take part nor be taken for one of these.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory, mkdtemp
+
+import msgspec
+
+from impl.backup.saved_snapshots import Verified
+from impl.config.address import Address, ConfigError
+from impl.machine import restore_at_once
+from impl.membership.address_book import Place, WithAddresses
+from impl.node.writes import commands_in
+from impl.storage.files import (
+    StorageDamaged,
+    StorageError,
+    disk_errors,
+    make_directory,
+    sync_directory,
+)
+from impl.storage.journal import Owner, read_owner
+from impl.storage.storage import SqliteStorage, open_storage
+from impl.store.store import KeyValueStore
+from spec.events import PersistSnapshot, PersistTermAndVote
+from spec.log import last_index, last_term
+from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
+
+
+@contextmanager
+def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owner, SqliteStorage]]:
+    """The data directory of a node that does not run; raises ``StorageError``.
+
+    To open it changes files. If that cannot be, as on a disk that was rescued, a copy in
+    ``scratch`` is opened, which has to be on another disk.
+    """
+    if not (directory / "store").is_dir():
+        raise StorageError(f"{directory} is no data directory of a node")
+    if scratch is not None and not os.access(directory, os.W_OK):
+        with TemporaryDirectory(dir=scratch, prefix=".") as place:
+            copy = Path(place) / directory.name
+            shutil.copytree(directory, copy, copy_function=shutil.copyfile)
+            for each in (copy, *copy.iterdir()):
+                each.chmod(0o700)
+            with stopped(copy) as found:
+                yield found
+        return
+    owner = read_owner(directory / "store" / "watermark")
+    nobody = Configuration(old=frozenset())  # of a new directory; this one has its own
+    storage = open_storage(
+        directory, cluster_id=owner.cluster_id, server_id=owner.server_id, configuration=nobody
+    )
+    try:
+        yield owner, storage
+    finally:
+        storage.close()
+
+
+def replayed(storage: SqliteStorage, owner: Owner) -> tuple[Snapshot, WithAddresses]:
+    """The state after *all* entries in a directory, and what it covers.
+
+    Which of the last entries were committed, a directory does not tell. All that were acknowledged
+    with this server's help are among them; what happened to the others, no client was told.
+    """
+    stored = storage.load()
+    if stored.first_index == 1 and not stored.entries:
+        raise StorageError("there is nothing to save: its log is empty")
+    machine = WithAddresses(KeyValueStore())
+    if stored.snapshot is not None:
+        restore_at_once(machine, storage.snapshot_chunks(stored.snapshot.data))
+    for entry in stored.entries:
+        if isinstance(entry.payload, Command):
+            machine.apply(*commands_in(entry.payload))
+    server = stored.recovered(owner.server_id)
+    covers = Snapshot(
+        last_included_index=last_index(server.log),
+        last_included_term=last_term(server.log),
+        configuration=server.configuration,
+        data=b"",
+    )
+    return covers, machine
+
+
+_UNREADABLE = (
+    *(msgspec.MsgspecError, ConfigError, StopIteration, RecursionError),
+    *(UnicodeDecodeError, LookupError, TypeError, ValueError),
+)
+"""What a state machine raises when it is given bytes that are not a state."""
+
+
+def read_state(saved: Verified) -> WithAddresses:
+    """The state in a file, which is read to its end; raises ``StorageDamaged`` if it is none."""
+    store = KeyValueStore()
+    machine = WithAddresses(store)
+    try:
+        restore_at_once(machine, saved.chunks())
+        store.check()
+    except _UNREADABLE as error:
+        raise StorageDamaged(
+            f"{saved.path}: its contents are as they were saved, and no state of this version: "
+            f"{type(error).__name__} {error}".rstrip()
+        ) from None
+    if machine.key_count != saved.about.keys:
+        raise StorageDamaged(
+            f"{saved.path} has {machine.key_count} keys, and says that it has {saved.about.keys}"
+        )
+    return machine
+
+
+def restore(
+    saved: Verified,
+    *,
+    cluster: str,
+    members: Mapping[ServerId, Address],
+    directories: Mapping[ServerId, Path],
+) -> None:
+    """Make the data directories of some members of a new cluster: all of them, or none.
+
+    Raises ``StorageError``.
+    """
+    for directory in directories.values():
+        _must_be_free(directory)
+    machine = read_state(saved)
+    store = machine.machine
+    assert isinstance(store, KeyValueStore)
+    try:
+        store.begin_anew(saved.about.saved_at_ms)
+    except ValueError:
+        raise StorageDamaged(f"{saved.path}: saved_at is no time: {saved.about.saved_at}") from None
+    machine.book = {member: Place(address) for member, address in members.items()}
+    begun: list[Path] = []
+    try:
+        for member, directory in directories.items():
+            draft = _draft_of(directory)
+            begun.append(draft)
+            _fill(draft, machine, saved, cluster, frozenset(members), member)
+        for draft, directory in zip(tuple(begun), directories.values(), strict=True):
+            with disk_errors(directory):
+                draft.rename(directory)  # fails if it is no longer free
+                begun.append(directory)
+                sync_directory(directory.parent)
+    except BaseException:
+        for directory in begun:
+            shutil.rmtree(directory, ignore_errors=True)
+        raise
+
+
+def _must_be_free(directory: Path) -> None:
+    with disk_errors(directory):
+        if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+            raise StorageError(f"{directory} is not empty: nothing is overwritten")
+
+
+def _draft_of(directory: Path) -> Path:
+    with disk_errors(directory):
+        make_directory(directory.parent)
+        return Path(mkdtemp(prefix=f".{directory.name}.", dir=directory.parent))
+
+
+def _fill(
+    directory: Path,
+    machine: WithAddresses,
+    saved: Verified,
+    cluster: str,
+    members: frozenset[ServerId],
+    member: ServerId,
+) -> None:
+    """The directory of one member that has nothing but a snapshot."""
+    configuration = Configuration(old=members)
+    storage = open_storage(
+        directory, cluster_id=cluster, server_id=member, configuration=configuration
+    )
+    try:
+        storage.load()
+        writer = storage.begin_snapshot()
+        for chunk in machine.snapshot():
+            writer.write(chunk)
+        snapshot = Snapshot(
+            last_included_index=Index(saved.about.index),
+            last_included_term=Term(saved.about.term),
+            configuration=configuration,
+            data=writer.finish(),
+        )
+        term = PersistTermAndVote(current_term=Term(saved.about.term), voted_for=None)
+        storage.write([term, PersistSnapshot(snapshot=snapshot)])
+    finally:
+        storage.close()

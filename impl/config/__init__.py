@@ -1,0 +1,5 @@
+"""Configuration. This package imports nothing else from ``impl``.
+
+``settings`` merges flags, environment and file. ``address`` parses ``host:port``. ``tls`` loads
+certificates, and ``dev_certificates`` generates some for development.
+"""

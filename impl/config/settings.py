@@ -1,0 +1,525 @@
+"""The settings of a node: one table, filled from flags, the environment and a TOML file.
+
+A flag wins over the environment, the environment over the file, the file over the default.
+``data_dir`` is ``--data-dir`` as a flag, ``RAFT_DATA_DIR`` in the environment and ``data-dir =
+"..."`` in the file. A name that is not in the table is an error, which suggests the nearest one.
+"""
+
+from __future__ import annotations
+
+import difflib
+import logging
+import os
+import re
+import tomllib
+from collections.abc import Callable, Mapping
+from dataclasses import MISSING, dataclass, field, fields
+from pathlib import Path
+from typing import Any, NewType
+
+from impl.config.address import Address, ConfigError, Members, parse_member, parse_members, whole
+from spec.state import ServerId
+
+log = logging.getLogger("impl.admin.settings")
+
+ENVIRONMENT_PREFIX = "RAFT_"
+CONFIG_FILE = "RAFT_CONFIG"
+"""The variable that names the file, as ``--config`` does."""
+
+
+OF_A_SERVICE = re.compile(
+    r"(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
+)
+"""Variables, after ``RAFT_``, that Kubernetes sets for a Service ``raft`` or ``raft-...``."""
+
+Seconds = NewType("Seconds", float)
+Size = NewType("Size", int)
+
+
+def parse_cluster(text: str) -> str:
+    """Read the name of a cluster, which is part of files, frames and certificates.
+
+    Raises ``ConfigError``.
+    """
+    if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", text):
+        raise ConfigError(
+            f"{text[:80]!r} is no name of a cluster: give 1 to 64 letters, digits, dots, - and _"
+        )
+    return text
+
+
+TIMES = {"us": 1e-6, "ms": 1e-3, "": 1.0, "s": 1.0, "m": 60.0, "min": 60.0, "h": 3600.0}
+SIZES = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
+_with_unit = re.compile(r"(.*?)\s*([A-Za-z]*)", re.DOTALL).fullmatch
+
+
+def _parse_seconds(text: str) -> Seconds:
+    parts = _with_unit(text)
+    assert parts is not None, "it matches any text"
+    try:
+        seconds = float(parts[1]) * TIMES[parts[2]]
+    except (ValueError, KeyError):
+        raise ConfigError(f"{text[:80]!r} is no time: give it as 150ms or 1.5s") from None
+    if not 0 < seconds < float("inf"):
+        raise ConfigError(f"{text[:80]!r} is no time: it must be above 0")
+    return Seconds(seconds)
+
+
+def _parse_size(text: str) -> Size:
+    """Read ``64M``, which may also be written ``64MB``, ``64MiB``, ``64Mi`` or ``64 mb``."""
+    parts = _with_unit(text)
+    assert parts is not None, "it matches any text"
+    number = whole(parts[1])
+    factor = SIZES.get(re.sub("I?B?$", "", parts[2].upper()))
+    if number is None or factor is None:
+        raise ConfigError(f"{text[:80]!r} is no size: give bytes, or a number with K, M or G")
+    if not number:
+        raise ConfigError(f"{text[:80]!r} is no size: it must be above 0")
+    return Size(number * factor)
+
+
+def _parse_room(text: str) -> Size:
+    size = _parse_size(text)
+    if size < 1 << 20:
+        raise ConfigError(f"{text[:80]!r} is too little: give at least 1M")
+    return size
+
+
+def _parse_count(text: str) -> int:
+    number = whole(text)
+    if not number:
+        raise ConfigError(f"{text[:80]!r} is no count: give a whole number from 1 on")
+    return number
+
+
+def _parse_switch(text: str) -> bool:
+    switches = {"true": True, "yes": True, "1": True, "false": False, "no": False, "0": False}
+    if text.lower() not in switches:
+        raise ConfigError(f"{text!r} is neither true nor false")
+    return switches[text.lower()]
+
+
+_MEANT_FOR_A_SHELL = re.compile(r"""^[$"'\u2018\u201c\u201e]|["']$|(?<=/)\$|\$[{(]|\s#""")
+
+
+def _parse_path(text: str) -> Path:
+    """Where no shell reads a path, what one would take away or replace stays in it.
+
+    Data under such a name would lie elsewhere than meant. A file that has that very name is meant.
+    """
+    if os.path.exists(text):
+        return Path(text)
+    if not (bare := text.strip()):
+        raise ConfigError("it is empty: give a path")
+    if found := _MEANT_FOR_A_SHELL.search(bare):
+        raise ConfigError(
+            f"{bare[:80]!r} has {found[0].strip()!r}, which only a shell understands: give the "
+            "path as it is, or make it first if that is its name"
+        )
+    return Path(os.path.expanduser(bare))
+
+
+def _parse_choice(*choices: str) -> Callable[[str], str]:
+    def parse(text: str) -> str:
+        if text.lower() not in choices:
+            raise ConfigError(f"{text!r} is unknown: give {', '.join(choices)}")
+        return text.lower()
+
+    return parse
+
+
+def setting(parse: Callable[[str], Any], text: str, default: Any = MISSING, **more: Any) -> Any:
+    """One row of the table: how it is read, and its help. Without a default it must be given."""
+    return field(default=default, metadata={"parse": parse, "help": text, **more})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Settings:
+    """All settings of a node, in the order in which ``config check`` prints them."""
+
+    member: ServerId = setting(parse_member, "this node's number in the cluster")
+    data_dir: Path = setting(_parse_path, "where it keeps its data; made with mode 0700")
+    cluster: str = setting(
+        parse_cluster, "the name of the cluster; nodes of another name are refused", "raft"
+    )
+    members: Members = setting(
+        parse_members,
+        "the members at first, or those there are for one that joins: 1=host:port,2=host:port,...",
+        (),
+    )
+    join: bool = setting(
+        _parse_switch, "wait to be added to the cluster instead of being a first member", False
+    )
+    bootstrap: bool = setting(
+        _parse_switch,
+        "let empty first members create a new cluster; set it to false once the cluster exists",
+        True,
+    )
+
+    listen_peers: Address | None = setting(
+        Address.parse,
+        "where to listen for other members (default: its own address among the members)",
+        None,
+    )
+    listen_clients: Address = setting(
+        Address.parse, "where Redis clients connect", Address("127.0.0.1", 6379)
+    )
+    listen_http: Address | None = setting(
+        Address.parse, "where /metrics, /livez, /readyz and /status are (default: nowhere)", None
+    )
+    advertise_clients: Address | None = setting(
+        Address.parse,
+        "where clients reach this node, as told to others (default: listen-clients, or for 0.0.0.0 "
+        "its port where the members reach this node)",
+        None,
+    )
+
+    election_timeout_min: Seconds = setting(
+        _parse_seconds, "least time without a leader before an election", Seconds(0.150)
+    )
+    election_timeout_max: Seconds = setting(
+        _parse_seconds, "greatest time without a leader before an election", Seconds(0.300)
+    )
+    heartbeat: Seconds = setting(_parse_seconds, "time between two heartbeats", Seconds(0.040))
+    request_timeout: Seconds = setting(
+        _parse_seconds, "how long a client's command may wait for the cluster", Seconds(5.0)
+    )
+
+    cert: Path | None = setting(_parse_path, "certificate shown to clients (PEM)", None)
+    key: Path | None = setting(_parse_path, "its private key", None)
+    cacert: Path | None = setting(
+        _parse_path, "authority of client certificates; given, each client must have one", None
+    )
+    peer_cert: Path | None = setting(_parse_path, "certificate shown to members (PEM)", None)
+    peer_key: Path | None = setting(_parse_path, "its private key", None)
+    peer_cacert: Path | None = setting(_parse_path, "authority of the members' certificates", None)
+    password_file: Path | None = setting(
+        _parse_path, "file with the password that clients give to AUTH", None
+    )
+    insecure_clients: bool = setting(
+        _parse_switch, "serve clients beyond this machine without TLS and password", False
+    )
+    insecure_peers: bool = setting(
+        _parse_switch, "connect to members beyond this machine without TLS", False
+    )
+
+    max_clients: int = setting(_parse_count, "clients served at once", 10_000)
+    max_client_memory: Size = setting(
+        _parse_size,
+        "what all clients together may make this node hold: commands without an answer, unread "
+        "replies; beyond it, the one that holds most is disconnected",
+        Size(256 << 20),
+    )
+    max_value: Size = setting(_parse_size, "longest key or value", Size(8 << 20))
+    snapshot_entries: int = setting(
+        _parse_count, "least entries in the log before a snapshot is taken", 100_000
+    )
+    snapshot_bytes: Size = setting(
+        _parse_room, "least bytes in the log before that, if they come first", 64 << 20
+    )
+    history_bytes: Size = setting(
+        _parse_room, "bytes of the last changes that are kept for watchers", 16 << 20
+    )
+
+    record: Path | None = setting(
+        _parse_path,
+        "directory for a record of every event, to be replayed (default: none is kept)",
+        None,
+    )
+    record_size: Size = setting(_parse_size, "most bytes of the record", Size(64 << 20))
+    record_values: bool = setting(
+        _parse_switch, "keep clients' commands in the record, not checksums of them", False
+    )
+
+    log_format: str = setting(_parse_choice("text", "json"), "text for people, json else", "text")
+    log_level: str = setting(
+        _parse_choice("debug", "info", "warning", "error"), "what is logged", "info"
+    )
+
+    def __post_init__(self) -> None:
+        """Refuse settings that do not fit together. Raises ``ConfigError``."""
+        _check_timing(self)
+        _check_tls(self)
+        _check_membership(self)
+        _check_exposure(self)
+
+    @property
+    def peer_address(self) -> Address:
+        """Where this node listens for other members."""
+        address = self.listen_peers or dict(self.members).get(self.member)
+        assert address is not None, "checked when the settings were made"
+        return address
+
+    @property
+    def client_address(self) -> Address:
+        """Where clients reach this node, as others are told."""
+        if self.advertise_clients is not None:
+            return self.advertise_clients
+        if self.listen_clients.is_anywhere:
+            return Address(self.advertised_peer_address.host, self.listen_clients.port)
+        return self.listen_clients
+
+    @property
+    def advertised_peer_address(self) -> Address:
+        """Where other members connect to this node, which may be a forwarded port."""
+        return dict(self.members).get(self.member, self.peer_address)
+
+
+NAMES = tuple(f.name for f in fields(Settings))
+
+
+def _check_timing(settings: Settings) -> None:
+    if settings.election_timeout_min > settings.election_timeout_max:
+        raise ConfigError(
+            "election-timeout-min is above election-timeout-max: give a range for elections"
+        )
+    if settings.heartbeat * 2 > settings.election_timeout_min:
+        raise ConfigError(
+            f"heartbeat {settings.heartbeat:g}s is too slow for election-timeout-min "
+            f"{settings.election_timeout_min:g}s: give at most half of it (section 5.6)"
+        )
+
+
+def _check_tls(settings: Settings) -> None:
+    for needed, also in (
+        (("cert", "key"), ("cacert",)),
+        (("peer_cert", "peer_key", "peer_cacert"), ()),
+    ):
+        given = {name: getattr(settings, name) for name in (*needed, *also)}
+        have = [name for name in given if given[name] is not None]
+        missing = [name for name in needed if given[name] is None]
+        if have and missing:
+            raise ConfigError(
+                f"{_flag(have[0])} needs {' and '.join(map(_flag, missing))} beside it"
+            )
+        for name, path in given.items():
+            if path is not None and not path.is_file():
+                raise ConfigError(f"{_flag(name)}: there is no file {path}")
+    if settings.password_file is not None and not settings.password_file.is_file():
+        raise ConfigError(f"--password-file: there is no file {settings.password_file}")
+
+
+def _check_membership(settings: Settings) -> None:
+    listed = dict(settings.members)
+    if settings.listen_peers is None and settings.member not in listed:
+        raise ConfigError(
+            f"member {settings.member} is not among members: add {settings.member}=host:port to "
+            "--members, or give --listen-peers"
+        )
+    if not settings.join and settings.member not in listed:
+        raise ConfigError(
+            f"member {settings.member} is not among the first members; a node that is added to a "
+            "running cluster is started with --join"
+        )
+
+
+def _check_exposure(settings: Settings) -> None:
+    secured = settings.cert is not None or settings.password_file is not None
+    if not (settings.listen_clients.is_loopback or secured or settings.insecure_clients):
+        raise ConfigError(
+            f"listen-clients {settings.listen_clients} can be reached from elsewhere, without TLS "
+            "and password: give --cert and --key, or --password-file, or --insecure-clients"
+        )
+    if not (settings.peer_address.is_loopback or settings.peer_cert or settings.insecure_peers):
+        raise ConfigError(
+            f"members connect to {settings.peer_address} without TLS: give --peer-cert, --peer-key "
+            "and --peer-cacert, or --insecure-peers"
+        )
+
+
+def _flag(name: str) -> str:
+    return "--" + name.replace("_", "-")
+
+
+@dataclass(frozen=True, slots=True)
+class Configured:
+    """Settings, and the source of each."""
+
+    settings: Settings
+    origin: Mapping[str, str]
+    """``flag``, ``environment``, ``file`` or ``default`` by the name of the setting."""
+
+    def lines(self) -> tuple[str, ...]:
+        """One line for each setting, as logged at the start."""
+        return tuple(
+            f"{f.name.replace('_', '-')} = {show(getattr(self.settings, f.name))}"
+            f"  ({self.origin[f.name]})"
+            for f in fields(self.settings)
+        )
+
+
+def show(value: object) -> str:
+    """A setting as one would write it."""
+    match value:
+        case None:
+            return "none"
+        case bool():
+            return str(value).lower()
+        case tuple():
+            return ",".join(f"{member}={address}" for member, address in value) or "none"
+        case float():
+            return f"{value:g}s"
+        case _:
+            return str(value)
+
+
+def configure(
+    flags: Mapping[str, str | None], environment: Mapping[str, str], file: Path | None = None
+) -> Configured:
+    """The settings of a node from all sources.
+
+    ``flags`` are by name, ``None`` where not given. Raises ``ConfigError`` with one line.
+    """
+    named = _unquoted(environment.get(CONFIG_FILE, ""))
+    file = file or (Path(named) if named else None)
+    sources = (
+        ("flag", {name: text for name, text in flags.items() if text is not None}),
+        ("environment", _of_environment(environment)),
+        ("file", _of_file(file) if file else {}),
+    )
+    values: dict[str, Any] = {}
+    origin: dict[str, str] = {}
+    for f in fields(Settings):
+        for source, given in sources:
+            if f.name in given:
+                values[f.name] = _parsed(f.name, f.metadata["parse"], given[f.name], source)
+                origin[f.name] = source
+                break
+        else:
+            if f.default is MISSING:
+                name = f.name.replace("_", "-")
+                raise ConfigError(
+                    f"{name} is missing ({f.metadata['help']}): give --{name}, "
+                    f"{ENVIRONMENT_PREFIX}{f.name.upper()} or {name} in the file"
+                )
+            origin[f.name] = "default"
+    return Configured(Settings(**values), origin)
+
+
+def _parsed(name: str, parse: Callable[[str], Any], text: str, source: str) -> Any:
+    try:
+        return parse(_unquoted(text))
+    except ConfigError as error:
+        raise ConfigError(f"{name.replace('_', '-')} ({source}): {error}") from None
+
+
+def _unquoted(text: str) -> str:
+    """A value without quotes around it: where no shell reads it, as in a container, they are kept.
+
+    A file whose very name has quotes is still meant.
+    """
+    bare = text.strip()
+    is_quoted = len(bare) > 1 and bare[0] == bare[-1] and bare[0] in "\"'"
+    return bare[1:-1] if is_quoted and not os.path.exists(text) else text
+
+
+def read_text(path: Path, what: str) -> str:
+    """The text of a file that people write: UTF-8, with or without a byte-order mark.
+
+    Raises ``ConfigError``, which begins with ``what`` the file is.
+    """
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise ConfigError(f"{what} {path}: {error.strerror}") from None
+    if b"\0" in data:
+        raise ConfigError(f"{what} {path} is saved as UTF-16 or is no text: save it as UTF-8")
+    try:
+        return data.decode("utf-8-sig")
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
+        raise ConfigError(
+            f"{what} {path} is saved in an old encoding, such as Windows-1252 (see line {line}): "
+            "save it as UTF-8"
+        ) from None
+
+
+def read_password(path: Path) -> str:
+    """The password in a file, without space around it. Raises ``ConfigError``."""
+    password = read_text(path, "--password-file").strip()
+    if not password:
+        raise ConfigError(f"--password-file {path} is empty")
+    return password
+
+
+def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
+    given = {}
+    for variable, text in environment.items():
+        if not variable.startswith(ENVIRONMENT_PREFIX) or variable == CONFIG_FILE:
+            continue
+        name = variable.removeprefix(ENVIRONMENT_PREFIX)
+        if not _is_of_a_service(name, text):
+            given[_known(name.lower(), f"environment variable {variable}", _variable)] = text
+    return given
+
+
+def _is_of_a_service(name: str, text: str) -> bool:
+    """Did Kubernetes set this variable, and not a user who means this node?
+
+    ``RAFT_PORT`` may come from either. That of a Service is a URL such as ``tcp://10.0.0.1:7001``.
+    """
+    is_url_of_port = name.rpartition("_")[2] == "PORT" and "://" in text
+    return is_url_of_port or bool(OF_A_SERVICE.fullmatch(name))
+
+
+def _of_file(path: Path) -> dict[str, str]:
+    try:
+        table = tomllib.loads(read_text(path, "configuration file"))
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigError(f"configuration file {path}: {error}") from None
+    given = {}
+    for key, value in table.items():
+        name = _known(key.replace("-", "_"), f"{key!r} in {path}", _key)
+        given[name] = _text_of(key, value, str(path))
+    return given
+
+
+def in_a_program(given: Mapping[str, object]) -> dict[str, str]:
+    """Arguments as flags have them; ``None`` is none. Raises ``ConfigError`` with one line.
+
+    A name that is none is only logged: programs that have one have always run.
+    """
+    found = {}
+    for name, value in given.items():
+        try:
+            _known(name, f"{name!r}", str)
+        except ConfigError as error:
+            log.warning("%s (it is ignored)", error)
+        else:
+            if value is not None:
+                found[name] = _text_of(name, value, "the arguments")
+    return found
+
+
+def _text_of(key: str, value: object, where: str) -> str:
+    match value:
+        case str():
+            return value
+        case Path():
+            return str(value)
+        case bool():
+            return str(value).lower()
+        case int() | float():
+            return str(value)
+        case Mapping() if key == "members":
+            if below := [name for name in map(str, value) if name.replace("-", "_") in NAMES]:
+                raise ConfigError(f"{below[0]} in {where} stands below [members]: move it above")
+            return ",".join(f"{member}={address}" for member, address in value.items())
+        case _:
+            raise ConfigError(f"{key} in {where}: a {type(value).__name__} does not fit there")
+
+
+def _known(name: str, where: str, spelled: Callable[[str], str]) -> str:
+    if name in NAMES:
+        return name
+    close = difflib.get_close_matches(name, NAMES, n=1)
+    hint = f"; is {spelled(close[0])} meant?" if close else ""
+    raise ConfigError(f"unknown setting: {where}{hint}")
+
+
+def _variable(name: str) -> str:
+    return ENVIRONMENT_PREFIX + name.upper()
+
+
+def _key(name: str) -> str:
+    return name.replace("_", "-")

@@ -1,0 +1,315 @@
+"""TLS for members and clients, and the names in their certificates.
+
+A member's certificate has the URI ``raft:CLUSTER/member/N`` among its subject alternative names.
+The signature of the right authority is not enough, because clients may have certificates of the
+same authority. So both ends of a connection between members check that name. Host names do not
+matter between members: a member is its number, wherever it runs.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import ssl
+import time
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+from cryptography import x509
+
+from impl.config.address import ConfigError
+from impl.config.settings import Settings
+from spec.state import ServerId
+
+log = logging.getLogger("impl.admin.tls")
+
+Certificate = Mapping[str, object]
+"""As ``SSLObject.getpeercert`` gives it."""
+
+
+_revocations = re.compile(b"-----BEGIN X509 CRL.*?END X509 CRL-----", re.DOTALL).findall
+
+
+def member_name(cluster: str, member: ServerId) -> str:
+    """The URI that a member's certificate carries."""
+    return f"raft:{cluster}/member/{member}"
+
+
+def names_member(certificate: Certificate | None, cluster: str, member: ServerId) -> bool:
+    """Does a verified certificate name this member of this cluster?"""
+    names = (certificate or {}).get("subjectAltName", ())
+    assert isinstance(names, tuple), "subjectAltName is a tuple of pairs"
+    return ("URI", member_name(cluster, member)) in names
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Files:
+    """PEM files: certificate, private key, and the authorities that are trusted."""
+
+    cert: Path
+    key: Path
+    cacert: Path | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Paper:
+    """A certificate, an authority or a revocation list: what is valid for a while."""
+
+    what: str
+    begins: datetime
+    ends: datetime
+    is_needed_by_clients: bool = False
+    """Can no client connect once it has ended?"""
+
+    @property
+    def replace_by(self) -> datetime:
+        """Who replaces them by a program has done so when a tenth of their time is left."""
+        return self.ends - (self.ends - self.begins) / 10
+
+
+class _WithClient(ssl.SSLObject):
+    """The server's end of a connection: whoever shows no certificate that it accepts is told so.
+
+    An event loop drops a connection whose handshake fails, and with it the alert that OpenSSL has
+    made. It sends that if the handshake seems to go on.
+    """
+
+    other = "client"
+    _failure: ssl.SSLError | None = None
+
+    def do_handshake(self) -> None:
+        """Go on with the handshake; after a failure, end it when the other side has answered."""
+        if self._failure is not None:
+            raise self._failure
+        try:
+            super().do_handshake()
+        except ssl.SSLError as error:
+            match error:
+                case ssl.SSLCertVerificationError():
+                    reason = f"its certificate is not accepted: {error.verify_message}"
+                case ssl.SSLError(reason="PEER_DID_NOT_RETURN_A_CERTIFICATE"):
+                    reason = "it shows no certificate"
+                case _:
+                    raise
+            log.warning("refuses a %s: %s", self.other, reason)
+            self._failure = error
+            raise ssl.SSLWantReadError from None
+
+
+class _WithMember(_WithClient):
+    other = "member"
+
+
+class Contexts:
+    """TLS for one port, from files that may be exchanged while the node runs.
+
+    OpenSSL only adds to what a context trusts, so new files need new contexts. A port listens with
+    ``server`` as long as it is open. That context gives each new connection a context with the
+    files that were read last.
+
+    Raises ``ConfigError``, which names the file that does not fit.
+    """
+
+    def __init__(self, files: Files, owner: tuple[str, ServerId] | None = None) -> None:
+        self.files = files
+        self._owner = owner
+        self.server = _context(ssl.PROTOCOL_TLS_SERVER, files)
+        self.reload()
+        self.server.sni_callback = self._choose
+        self.server.sslobject_class = _WithMember if owner else _WithClient
+
+    def reload(self) -> None:
+        """Read the files again for new connections.
+
+        If they do not fit, raises ``ConfigError`` and changes nothing.
+        """
+        accepting = _context(ssl.PROTOCOL_TLS_SERVER, self.files)
+        connecting = _context(ssl.PROTOCOL_TLS_CLIENT, self.files)
+        if self._owner is not None:
+            check_names(self.files.cert, *self._owner)
+            check_accepted(accepting, connecting, self.files)
+        papers = list(_papers(self.files, of_clients=self._owner is None))
+        self._accepting = accepting
+        self.client = connecting
+        """Used for each new connection to another member."""
+        self._read_at = time.time()
+        self.papers = papers
+        """All that this node shows and trusts."""
+        # A connection has these flags from the context that it begins with.
+        self.server.verify_flags = accepting.verify_flags
+
+    def _choose(
+        self, connection: ssl.SSLObject, _name: str | None, _: ssl.SSLContext
+    ) -> int | None:
+        """Give a connection the present context. Called in every handshake, with or without a name.
+
+        OpenSSL has resumed the client's session before this call, without checking its certificate
+        again. A session that is older than the files is refused, so that the client begins a new
+        one.
+        """
+        if connection.session_reused:
+            session = connection.session
+            if session is None or session.time <= self._read_at:
+                return ssl.ALERT_DESCRIPTION_HANDSHAKE_FAILURE
+        connection.context = self._accepting
+        return None
+
+
+def _context(protocol: int, files: Files) -> ssl.SSLContext:
+    """TLS 1.2 or later. With an authority, the other side must show a certificate signed by it."""
+    context = ssl.SSLContext(protocol)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.check_hostname = False  # the name that counts is the member's, see ``names_member``
+    context.verify_mode = ssl.CERT_NONE if files.cacert is None else ssl.CERT_REQUIRED
+    _load(context, files)
+    return context
+
+
+def _load(context: ssl.SSLContext, files: Files) -> None:
+    try:
+        context.load_cert_chain(files.cert, files.key, password="")  # ask nobody for one
+    except (OSError, ssl.SSLError) as error:
+        reason = _reason(error, files.cert, files.key)
+        raise ConfigError(
+            f"certificate {files.cert} and key {files.key} cannot be used: {reason}"
+        ) from None
+    if files.cacert is None:
+        return
+    try:
+        context.load_verify_locations(files.cacert)
+        if b"BEGIN X509 CRL" in files.cacert.read_bytes():
+            context.verify_flags |= ssl.VerifyFlags.VERIFY_CRL_CHECK_LEAF
+    except (OSError, ssl.SSLError) as error:
+        reason = _reason(error, files.cacert)
+        raise ConfigError(f"authority {files.cacert} cannot be used: {reason}") from None
+
+
+def _reason(error: OSError, *paths: Path) -> str:
+    if isinstance(error, ssl.SSLError):
+        for path in paths:
+            content = path.read_bytes()
+            if content[:2] in (BOM_UTF16_LE, BOM_UTF16_BE):
+                return f"{path.name} is saved as UTF-16: save it as UTF-8"
+            if b"ENCRYPTED" in content:
+                return f"{path.name} has a passphrase, and a node asks nobody: store it without one"
+        return {
+            "KEY_VALUES_MISMATCH": "the key belongs to another certificate",
+            "NO_CERTIFICATE_OR_CRL_FOUND": "there is no certificate in it",
+        }.get(error.reason or "", error.reason or "it is no PEM file")
+    return error.strerror or str(error)
+
+
+def for_members(settings: Settings) -> Contexts | None:
+    """TLS between members, if there is to be any. Raises ``ConfigError``."""
+    if settings.peer_cert is None or settings.peer_key is None:
+        return None
+    files = Files(cert=settings.peer_cert, key=settings.peer_key, cacert=settings.peer_cacert)
+    return Contexts(files, (settings.cluster, settings.member))
+
+
+def for_clients(settings: Settings) -> Contexts | None:
+    """TLS for clients, if there is to be any. Raises ``ConfigError``."""
+    if settings.cert is None or settings.key is None:
+        return None
+    return Contexts(Files(cert=settings.cert, key=settings.key, cacert=settings.cacert))
+
+
+# --- What every other member would complain of --------------------------------------------------
+
+
+def check_names(path: Path, cluster: str, member: ServerId) -> None:
+    """Raises ``ConfigError`` unless the certificate names this member."""
+    wanted = member_name(cluster, member)
+    if wanted not in _uris(_certificates(path)[0]):
+        raise ConfigError(
+            f"certificate {path} does not name this member: its subject alternative names "
+            f"must have the URI {wanted}"
+        )
+
+
+def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files: Files) -> None:
+    """Connect the node to itself in memory. Raises ``ConfigError`` if that fails.
+
+    So OpenSSL judges the certificate as other members will: its signature and those between it and
+    the authority, its dates, its revocation, and its usage at both ends.
+    """
+    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    server = accepting.wrap_bio(to_server, to_client, server_side=True)
+    client = connecting.wrap_bio(to_client, to_server)
+    waiting = {"serverAuth": client, "clientAuth": server}
+    while waiting:
+        for usage, end in list(waiting.items()):
+            try:
+                end.do_handshake()
+            except ssl.SSLWantReadError:
+                continue
+            except ssl.SSLCertVerificationError as error:
+                raise ConfigError(_why_not_accepted(error, usage, files)) from None
+            del waiting[usage]
+
+
+def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Files) -> str:
+    """The reason in words. ``usage`` is the extended key usage that was needed."""
+    match error.verify_message:
+        case "unsuitable certificate purpose" | "unsupported certificate purpose":
+            return (
+                f"certificate {files.cert} lacks {usage} among its extended key usages: members "
+                "need serverAuth and clientAuth, because each connects to the others"
+            )
+        case "certificate has expired" | "certificate is not yet valid" as message:
+            return (
+                f"certificate {files.cert}, or one that signed it: {message}; is the clock right?"
+            )
+        case message:
+            return (
+                f"certificate {files.cert} is not signed by the authority {files.cacert}, or what "
+                f"stands between the two is missing in it: {message}"
+            )
+
+
+def _certificates(path: Path) -> list[x509.Certificate]:
+    """The certificate in a file, and those that follow it."""
+    try:
+        return x509.load_pem_x509_certificates(path.read_bytes())
+    except OSError as error:
+        raise ConfigError(f"certificate {path}: {error.strerror}") from None
+    except ValueError:
+        raise ConfigError(f"certificate {path} is no PEM certificate") from None
+
+
+def _papers(files: Files, *, of_clients: bool) -> Iterator[Paper]:
+    """All on which connections rest. An authority that was renewed, or exchanged, may stay."""
+    own = _certificates(files.cert)
+    for each in own:
+        yield _paper(f"certificate {files.cert}", each, of_clients)
+    if files.cacert is None:
+        return
+    trusted = sorted(_certificates(files.cacert), key=lambda each: each.not_valid_after_utc)
+    newest = {each.subject: each for each in trusted}
+    chain = [own[-1]]
+    while (signer := newest.get(chain[-1].issuer)) is not None and signer not in chain[1:]:
+        chain.append(signer)
+    for each in newest.values() if of_clients else chain[1:]:  # any of them may sign for clients
+        what = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
+        yield _paper(what, each, of_clients and (each is trusted[-1] or each in chain))
+    lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))
+    latest = {each.issuer: each for each in sorted(lists, key=lambda each: each.last_update_utc)}
+    for revoked in latest.values():
+        if revoked.next_update_utc is not None:
+            what = f"revocation list in {files.cacert}"
+            yield Paper(what, revoked.last_update_utc, revoked.next_update_utc, of_clients)
+
+
+def _paper(what: str, of: x509.Certificate, is_needed_by_clients: bool) -> Paper:
+    return Paper(what, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients)
+
+
+def _uris(certificate: x509.Certificate) -> list[str]:
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
+    except x509.ExtensionNotFound:
+        return []
+    return names.value.get_values_for_type(x509.UniformResourceIdentifier)

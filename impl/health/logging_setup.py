@@ -1,0 +1,168 @@
+"""Structured logs: one line for each event, as text for people or JSON for machines.
+
+Each line has the node's number, and the term and index that the caller passes in ``extra={"term":
+..., "index": ...}``. A message that comes more than ``BURST`` times within ``WINDOW_S`` is held
+back, and the next one says how many were. So a peer that is down does not fill the disk.
+"""
+
+from __future__ import annotations
+
+import atexit
+import datetime
+import json
+import logging
+import os
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from queue import Full, Queue
+from threading import Thread
+from typing import Any, TextIO
+
+from spec.state import ServerId
+
+log = logging.getLogger("impl.admin.logs")
+
+BURST = 5
+"""Lines of one kind that pass in each window."""
+WINDOW_S = 10.0
+MOST_LINES = 1000
+"""Lines that wait to be written."""
+FINISH_S = 1.0
+"""How long a node that ends waits until its last lines are written."""
+FIELDS = ("term", "index", "peer")
+"""Fields of a line beside its message, where they are known."""
+
+
+class RateLimit(logging.Filter):
+    """Holds back repetitions: lines of one kind have the same message and peer."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        super().__init__()
+        self._clock = clock
+        self._kinds: dict[tuple[object, ...], tuple[float, int]] = {}
+
+    def filter(self, record: logging.LogRecord) -> bool:
+        """Pass a line, or hold it back and count it."""
+        if record.levelno >= logging.ERROR:
+            return True
+        kind = (record.name, record.msg, getattr(record, "peer", None))
+        now = self._clock()
+        since, count = self._kinds.get(kind, (now, 0))
+        if now - since >= WINDOW_S:
+            if count > BURST:
+                record.held_back = count - BURST
+            since, count = now, 0
+        self._kinds[kind] = (since, count + 1)
+        return count < BURST
+
+
+class Formatter(logging.Formatter):
+    """One line, also for an exception: ``2026-01-31T12:00:00.000Z info  n1 t3 i17 became leader``.
+
+    Or a JSON object; its keys are ``time level logger node message`` and ``FIELDS``.
+    """
+
+    def __init__(self, member: ServerId, form: str) -> None:
+        super().__init__()
+        self._member, self._form = member, form
+
+    def format(self, record: logging.LogRecord) -> str:
+        fields = _fields(record)
+        if self._form == "json":
+            return json.dumps(
+                {
+                    "time": _time(record),
+                    "level": record.levelname.lower(),
+                    "logger": record.name,
+                    "node": self._member,
+                    "message": _message(record),
+                    **fields,
+                }
+            )
+        where = [f"n{self._member}"]
+        where += [f"{name[0]}{fields[name]}" for name in FIELDS if name in fields]
+        line = f"{_time(record)} {record.levelname.lower():<7} {' '.join(where)} {_message(record)}"
+        if "held_back" in fields:
+            line += f" ({fields['held_back']} more like this were held back)"
+        return line
+
+
+def _fields(record: logging.LogRecord) -> dict[str, object]:
+    names = (*FIELDS, "held_back")
+    return {name: getattr(record, name) for name in names if hasattr(record, name)}
+
+
+def _message(record: logging.LogRecord) -> str:
+    text = record.getMessage()
+    if record.exc_info and record.exc_info[1] is not None:
+        error = record.exc_info[1]
+        text += f": {type(error).__name__}: {error}"
+    return " ".join(text.splitlines())
+
+
+def _time(record: logging.LogRecord) -> str:
+    moment = datetime.datetime.fromtimestamp(record.created, datetime.UTC)
+    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+class Unhurried:
+    """Lines for a file that may not take them, as a terminal after Ctrl-S, or a full pipe.
+
+    They are written by a thread. What it has no room for is lost; the node never waits.
+    """
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        self._lines: Queue[str] = Queue(MOST_LINES)
+        self._lost = 0
+        Thread(target=self._write_all, name="log", daemon=True).start()
+        atexit.register(self.finish)
+
+    def write(self, line: str) -> None:
+        try:
+            self._lines.put_nowait(line)
+        except Full:
+            self._lost += 1
+
+    def flush(self) -> None:
+        """Every line is flushed when it is written."""
+
+    def _write_all(self) -> None:
+        while True:
+            data = self._lines.get().encode(errors="backslashreplace")
+            with suppress(OSError):  # nobody will ever read it
+                while data:
+                    data = data[os.write(self._descriptor, data) :]
+            if self._lost and self._lines.empty():
+                lost, self._lost = self._lost, 0
+                log.warning("%d lines of the log are missing here: nobody read it", lost)
+            self._lines.task_done()
+
+    def finish(self) -> None:
+        """Wait for the last lines, but not for long."""
+        deadline = time.monotonic() + FINISH_S
+        while self._lines.unfinished_tasks and time.monotonic() < deadline:
+            time.sleep(0.001)
+
+
+def start_logging(
+    member: ServerId, form: str, level: str, stream: TextIO | None = None
+) -> logging.Handler:
+    """Log to ``stream`` (default: standard error) as ``text`` or ``json``, from ``level`` on."""
+    if stream is None and sys.stderr is not None:  # None if it was closed before the start
+        handler: logging.StreamHandler[Any] = logging.StreamHandler(Unhurried(sys.stderr.fileno()))
+    else:
+        handler = logging.StreamHandler(stream)
+    handler.setFormatter(Formatter(member, form))
+    handler.addFilter(RateLimit())
+    root = logging.getLogger()
+    root.handlers[:] = [handler]
+    set_level(level)
+    return handler
+
+
+def set_level(level: str) -> None:
+    """Change the level while the node runs."""
+    logging.getLogger().setLevel(level.upper())

@@ -1,0 +1,226 @@
+"""The HTTP port: ``/metrics``, ``/livez``, ``/readyz``, ``/status``, and a page at ``/``.
+
+``/livez`` answers while the process runs its loop. ``/readyz`` answers 200 only if the node had
+contact with a quorum within the last election timeout and has no problem that keeps it from
+serving, so that clients go elsewhere otherwise. ``/readyz?serial`` asks only whether the node can
+answer reads that may be old.
+
+All requests are read-only. Web pages cannot read the answers through a browser: requests with an
+``Origin`` are refused, and on loopback those with a foreign ``Host``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import time
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
+from typing import Any, Protocol
+
+from aiohttp import web
+from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
+from prometheus_client.core import CounterMetricFamily, Metric
+from prometheus_client.core import GaugeMetricFamily as Gauge
+from prometheus_client.registry import Collector
+
+from impl.config.address import Address
+from impl.health.readiness import why_not_ready
+from impl.health.status import PeerStatus, Status
+from spec.state import ServerId, Term
+
+PAGE = Path(__file__).with_name("page.html")
+LATENCY_BUCKETS = tuple(2**i * 1e-4 for i in range(17))
+"""From 0.1 ms to 6.6 s."""
+MOST_CONNECTIONS = 24
+"""To the HTTP port, at one time."""
+SOON_S = 0.01
+EXPOSITION = {"Content-Type": "text/plain; version=0.0.4"}
+IDLE_S = 75.0
+"""After so long without a request, a connection to it is closed."""
+
+
+class Observed(Protocol):
+    """A node that reports its status."""
+
+    def status(self) -> Status: ...
+
+
+class Metrics(Collector):
+    """Counts events; everything else is taken from ``Status`` when it is asked for."""
+
+    def __init__(self) -> None:
+        self.registry = CollectorRegistry()
+        self.sync_seconds = Histogram(
+            "raft_sync_seconds",
+            "Time of one durable write",
+            buckets=LATENCY_BUCKETS,
+            registry=self.registry,
+        )
+        self.commit_seconds = Histogram(
+            "raft_commit_seconds",
+            "Time from the arrival of the first command of an entry to their answers; on a leader",
+            buckets=LATENCY_BUCKETS,
+            registry=self.registry,
+        )
+        self.leader_changes = Counter(
+            "raft_leader_changes", "Leaders that this node has heard of", registry=self.registry
+        )
+        self.rejected_frames = Counter(
+            "raft_rejected_frames",
+            "Connections of members that were closed for what came on them, or did not",
+            ["reason"],
+            registry=self.registry,
+        )
+        self.elections: deque[dict[str, int]] = deque(maxlen=10)
+        """The last leaders that this node has heard of, the latest first."""
+        self._leads: tuple[ServerId, Term] | None = None
+        self._commands: Mapping[str, int] = {}
+
+    def observe(self, node: Observed, commands: Mapping[str, int]) -> None:
+        """Include the node's status, and the number of commands of each kind."""
+        self._node, self._commands = node, commands
+        self.registry.register(self)
+
+    def count_refused(self, why: str) -> None:
+        self.rejected_frames.labels(why).inc()
+
+    def note_leader(self, leader: ServerId, term: Term) -> None:
+        """Count a new leader, but not one that was only out of sight for a while."""
+        if self._leads != (leader, term):
+            self._leads = leader, term
+            self.leader_changes.inc()
+            at_ms = int(1000 * time.time())
+            self.elections.appendleft({"at_ms": at_ms, "leader": leader, "term": term})
+
+    def load(self) -> dict[str, float]:
+        """Commands and writes since the start, and the time that the writes took."""
+        sample = self.registry.get_sample_value
+        return {
+            "commands": sum(self._commands.values()),
+            "writes": sample("raft_commit_seconds_count") or 0,
+            "write_seconds": sample("raft_commit_seconds_sum") or 0,
+        }
+
+    def text(self) -> bytes:
+        """All of it in Prometheus' text format."""
+        return generate_latest(self.registry)
+
+    def collect(self) -> Iterable[Metric]:
+        """Those that are taken from the node when they are asked for."""
+        status = self._node.status()
+        yield Gauge("raft_has_leader", "Is a leader known?", value=status.leader is not None)
+        yield Gauge("raft_is_leader", "Is it this node?", value=status.role == "leader")
+        yield Gauge("raft_term", "Current term", value=status.term)
+        yield Gauge("raft_commit_index", "Highest committed entry known", value=status.commit_index)
+        yield Gauge("raft_applied_index", "Highest applied entry", value=status.applied_index)
+        yield Gauge("raft_last_index", "Last entry of the log", value=status.last_index)
+        yield Gauge(
+            "raft_snapshot_index", "Last entry in the snapshot", value=status.snapshot_index
+        )
+        yield Gauge("raft_members", "Members of the cluster", value=len(status.members))
+        yield Gauge("raft_log_bytes", "Size of the data directory", value=status.log_bytes)
+        yield Gauge("raft_clients", "Connected clients", value=status.clients)
+        yield Gauge("raft_queued_commands", "Commands without an answer", value=status.queued)
+        yield Gauge("raft_uptime_seconds", "Time since the start", value=status.uptime_s)
+        if status.clock_ahead_s is not None:
+            text = "How far this node's wall clock is ahead of the cluster's"
+            yield Gauge("raft_clock_ahead_seconds", text, value=status.clock_ahead_s)
+        kinds = sorted({problem.kind for problem in status.problems})
+        text = "1 for each kind of problem that the node has now"
+        yield _gauges("raft_problem", text, "kind", dict.fromkeys(kinds, 1))
+        commands = CounterMetricFamily(
+            "raft_commands", "Commands that clients have sent to this node", labels=["kind"]
+        )
+        for kind, count in self._commands.items():
+            commands.add_metric([kind], count)
+        yield commands
+        connected = {peer.member: peer.connected for peer in status.peers}
+        yield _gauges("raft_peer_connected", "Can it be reached?", "member", connected)
+        text, lags = "Entries that it lacks, as its leader knows", _known(status.peers, "lag")
+        yield _gauges("raft_peer_lag_entries", text, "member", lags)
+        text, times = "Time of a message to it and its answer", _known(status.peers, "round_trip_s")
+        yield _gauges("raft_peer_round_trip_seconds", text, "member", times)
+
+
+def _gauges(name: str, text: str, label: str, values: Mapping[Any, float]) -> Gauge:
+    """One for each value of a label."""
+    family = Gauge(name, text, labels=[label])
+    for key, value in values.items():
+        family.add_metric([str(key)], value)
+    return family
+
+
+def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
+    """What is known of members, by their numbers."""
+    found = {peer.member: getattr(peer, name) for peer in peers}
+    return {member: value for member, value in found.items() if value is not None}
+
+
+def application(
+    node: Observed, metrics: Metrics, contact_within_s: float, address: Address
+) -> web.Application:
+    """The HTTP application for a port at ``address``."""
+    names = {address.host, "localhost", "127.0.0.1", "::1"} if address.is_loopback else None
+
+    def readyz(request: web.Request) -> web.Response:
+        reason = why_not_ready(node.status(), contact_within_s, "serial" in request.query)
+        return web.Response(status=503 if reason else 200, text=f"{reason or 'ok'}\n")
+
+    def overview(_: web.Request) -> web.Response:
+        found = dataclasses.asdict(node.status())
+        nodes = [{"member": found["member"], "status": found}]
+        told = {"nodes": nodes, "elections": list(metrics.elections), "load": metrics.load()}
+        return web.json_response(told)
+
+    pages: dict[str, Callable[[web.Request], web.Response]] = {
+        "/": lambda _: web.Response(text=PAGE.read_text("utf-8"), content_type="text/html"),
+        "/overview": overview,
+        "/livez": lambda _: web.Response(text="ok\n"),
+        "/readyz": readyz,
+        "/status": lambda _: web.json_response(dataclasses.asdict(node.status())),
+        "/metrics": lambda _: web.Response(body=metrics.text(), headers=EXPOSITION),
+    }
+
+    async def answer(request: web.Request) -> web.Response:
+        foreign = names is not None and request.url.host not in names
+        if foreign or "Origin" in request.headers:
+            return web.Response(status=403, text="this is not for web pages\n")
+        return pages[request.path](request)
+
+    found = web.Application(client_max_size=1 << 10)
+    found.router.add_routes([web.get(path, answer) for path in pages])
+    return found
+
+
+async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRunner, int]:
+    """Listen. Returns the runner, which must be cleaned up at the end, and the port in use.
+
+    Programs that never close their connections cannot take the files that the node needs: of too
+    many connections the oldest are closed.
+    """
+    listeners: list[asyncio.Server] = []
+
+    async def stop_listening(_: web.Application) -> None:
+        for listener in listeners:
+            listener.close()
+
+    app.on_shutdown.append(stop_listening)
+    runner = web.AppRunner(app, access_log=None, handle_signals=False, keepalive_timeout=IDLE_S)
+    await runner.setup()
+    server = runner.server
+    assert server is not None, "it was set up"
+
+    def make_room() -> None:
+        for oldest in server.connections[:-MOST_CONNECTIONS]:
+            oldest.force_close()
+
+    def accept() -> asyncio.Protocol:
+        loop.call_later(SOON_S, make_room)  # it is no connection of the server yet
+        return server()
+
+    loop = asyncio.get_running_loop()
+    listeners.append(await loop.create_server(accept, address.host, address.port))
+    port: int = listeners[0].sockets[0].getsockname()[1]
+    return runner, port

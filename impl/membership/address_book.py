@@ -1,0 +1,179 @@
+"""The members' addresses: a book that is replicated beside the user's state machine.
+
+Raft knows members by number only. The address of a new member goes through the log, so that every
+node learns it. Each node also keeps the book in a file, because it needs the addresses before it
+can hear what is committed. The file may be out of date. That does no harm: every connection begins
+with a handshake that says who answers.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import chain, repeat
+from pathlib import Path
+
+import msgspec
+
+from impl.config.address import Address, ConfigError
+from impl.machine import Result, StateMachine, decided, time_told
+from impl.storage.files import disk_errors, publish
+from spec.state import ServerId
+
+PREFIX = b"\x00member-address\x00"
+"""Every command to the book begins with this, and no command of the key-value store does."""
+NOTHING = PREFIX + msgspec.msgpack.encode({})
+"""A command that changes nothing."""
+FILE = "addresses.json"
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """Where a member listens."""
+
+    peers: Address
+    clients: Address | None = None
+    """For clients; ``None`` until the member has announced it."""
+    learner: bool = False
+    """The leader sends it the log although it is no member."""
+    returns: bool = False
+    """It has lost its data: the leader removes it, and adds it again."""
+
+    @property
+    def is_coming(self) -> bool:
+        """Does it belong to the cluster, even if it is no member?"""
+        return self.learner or self.returns
+
+
+Book = Mapping[ServerId, Place]
+
+
+def note(member: ServerId, place: Place) -> bytes:
+    """The command that writes a member's addresses into the book."""
+    return PREFIX + msgspec.msgpack.encode(_plain({member: place}))
+
+
+class WithAddresses:
+    """A state machine with the book beside it."""
+
+    def __init__(self, machine: StateMachine) -> None:
+        self.machine = machine
+        self.query = machine.query
+        self.next_due = machine.next_due
+        self.learned: Callable[[Book], None] = lambda book: None
+        """Is called when the book changes."""
+        self.book: dict[ServerId, Place] = {}
+
+    @property
+    def time_ms(self) -> int:
+        """The latest time that the log has told, as far as the machine keeps it."""
+        return time_told(self.machine)
+
+    @property
+    def key_count(self) -> int:
+        """Those of the machine, if it counts them."""
+        return int(getattr(self.machine, "key_count", 0))
+
+    def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
+        """Apply commands in order: those to the book here, the others to the machine."""
+        if not any(map(bytes.startswith, commands, repeat(PREFIX))):
+            return self.machine.apply(time_ms, commands)
+        results: list[Result] = []
+        for command in commands:
+            if command.startswith(PREFIX):
+                self._learn(_read(command.removeprefix(PREFIX)))
+                results.append("OK")
+            else:
+                results += self.machine.apply(time_ms, [command])
+        return results
+
+    def decide(self, commands: Sequence[bytes], *about: int) -> Sequence[bytes]:
+        """See ``impl.machine.Deciding``."""
+        return decided(self.machine, commands, *about)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """The book in the first chunk, then the machine's chunks."""
+        head = msgspec.msgpack.encode(_plain(self.book))
+        return chain([len(head).to_bytes(4) + head], self.machine.snapshot())
+
+    def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
+        """Chunks may be cut anywhere."""
+        stream = iter(chunks)
+        data = b""
+        while len(data) < 4 or len(data) < 4 + int.from_bytes(data[:4]):
+            chunk = next(stream, None)
+            if chunk is None:
+                raise msgspec.DecodeError("there is no book of addresses")
+            data += chunk
+        end = 4 + int.from_bytes(data[:4])
+        rest = chain([data[end:]] if data[end:] else [], stream)
+        yield from self.machine.restore(rest) or ()
+        self.book = {}
+        self._learn(_read(data[4:end]))
+
+    def _learn(self, book: Book) -> None:
+        for member, place in book.items():
+            known = self.book.get(member)
+            if known is not None and place.clients is not None:  # it tells its own addresses
+                place = replace(known, peers=place.peers, clients=place.clients)
+            elif known is not None and known.peers == place.peers:
+                place = replace(place, clients=known.clients)
+            self.book[member] = place
+        self.learned(self.book)
+
+
+_Plain = dict[str, tuple[str, str, bool]]
+"""By number. That of a member that returns has a plus sign, which former versions pass over."""
+
+
+def _plain(book: Book) -> _Plain:
+    return {
+        f"{'+' * p.returns}{member}": (str(p.peers), str(p.clients or ""), p.learner)
+        for member, p in sorted(book.items())
+    }
+
+
+def _read(data: bytes) -> dict[ServerId, Place]:
+    """Raises ``msgspec.ValidationError`` or ``ConfigError`` on what ``_plain`` has not made."""
+    return _of_plain(msgspec.msgpack.decode(data, type=_Plain))
+
+
+def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
+    return {
+        ServerId(int(member)): Place(
+            Address.parse(peers),
+            Address.parse(clients) if clients else None,
+            learner,
+            "+" in member,
+        )
+        for member, (peers, clients, learner) in plain.items()
+    }
+
+
+# --- The file -----------------------------------------------------------------------------------
+
+
+def save(directory: Path, book: Book) -> None:
+    """Write the file unless it is right; a reader sees the old or the new one, never a mixture."""
+    content = json.dumps(_plain(book), indent=2).encode() + b"\n"
+    with suppress(OSError):
+        if (directory / FILE).read_bytes() == content:
+            return
+    with disk_errors(directory / FILE), open(directory / f"{FILE}.new", "wb") as draft:
+        draft.write(content)
+        publish(draft, directory / FILE)
+
+
+def load(directory: Path) -> dict[ServerId, Place]:
+    """The book in the file; empty if there is no file. Raises ``ConfigError`` if it is damaged."""
+    path = directory / FILE
+    try:
+        return _of_plain(msgspec.json.decode(path.read_bytes(), type=_Plain))
+    except FileNotFoundError:
+        return {}
+    except (OSError, msgspec.DecodeError, ValueError, ConfigError) as error:
+        raise ConfigError(
+            f"{path} cannot be read ({error}): remove it, and give --members with all addresses"
+        ) from None

@@ -1,0 +1,186 @@
+"""Receives the snapshot that a leader has sent to this node (§7). No I/O.
+
+A snapshot in ``spec`` is a small reference to a file. The file is fetched first, in pieces; only
+then is the message given to Raft. Several pieces are on their way at once, as many as the link
+carries without a queue: other messages to this node, such as heartbeats, use the same connection.
+
+A leader may have a newer snapshot before this one is complete. It is still of use, because entries
+follow it: it is received to its end, as long as the sender has it.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from impl.clock.local import LoopClock
+from impl.storage.files import StorageError
+from impl.storage.snapshots import Reference, SnapshotFileReceiver
+from impl.transport.wire import FetchSnapshot, SnapshotPiece
+from spec.identity import member_of
+from spec.messages import InstallSnapshot
+from spec.records import replace
+from spec.state import Server, ServerId, Snapshot
+
+log = logging.getLogger("impl.node.fetching")
+
+MOST_PIECES = 32
+"""On their way at once."""
+QUEUE_S = 0.020
+"""A piece that takes so much longer than the fastest one has waited behind others."""
+
+PAUSE_S = 10.0
+"""After a file that could not be stored, before one is asked for again: see also ``GIVING_S``."""
+
+
+@dataclass(slots=True, eq=False)
+class Fetch:
+    """A file on its way here."""
+
+    source: ServerId
+    snapshot: Snapshot
+    message: InstallSnapshot
+    """The last one that a leader has sent, perhaps with a newer snapshot."""
+    receiver: SnapshotFileReceiver
+    size: int
+    heard_at: float
+    lost_after_s: float
+    """If no piece comes for so long, what was asked for is assumed lost."""
+    piece_bytes: int = 0
+    """What the sender puts into a piece; known from the first one."""
+    in_flight: deque[tuple[int, float]] = field(default_factory=deque)
+    """Where each piece begins that is on its way, and when it was asked for."""
+    at_once: int = 1
+    fastest_s: float = float("inf")
+    is_finishing: bool = False
+
+
+@dataclass(eq=False, kw_only=True)
+class Fetching:
+    """Fetches one file at a time."""
+
+    receive: Callable[[bytes], SnapshotFileReceiver]
+    finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
+    clock: LoopClock
+    lost_after_s: float
+    send: Callable[[ServerId, FetchSnapshot], object]
+    install: Callable[[ServerId, InstallSnapshot], None]
+
+    def __post_init__(self) -> None:
+        self._fetch: Fetch | None = None
+        self._failure, self._not_before = "", 0.0
+
+    @property
+    def trouble(self) -> str:
+        """Why the snapshot that a leader sends cannot be stored; nothing if it can."""
+        return self._failure if self.clock.now() < self._not_before + PAUSE_S else ""
+
+    def _fail(self, error: StorageError) -> None:
+        self._failure, self._not_before = str(error), self.clock.now() + PAUSE_S
+
+    def on_install(self, source: ServerId, message: InstallSnapshot, server: Server) -> None:
+        """A leader has sent a snapshot: fetch its file first, unless nothing of it is new."""
+        snapshot = message.snapshot
+        is_late = message.term < server.current_term
+        if is_late or snapshot.last_included_index <= server.commit_index:
+            self.install(source, message)
+            return
+        fetch = self._fetch
+        if fetch is not None and message.term >= fetch.message.term:
+            is_same = snapshot.data == fetch.snapshot.data
+            fetch.message = message
+            fetch.source = source if is_same else fetch.source
+            if fetch.is_finishing or self.clock.now() - fetch.heard_at <= fetch.lost_after_s:
+                return
+            if is_same:
+                self._begin_again(fetch)
+                return
+        self._give_up()
+        if self.clock.now() < self._not_before:
+            return
+        try:
+            size = Reference.of(snapshot.data).size
+            receiver = self.receive(snapshot.data)
+        except StorageError as error:
+            self._fail(error)
+            return
+        now = self.clock.now()
+        self._fetch = Fetch(source, snapshot, message, receiver, size, now, self.lost_after_s)
+        self._go_on(self._fetch)
+
+    def on_piece(self, piece: SnapshotPiece) -> None:
+        """A piece came; it may be an old one."""
+        fetch = self._fetch
+        if fetch is None or fetch.snapshot.data != piece.reference or fetch.is_finishing:
+            return
+        if not piece.data:
+            self._give_up()  # the sender has a newer one, which it will send
+            return
+        if piece.offset != fetch.receiver.offset:
+            return
+        try:
+            fetch.receiver.write(piece.offset, piece.data)
+        except StorageError as error:
+            self._fail(error)
+            self._give_up()
+            return
+        self._adapt(fetch, piece)
+        self._go_on(fetch)
+
+    def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
+        """Have more pieces on their way while that makes none of them slower."""
+        now = fetch.heard_at = self.clock.now()
+        fetch.piece_bytes = fetch.piece_bytes or len(piece.data)
+        while fetch.in_flight and fetch.in_flight[0][0] <= piece.offset:
+            _, asked_at = fetch.in_flight.popleft()
+            took_s = now - asked_at
+            fetch.fastest_s = min(fetch.fastest_s, took_s)
+            fetch.lost_after_s = max(fetch.lost_after_s, 4 * took_s)
+            if took_s <= fetch.fastest_s + QUEUE_S:
+                fetch.at_once = min(fetch.at_once + 1, MOST_PIECES)
+            elif fetch.at_once > 1:
+                fetch.at_once -= 1
+
+    def _go_on(self, fetch: Fetch) -> None:
+        """Ask for the next pieces, or end."""
+        if fetch.receiver.offset >= fetch.size:
+            if not fetch.is_finishing:
+                fetch.is_finishing = True
+                self.finish(fetch.receiver, lambda is_whole: self._on_finished(fetch, is_whole))
+            return
+        while len(fetch.in_flight) < fetch.at_once:
+            last = (
+                fetch.in_flight[-1][0] + fetch.piece_bytes
+                if fetch.in_flight
+                else fetch.receiver.offset
+            )
+            if last >= fetch.size:
+                return
+            fetch.in_flight.append((last, self.clock.now()))
+            self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=last))
+
+    def _begin_again(self, fetch: Fetch) -> None:
+        """Nothing came for a while: what was asked for is lost."""
+        fetch.in_flight.clear()
+        fetch.at_once = 1
+        fetch.lost_after_s *= 2
+        fetch.heard_at = self.clock.now()
+        self._go_on(fetch)
+
+    def _on_finished(self, fetch: Fetch, is_whole: bool) -> None:
+        """Every leader's log begins with what a snapshot covers, so the last one can send it."""
+        if self._fetch is not fetch:
+            return
+        self._fetch = None
+        if is_whole:
+            self._failure = ""
+            log.info("received a snapshot of n%d", member_of(fetch.source))
+            message = replace(fetch.message, snapshot=fetch.snapshot)
+            self.install(message.leader_id, message)
+
+    def _give_up(self) -> None:
+        if self._fetch is not None:
+            self._fetch.receiver.close()
+            self._fetch = None

@@ -1,0 +1,127 @@
+"""Who a client is: its number, its name, its password, and the version of RESP that it speaks.
+
+The answers to AUTH, HELLO, CLIENT SETNAME and CLIENT SETINFO, as Redis gives them.
+"""
+
+from __future__ import annotations
+
+import hmac
+from collections.abc import Iterator
+from itertools import count
+
+from impl.machine import Failure
+from impl.redis.commands.data import SYNTAX, Refused, shown
+from impl.store.database import integer
+
+VERSION = "7.2.0"
+"""The version of Redis whose commands are understood."""
+
+_ids = count(1)
+_WRONG_PASSWORD = Failure("WRONGPASS", "invalid username-password pair or user is disabled.")
+
+
+class Identity:
+    """See the module."""
+
+    def __init__(self, password: str | None) -> None:
+        self._password = password
+        self.number = next(_ids)
+        self.address = ""
+        """Where the client comes from."""
+        self.local_address = ""
+        """Where it has connected to."""
+        self.library = {"lib-name": "", "lib-ver": ""}
+        """What the client says of its library."""
+        self.library_bytes = 0
+        self.reset()
+
+    def reset(self) -> None:
+        """Be as new."""
+        self.protocol = 2
+        self.name = b""
+        self.is_known = self._password is None
+        """Has the client given the password, if there is one?"""
+
+    @property
+    def host(self) -> str:
+        """Where the client runs."""
+        return self.address.rpartition(":")[0]
+
+    def auth(self, words: list[bytes]) -> str:
+        """``AUTH [user] password``."""
+        if len(words) > 3:
+            raise Refused(SYNTAX)
+        self._check_password(*words[1:])
+        return "OK"
+
+    def _check_password(self, *words: bytes) -> None:
+        user, given = words if len(words) == 2 else (b"default", words[0])
+        if self._password is None:
+            if len(words) == 2 and user == b"default":
+                return
+            if len(words) == 2:
+                raise Refused(_WRONG_PASSWORD)
+            text = "AUTH <password> called without any password configured for the default user."
+            raise Refused(Failure("ERR", f"{text} Are you sure your configuration is correct?"))
+        is_right = hmac.compare_digest(given, self._password.encode())
+        if user != b"default" or not is_right:
+            raise Refused(_WRONG_PASSWORD)
+        self.is_known = True
+
+    def hello(self, words: list[bytes]) -> dict[bytes, object]:
+        """``HELLO [version [AUTH user password] [SETNAME name]]``."""
+        protocol, name = self.protocol, self.name
+        rest: Iterator[bytes] = iter(words[1:])
+        if (version := next(rest, None)) is not None:
+            if integer(version) is None:
+                text = "Protocol version is not an integer or out of range"
+                raise Refused(Failure("ERR", text))
+            if version not in (b"2", b"3"):
+                raise Refused(Failure("NOPROTO", "unsupported protocol version"))
+            protocol = int(version)
+        for option in rest:
+            arguments = [next(rest, None) for _ in range(1 + (option.upper() == b"AUTH"))]
+            given = [word for word in arguments if word is not None]
+            match option.upper(), given:
+                case b"AUTH", [user, password]:
+                    self._check_password(user, password)
+                case b"SETNAME", [new]:
+                    name = _checked("Client names", new)
+                case _:
+                    text = f"Syntax error in HELLO option '{shown(option)}'"
+                    raise Refused(Failure("ERR", text))
+        if not self.is_known:
+            text = "HELLO must be called with the client already authenticated"
+            raise Refused(Failure("NOAUTH", f"{text}, otherwise use HELLO <proto> AUTH"))
+        self.protocol, self.name = protocol, name
+        return {
+            b"server": b"redis",
+            b"version": VERSION.encode(),
+            b"proto": protocol,
+            b"id": self.number,
+            b"mode": b"standalone",
+            b"role": b"master",
+            b"modules": [],
+        }
+
+    def rename(self, name: bytes) -> str:
+        """``CLIENT SETNAME name``."""
+        self.name = _checked("Client names", name)
+        return "OK"
+
+    def set_info(self, attribute: bytes, value: bytes) -> str:
+        """``CLIENT SETINFO attribute value``."""
+        name = shown(attribute).lower()
+        if name not in self.library:
+            raise Refused(Failure("ERR", f"Unrecognized option '{shown(attribute)}'"))
+        self.library[name] = _checked(name, value).decode()
+        self.library_bytes = sum(map(len, self.library.values()))
+        return "OK"
+
+
+def _checked(what: str, name: bytes) -> bytes:
+    """A name, if it can stand in CLIENT LIST."""
+    if not all(33 <= byte <= 126 for byte in name):
+        text = f"{what} cannot contain spaces, newlines or special characters."
+        raise Refused(Failure("ERR", text))
+    return name

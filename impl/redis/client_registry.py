@@ -1,0 +1,164 @@
+"""CLIENT LIST, KILL, PAUSE and UNBLOCK: for an operator who looks after the clients of a node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Sequence
+from typing import TYPE_CHECKING
+
+from impl.machine import Failure
+from impl.node.requests import NotDone
+from impl.redis.actions import Action, Later, Read, Script, Write
+from impl.redis.commands.data import SYNTAX, Refused, number, shown
+from impl.redis.commands.syntax import Options
+from impl.store.database import integer
+
+if TYPE_CHECKING:
+    from impl.redis.connection import Client
+    from impl.redis.session import Session
+
+_FIELDS = (
+    *("id", "addr", "laddr", "fd", "name", "age", "idle", "flags", "db", "sub", "psub", "ssub"),
+    *("multi", "qbuf", "qbuf-free", "argv-mem", "multi-mem", "rbs", "rbp", "obl", "oll", "omem"),
+    *("tot-mem", "events", "cmd", "user", "redir", "resp", "lib-name", "lib-ver"),
+)
+"""In the order of Redis; 0 stands for what a node has not."""
+_TYPES = (b"normal", b"pubsub", b"master", b"replica", b"slave")
+_NOBODY = Failure("ERR", "No such client")
+_UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
+
+
+class Roster:
+    """All clients of a node."""
+
+    def __init__(self, clients: Collection[Client] = (), now: Callable[[], float] = float) -> None:
+        self._clients = clients
+        self._now = now
+        self.followers: set[Client] = set()
+        """Those that want to be told when the leader changes."""
+        self.is_paused = False
+        self._stops_reads = False
+        self._ends_at = 0.0
+        self._end: asyncio.TimerHandle | None = None
+
+    # --- Looking --------------------------------------------------------------------------------
+
+    def info(self, session: Session) -> bytes:
+        """``CLIENT INFO``: a line about the client that asks."""
+        return self._line(session, self.find(session.identity.number))
+
+    def _line(self, session: Session, client: Client | None) -> bytes:
+        found = session.described() | (client.described(self._now()) if client else {})
+        return " ".join(f"{name}={found.get(name, 0)}" for name in _FIELDS).encode() + b"\n"
+
+    def listed(self, given: Options) -> bytes:
+        """``CLIENT LIST``: a line for each client."""
+        if len(given) > 1:
+            raise Refused(SYNTAX)
+        if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
+            raise Refused(Failure("ERR", "Invalid client ID"))
+        return b"".join(self._line(c.session, c) for c in self._matching(given))
+
+    def _matching(self, given: Options) -> list[Client]:
+        """The clients that meet all filters, in the order in which they came."""
+        kind = given.get(b"TYPE", [b""])[-1].lower()
+        if kind and kind not in _TYPES:
+            raise Refused(Failure("ERR", f"Unknown client type '{shown(kind)}'"))
+        if (user := given.get(b"USER", [b"default"])[-1]) != b"default":
+            raise Refused(Failure("ERR", f"No such user '{shown(user)}'"))
+        age_s = number(given.get(b"MAXAGE", [b"0"])[-1])
+
+        def matches(client: Client) -> bool:
+            identity = client.session.identity
+            facts = {
+                b"ID": b"%d" % identity.number,
+                b"ADDR": identity.address.encode(),
+                b"LADDR": identity.local_address.encode(),
+            }
+            return (
+                all(value in given.get(name, [value]) for name, value in facts.items())
+                and kind in (b"", _TYPES[bool(client.session.subscriptions)])
+                and self._now() - client.came_at >= age_s
+            )
+
+        return sorted(filter(matches, self._clients), key=lambda c: c.session.identity.number)
+
+    def find(self, number: int) -> Client | None:
+        """The client with a number."""
+        return next((c for c in self._clients if c.session.identity.number == number), None)
+
+    @property
+    def asking_hosts(self) -> set[str]:
+        """From where clients speak to this node as to a sentinel."""
+        asking = (c.session.identity for c in self.followers if c.session.takes_for_sentinel)
+        return {identity.host for identity in asking}
+
+    # --- Ending and waking ----------------------------------------------------------------------
+
+    def kill(self, words: Sequence[bytes], given: Options, asker: Session) -> object:
+        """``CLIENT KILL ip:port``, or with filters: then the one that asks is spared."""
+        is_old = len(words) == 3
+        if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
+            raise Refused(Failure("ERR", "client-id should be greater than 0"))
+        spares = given.get(b"SKIPME", [b"no" if is_old else b"yes"])[-1].lower()
+        if spares not in (b"yes", b"no"):
+            raise Refused(SYNTAX)
+        found = self._matching({b"ADDR": [words[2]]} if is_old else given)
+        found = [client for client in found if client.session is not asker or spares == b"no"]
+        if is_old and not found:
+            raise Refused(_NOBODY)
+        for client in found:
+            if client.session is asker:
+                client.close()  # when it has the reply
+            else:
+                client.disconnect()
+        return "OK" if is_old else len(found)
+
+    def unblock(self, words: Sequence[bytes]) -> int:
+        """``CLIENT UNBLOCK id [TIMEOUT | ERROR]``: end the XREAD of a client."""
+        wanted, how = number(words[2]), b"".join(words[3:]).upper() or b"TIMEOUT"
+        if how not in (b"TIMEOUT", b"ERROR"):
+            text = "CLIENT UNBLOCK reason should be TIMEOUT or ERROR"
+            raise Refused(Failure("ERR", text))
+        refusal = _UNBLOCKED if how == b"ERROR" else None
+        client = self.find(wanted)
+        return int(client is not None and client.unblock(refusal))
+
+    # --- Pausing --------------------------------------------------------------------------------
+
+    def pause(self, words: Sequence[bytes]) -> str:
+        """``CLIENT PAUSE``: commands on data wait; a second one neither shortens nor weakens it."""
+        how, timeout_ms = b"".join(words[3:]).upper() or b"ALL", integer(words[2])
+        if how not in (b"WRITE", b"ALL"):
+            raise Refused(Failure("ERR", "CLIENT PAUSE mode must be WRITE or ALL"))
+        if timeout_ms is None:
+            raise Refused(Failure("ERR", "timeout is not an integer or out of range"))
+        if timeout_ms < 0:
+            raise Refused(Failure("ERR", "timeout is negative"))
+        if self._end is not None:
+            self._end.cancel()
+        loop = asyncio.get_running_loop()
+        self._ends_at = max(self._ends_at, loop.time() + min(timeout_ms / 1000, 1e8))
+        self._stops_reads |= how == b"ALL"
+        self.is_paused, self._end = True, loop.call_at(self._ends_at, self.resume)
+        return "OK"
+
+    def stops(self, action: Action | Later) -> bool:
+        """Does this command have to wait?"""
+        is_change = isinstance(action, Write | Script | Later)
+        return self.is_paused and (is_change or (self._stops_reads and isinstance(action, Read)))
+
+    @property
+    def waiting(self) -> int:
+        """How many clients have to wait."""
+        return sum(client.must_wait for client in self._clients) if self.is_paused else 0
+
+    def resume(self) -> str:
+        """``CLIENT UNPAUSE``."""
+        if self._end is not None:
+            self._end.cancel()
+        if self.is_paused:
+            self.is_paused, self._stops_reads, self._ends_at = False, False, 0.0
+            for client in self._clients:
+                asyncio.get_running_loop().call_soon(client.go_on)
+        return "OK"

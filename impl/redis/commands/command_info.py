@@ -1,0 +1,142 @@
+"""COMMAND: what client libraries and redis-cli ask about commands."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, TypeAlias, TypeVar
+
+from impl.machine import Failure
+from impl.redis.commands.data import SYNTAX, Command, Refused
+from impl.store.database import integer
+from impl.store.glob import matches
+
+Known: TypeAlias = Mapping[str, Command[Any]]
+T = TypeVar("T")
+_IMPLIED = {"readonly": "read", "admin": "dangerous"}
+_CATEGORIES = (
+    *("keyspace", "read", "write", "string", "stream", "pubsub", "admin", "fast", "slow"),
+    *("blocking", "dangerous", "connection", "transaction", "scripting"),
+)
+"""In the order of Redis."""
+_GROUPS = {"keyspace": "generic", "transaction": "transactions"}
+
+
+def find(known: Known, words: Sequence[bytes]) -> Command[Any] | None:
+    """The command, or the subcommand, that begins with these words."""
+    first, *rest = (word.lower().decode(errors="replace") for word in words[:2])
+    command = known.get(first)
+    if command is None or not command.subcommands or not rest:
+        return command
+    return command.subcommands.get(rest[0])
+
+
+def _named(known: Known, names: Sequence[bytes]) -> Iterator[Command[Any] | None]:
+    """The commands with these names, as ``client|list``; without names all."""
+    if not names:
+        yield from known.values()
+    for name in names:
+        command = find(known, name.split(b"|"))
+        yield command if command and command.name.encode() == name.lower() else None
+
+
+def rows(known: Known, names: Sequence[bytes]) -> list[object]:
+    """COMMAND and COMMAND INFO."""
+    return [command and _row(command) for command in _named(known, names)]
+
+
+def documented(known: Known, names: Sequence[bytes]) -> dict[bytes, object]:
+    """COMMAND DOCS."""
+    return {c.name.encode(): _documented(c) for c in _named(known, names) if c}
+
+
+def listed(known: Known, words: list[bytes]) -> list[object]:
+    """COMMAND LIST, and its filters."""
+    each = every(known.values())
+    match [word.upper() for word in words[2:4]], words[4:]:
+        case [], []:
+            return [command.name.encode() for command in each]
+        case [b"FILTERBY", b"MODULE"], [_]:
+            return []
+        case [b"FILTERBY", b"ACLCAT"], [category]:
+            wanted = category.lower().decode(errors="replace")
+            return [c.name.encode() for c in each if wanted in _categories(c)]
+        case [b"FILTERBY", b"PATTERN"], [pattern]:
+            return [c.name.encode() for c in each if matches(pattern, c.name.encode())]
+    raise Refused(SYNTAX)
+
+
+def every(commands: Iterable[Command[Any]]) -> Iterator[Command[Any]]:
+    """Commands, each before its subcommands."""
+    for command in commands:
+        yield command
+        yield from command.subcommands.values()
+
+
+def add_help(command: Command[T], saying: Callable[[Callable[..., object]], T]) -> None:
+    """Give a command with subcommands one more, which lists them."""
+    lines: list[object] = [
+        f"{command.name.upper()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
+    ]
+    name, flags = f"{command.name}|help", ["loading", "stale"]
+    groups = next(iter(command.subcommands.values())).groups
+    command.subcommands["help"] = Command(
+        name, "", saying(lambda *_: lines), "Print this text", flags, groups, []
+    )
+    for inner in command.subcommands.values():
+        title = inner.name.partition("|")[2].upper()
+        lines += [f"{title} {inner.usage}".strip(), f"    {inner.summary}."]
+
+
+def keys(known: Known, words: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
+    """COMMAND GETKEYSANDFLAGS: the keys among the words of a command, and what becomes of them."""
+    command = find(known, words)
+    if command is None or command.subcommands:
+        raise Refused(Failure("ERR", "Invalid command specified"))
+    if not command.access:
+        raise Refused(Failure("ERR", "The command has no key arguments"))
+    if not command.least <= len(words) <= command.most:
+        raise Refused(Failure("ERR", "Invalid number of arguments specified for command"))
+    first, last, step = command.keys
+    if first:
+        found = words[first : last + 1 or None : step]
+    elif "numkeys" in command.usage:
+        count = max(0, integer(words[2]) or 0)
+        found = words[3 : 3 + count] if len(words) >= 3 + count else []
+    else:  # XREAD
+        places = [place for place, word in enumerate(words) if word.upper() == b"STREAMS"]
+        rest = words[places[0] + 1 :] if places else []
+        found = rest[: len(rest) // 2]
+    return [(key, command.access[min(n, len(command.access) - 1)]) for n, key in enumerate(found)]
+
+
+def _categories(command: Command[Any]) -> list[str]:
+    """Those that Redis derives from its flags, and its own."""
+    flags = {*command.flags}
+    found = flags | {*command.groups} | {_IMPLIED[flag] for flag in flags & _IMPLIED.keys()}
+    found.add("fast" if "fast" in flags else "slow")
+    return [category for category in _CATEGORIES if category in found]
+
+
+@cache
+def _row(command: Command[Any]) -> list[object]:
+    """Tips and key specifications are left empty."""
+    arity = command.least if command.least == command.most else -command.least
+    about = [command.name.encode(), arity, command.flags, *command.keys]
+    categories = [f"@{category}" for category in _categories(command)]
+    return [*about, categories, [], [], list(map(_row, command.subcommands.values()))]
+
+
+def _documented(command: Command[Any]) -> dict[bytes, object]:
+    group = next(iter(command.groups), "server")
+    found: dict[bytes, object] = {
+        b"summary": command.summary.encode(),
+        b"since": b"1.0.0",
+        b"group": _GROUPS.get(group, group).encode(),
+    }
+    if command.subcommands:
+        inner = command.subcommands.values()
+        return found | {b"subcommands": {c.name.encode(): _documented(c) for c in inner}}
+    if command.parts:
+        found[b"arguments"] = [part.described() for part in command.parts]
+    return found

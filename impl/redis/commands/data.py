@@ -1,0 +1,381 @@
+"""Redis' commands: each becomes an operation of ``impl.store.database``, or is refused.
+
+Names, options and the texts of errors are those of Redis 7, so that its clients work unchanged.
+``impl/redis/session.py`` has the commands that depend on the connection (MULTI, HELLO, ...).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from random import getrandbits
+from typing import Generic, TypeAlias, TypeVar
+
+from impl.machine import Failure
+from impl.redis.commands import syntax
+from impl.store import floats
+from impl.store.database import INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, integer
+
+Operation: TypeAlias = tuple[object, ...]
+"""A name and arguments, as ``KeyValueStore`` takes them."""
+Convert: TypeAlias = Callable[[list[bytes]], Operation]
+"""Finds the operation that words ask for; raises ``Refused``."""
+T = TypeVar("T")
+MANY = 1 << 30
+"""Words of a command that has no bound of its own."""
+
+SYNTAX = Failure("ERR", "syntax error")
+INVALID_CURSOR = Failure("ERR", "invalid cursor")
+
+_MAX_TIME_MS = (1 << 63) - 1
+_MAX_NOW_MS = 1 << 45
+"""No clock is beyond it, so that now and a duration make a time."""
+
+
+class Refused(Exception):
+    """The command is wrong by itself; ``failure`` is the reply."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(str(failure))
+        self.failure = failure
+
+
+@dataclass(slots=True, eq=False)
+class Command(Generic[T]):
+    """A command, and all that COMMAND tells of it. Flags and categories are those of Redis 7."""
+
+    name: str
+    """In small letters; ``client|id`` is a subcommand."""
+    usage: str
+    """What follows the name, in the notation of ``impl/redis/commands/syntax.py``."""
+    operation: T
+    """What carries it out."""
+    summary: str
+    flags: Sequence[str]
+    groups: Sequence[str]
+    """The categories that do not follow from its flags."""
+    access: Sequence[Sequence[str]]
+    """What becomes of its keys; if there are two, of each."""
+    subcommands: dict[str, Command[T]] = field(default_factory=dict)
+    parts: tuple[syntax.Part, ...] = field(init=False)
+    least: int = field(init=False)
+    most: int = field(init=False)
+    """Words that it has, with its name."""
+    keys: tuple[int, int, int] = field(init=False)
+    """Where the first key stands, and the last one, and the step from one to the next."""
+    writes: bool = field(init=False)
+    options: syntax.OptionReader = field(init=False)
+
+    def __post_init__(self) -> None:
+        begin = 1 + self.name.count("|")
+        self.parts = syntax.parse(self.usage)
+        self.least = begin + sum(part.least for part in self.parts)
+        self.most = MANY if any(part.is_open for part in self.parts) else self.least
+        self.keys = syntax.places_of_keys(self.parts, begin)
+        self.options = syntax.OptionReader(self.parts, begin)
+        self.writes = "write" in self.flags
+
+    def given(self, words: list[bytes]) -> syntax.Options:
+        """The options among its words; raises ``Refused``."""
+        found = self.options.read(words)
+        if found is None:
+            raise Refused(SYNTAX)
+        return found
+
+
+def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
+    """Commands by their names, below a line with their flags, categories and use of keys.
+
+    A subcommand stands behind its command, which is made here if it does nothing by itself.
+    """
+    found: dict[str, Command[T]] = {}
+    flags, groups, access = list[str](), list[str](), list[list[str]]()
+    for line in lines:
+        if isinstance(line, str):
+            uses = line.replace("-", "").split(" ")
+            flags, groups = ([word for word in part.split(",") if word] for part in uses[:2])
+            access = [use.split(",") for use in uses[2].split(";") if use]
+            continue
+        name, _, usage = line[0].partition(" ")
+        command = Command(name, usage, *line[1:], flags, groups, access)
+        parent, is_inner, inner = name.partition("|")
+        if is_inner:
+            about = f"Commands that begin with {parent.upper()}"
+            whole = Command(parent, "subcommand [argument...]", line[1], about, [], [], [])
+            found.setdefault(parent, whole).subcommands[inner] = command
+        else:
+            found[name] = command
+    return found
+
+
+def within(database: int, operation: T) -> T | Operation:
+    """An operation as the store takes it: about database 0, unless it says another one."""
+    return ("in", database, operation) if database else operation
+
+
+def unchanged(database: int, key: bytes, revision: int) -> tuple[object, ...]:
+    """A watched key as EXEC takes it: of database 0, unless it says another one."""
+    return (key, revision, database) if database else (key, revision)
+
+
+def number(word: bytes) -> int:
+    """A word that must be a 64-bit number."""
+    found = integer(word)
+    if found is None:
+        raise Refused(NOT_AN_INTEGER)
+    return found
+
+
+def _time(word: bytes, kind: str, unit: int, name: str) -> int:
+    """A time (kind "at") or a duration ("in") in milliseconds, given in units of so many."""
+    found = number(word) * unit
+    if not -_MAX_TIME_MS - 1 <= found <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
+        raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
+    return found
+
+
+def _positive_time(word: bytes, kind: str, unit: int, name: str) -> int:
+    found = _time(word, kind, unit, name)
+    if found <= 0:
+        raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
+    return found
+
+
+_EXPIRIES = {
+    b"KEEPTTL": ("keep", 0),
+    b"PERSIST": ("none", 0),
+    b"EX": ("in", 1000),
+    b"PX": ("in", 1),
+    b"EXAT": ("at", 1000),
+    b"PXAT": ("at", 1),
+}
+"""Kind, and milliseconds each if there is a time."""
+
+
+def _named(words: Sequence[bytes]) -> Command[Convert]:
+    """The command on data that begins with these words."""
+    return COMMANDS[words[0].decode().lower()]
+
+
+def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
+    """Kind and milliseconds, as options of SET and GETEX give them."""
+    for option, arguments in given.items():
+        if option in _EXPIRIES:
+            kind, unit = _EXPIRIES[option]
+            return kind, _positive_time(arguments[-1], kind, unit, name) if unit else 0
+    return "none", 0
+
+
+def _set(words: list[bytes]) -> Operation:
+    if len(words) == 3:
+        return "set", words[1], words[2]
+    given = COMMANDS["set"].given(words)
+    more = b"GET" in given, _expiry(given, "set")
+    if b"IFEQ" in given:
+        return "set_if", given[b"IFEQ"][-1], words[1], words[2], *more
+    condition = "NX" if b"NX" in given else "XX" if b"XX" in given else ""
+    return "set_with", words[1], words[2], condition, *more
+
+
+def _delex(words: list[bytes]) -> Operation:
+    given = _named(words).given(words)
+    return ("del_if", given[b"IFEQ"][-1], words[1]) if given else ("del", words[1])
+
+
+def _getex(words: list[bytes]) -> Operation:
+    given = _named(words).given(words)
+    return ("getex", words[1], _expiry(given, "getex")) if given else ("get", words[1])
+
+
+def _setex(unit: int) -> Convert:
+    def operation(words: list[bytes]) -> Operation:
+        duration = _positive_time(words[2], "in", unit, _named(words).name)
+        return "set_with", words[1], words[3], "", False, ("in", duration)
+
+    return operation
+
+
+def _incr(sign: int, *, takes_number: bool) -> Convert:
+    def operation(words: list[bytes]) -> Operation:
+        by = number(words[2]) if takes_number else 1
+        if sign * by == 1 << 63:
+            raise Refused(Failure("ERR", "decrement would overflow"))
+        return "incr", words[1], sign * by
+
+    return operation
+
+
+def _expire(kind: str, unit: int) -> Convert:
+    def operation(words: list[bytes]) -> Operation:
+        options = [word.upper() for word in words[3:]]
+        for word, option in zip(words[3:], options, strict=True):
+            if option not in (b"NX", b"XX", b"GT", b"LT"):
+                raise Refused(Failure("ERR", f"Unsupported option {shown(word)}"))
+        if b"NX" in options and len(set(options)) > 1:
+            text = "NX and XX, GT or LT options at the same time are not compatible"
+            raise Refused(Failure("ERR", text))
+        if {b"GT", b"LT"} <= set(options):
+            text = "GT and LT options at the same time are not compatible"
+            raise Refused(Failure("ERR", text))
+        time_ms = _time(words[2], kind, unit, _named(words).name)
+        # A key that GT or LT lets pass has a time already, or none, as XX would ask.
+        condition = next((o.decode() for o in (b"GT", b"LT", b"NX", b"XX") if o in options), "")
+        if condition == "LT" and b"XX" in options:
+            condition = "XX LT"
+        return "expire", words[1], kind, time_ms, condition
+
+    return operation
+
+
+def _pairs(name: str) -> Convert:
+    def operation(words: list[bytes]) -> Operation:
+        if len(words) % 2 == 0:
+            raise Refused(wrong_number(name))
+        return name, *words[1:]
+
+    return operation
+
+
+def _scan(words: list[bytes]) -> Operation:
+    if not words[1].isdigit() or len(words[1]) > 20:
+        raise Refused(INVALID_CURSOR)
+    given = _named(words).given(words)
+    count = number(given.get(b"COUNT", [b"10"])[-1])
+    if count < 1:
+        raise Refused(SYNTAX)
+    if given.get(b"TYPE", [b"string"])[-1].lower() != b"string":  # of other types there is nothing
+        return "echo", [b"0", []]
+    pattern = given.get(b"MATCH", [b"*"])[-1]
+    return "scan", int(words[1]), None if pattern == b"*" else pattern, count
+
+
+def _flush(name: str) -> Convert:
+    def operation(words: list[bytes]) -> Operation:
+        _named(words).given(words)
+        return (name,)
+
+    return operation
+
+
+def _copy(words: list[bytes]) -> Operation:
+    return "copy", words[1], words[2], bool(_named(words).given(words))
+
+
+def _incrbyfloat(words: list[bytes]) -> Operation:
+    if floats.parse(words[2]) is None:
+        is_infinite = words[2].lower().lstrip(b"+-") in (b"inf", b"infinity")
+        raise Refused(INFINITE if is_infinite else NOT_A_FLOAT)
+    return "incrbyfloat", words[1], words[2]
+
+
+def _getrange(words: list[bytes]) -> Operation:
+    return "getrange", words[1], number(words[2]), number(words[3])
+
+
+def _setrange(words: list[bytes]) -> Operation:
+    offset = number(words[2])
+    if offset < 0:
+        raise Refused(Failure("ERR", "offset is out of range"))
+    return "setrange", words[1], offset, words[3]
+
+
+def _getset(words: list[bytes]) -> Operation:
+    return "set_with", words[1], words[2], "", True, ("none", 0)
+
+
+def _same(name: str) -> Convert:
+    """An operation that takes the words as they are."""
+    return lambda words: (name, *words[1:])
+
+
+def shown(word: bytes) -> str:
+    """A word of a client within an error."""
+    return word[:128].partition(b"\0")[0].decode(errors="replace")
+
+
+def wrong_number(name: str) -> Failure:
+    """The reply to a command with too few or too many words."""
+    return Failure("ERR", f"wrong number of arguments for '{name}' command")
+
+
+_TIME = "[NX | XX | GT | LT]"
+_UNTIL = "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
+COMMANDS: Mapping[str, Command[Convert]] = table(
+    "readonly,fast string RO,access",
+    ("get key", lambda w: ("get", w[1]), "The value of a key"),
+    ("mget key...", _same("mget"), "The values of keys"),
+    "readonly,fast string RO",
+    ("strlen key", _same("strlen"), "The length of a value"),
+    "readonly string RO,access",
+    ("getrange key start end", _getrange, "A part of a value, both ends included"),
+    ("substr key start end", _getrange, "A part of a value, both ends included"),
+    "write,denyoom string OW,update",
+    (
+        f"set key value [NX | XX | IFEQ comparison] [GET] [{_UNTIL} | KEEPTTL]",
+        _set,
+        "Set a key",
+    ),
+    ("setex key seconds value", _setex(1000), "Set a key for some seconds"),
+    ("psetex key milliseconds value", _setex(1), "Set a key for some milliseconds"),
+    ("mset (key value)...", _pairs("mset"), "Set keys, all at once"),
+    "write,denyoom string OW,insert",
+    ("msetnx (key value)...", _pairs("msetnx"), "Set keys if none of them exists"),
+    "write,denyoom string RW,update",
+    ("setrange key offset value", _setrange, "Overwrite a part of a value; its length"),
+    "write,denyoom,fast string RW,access,update",
+    ("incr key", _incr(1, takes_number=False), "Add one"),
+    ("incrby key increment", _incr(1, takes_number=True), "Add a number"),
+    ("decr key", _incr(-1, takes_number=False), "Subtract one"),
+    ("decrby key decrement", _incr(-1, takes_number=True), "Subtract a number"),
+    ("incrbyfloat key increment", _incrbyfloat, "Add a number with decimals"),
+    ("getset key value", _getset, "Set a key; its value before"),
+    "write,denyoom,fast string RW,insert",
+    ("append key value", _same("append"), "Append to a value; its length"),
+    "write,denyoom,fast string OW,insert",
+    ("setnx key value", _same("msetnx"), "Set a key if it does not exist"),
+    "write,fast string RW,access,update",
+    (f"getex key [{_UNTIL} | PERSIST]", _getex, "A value, and when it expires from now on"),
+    "write,fast string RW,access,delete",
+    ("getdel key", _same("getdel"), "Remove a key; its value"),
+    "write keyspace RM,delete",
+    ("del key...", _same("del"), "Remove keys"),
+    "write,fast keyspace RM,delete",
+    ("unlink key...", _same("del"), "Remove keys"),
+    ("delex key [IFEQ comparison]", _delex, "Remove a key, or only if it has a value"),
+    "write,fast keyspace RW,update",
+    (f"expire key seconds {_TIME}", _expire("in", 1000), "Expire in seconds"),
+    (f"pexpire key milliseconds {_TIME}", _expire("in", 1), "Expire in milliseconds"),
+    (f"expireat key unix-time {_TIME}", _expire("at", 1000), "Expire at a Unix time"),
+    (f"pexpireat key unix-time {_TIME}", _expire("at", 1), "Expire at a time in ms"),
+    ("persist key", _same("persist"), "Do not expire a key"),
+    "write,denyoom keyspace RO,access;OW,update",
+    ("copy source destination [REPLACE]", _copy, "Copy a value to another key"),
+    "write keyspace RW,access,delete;OW,update",
+    ("rename key newkey", _same("rename"), "Move a value to another key"),
+    "write,fast keyspace RW,access,delete;OW,insert",
+    ("renamenx key newkey", _same("renamenx"), "Move a value to a key that is free"),
+    "write keyspace,dangerous -",
+    ("flushall [ASYNC | SYNC]", _flush("flush_all"), "Remove all keys"),
+    ("flushdb [ASYNC | SYNC]", _flush("flush"), "Remove all keys of the database"),
+    "readonly,fast keyspace RO",
+    ("exists key...", _same("exists"), "How many of the keys there are"),
+    ("touch key...", _same("exists"), "How many of the keys there are"),
+    ("revisions key...", _same("revisions"), "When keys changed last"),
+    ("type key", _same("type"), "The type of a key: string or none"),
+    "readonly,fast keyspace RO,access",
+    ("ttl key", _same("ttl"), "Seconds until a key expires"),
+    ("pttl key", _same("pttl"), "Milliseconds until a key expires"),
+    ("expiretime key", _same("expiretime"), "The second when a key expires"),
+    ("pexpiretime key", _same("pexpiretime"), "The millisecond when a key expires"),
+    "readonly keyspace -",
+    ("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", _scan, "Some of the keys"),
+    ("randomkey", lambda w: ("randomkey", getrandbits(32)), "Any key"),
+    "readonly keyspace,dangerous -",
+    ("keys pattern", _same("keys"), "All keys of a pattern, unless there are many"),
+    "readonly,fast keyspace -",
+    ("dbsize", _same("dbsize"), "How many keys there are"),
+    ("revision", _same("revision"), "When anything changed last"),
+    "loading,stale,fast - -",
+    ("time", _same("time"), "Seconds since 1970, and microseconds"),
+)
+"""All commands on data, by their names in small letters."""

@@ -1,0 +1,401 @@
+"""The commands that are not about data: on the connection and its transaction, on other clients,
+and on the node. Clients send most of them when they connect, or look around.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from math import inf
+from time import time
+from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+
+from impl.machine import Failure
+from impl.redis.actions import Action, Admin, Local, ReadChanges, Script, Told, Wait
+from impl.redis.change_stream import parse
+from impl.redis.commands import command_info
+from impl.redis.commands.data import (
+    COMMANDS,
+    Command,
+    Refused,
+    number,
+    table,
+    within,
+    wrong_number,
+)
+from impl.redis.replies import NIL, NO_ARRAY, OK
+from impl.store.database import integer
+
+if TYPE_CHECKING:
+    from impl.redis.session import Session
+
+Carry: TypeAlias = Callable[["Session", list[bytes]], Action]
+"""What a command asks for; raises ``Refused``."""
+Find: TypeAlias = Callable[["Session", list[bytes]], object]
+_NO_SLOTS = "This instance has cluster support disabled"
+RECORD_BYTES = 200
+"""What a key takes beside its value, about."""
+
+
+# --- How commands are answered ------------------------------------------------------------------
+
+
+def _tell(find: Find) -> Carry:
+    """With what is found when the reply is due."""
+    return lambda session, words: session.tell(lambda: find(session, words))
+
+
+def _say(find: Find) -> Carry:
+    """With what is found when the command comes."""
+    return lambda session, words: session.reply(find(session, words))
+
+
+def _look(tell: Callable[[bytes], object]) -> Carry:
+    """With what there is to tell of the value at a key."""
+    return lambda session, words: Told(
+        session.identity.protocol, within(session.database, ("get", words[2])), tell
+    )
+
+
+def _refuse(text: str, code: str = "ERR") -> Carry:
+    def refuse(session: Session, words: list[bytes]) -> NoReturn:
+        raise Refused(Failure(code, text))
+
+    return refuse
+
+
+def _accept(session: Session, words: list[bytes]) -> Action:
+    """With OK, if the options are right."""
+    session.latest.given(words)
+    return Local(OK)
+
+
+# --- The connection -----------------------------------------------------------------------------
+
+
+def _ping(session: Session, words: list[bytes]) -> Action:
+    if len(words) > 2:
+        raise Refused(wrong_number("ping"))
+    if session.subscriptions and session.identity.protocol == 2:
+        return session.reply([b"pong", *(words[1:] or [b""])])
+    return session.reply(words[1] if len(words) > 1 else "PONG")
+
+
+def _reset(session: Session, words: list[bytes]) -> Action:
+    session.reset()
+
+    def reply() -> bytes:
+        session.unheard = 0
+        return b"+RESET\r\n"
+
+    return Local(reply)
+
+
+def _auth(session: Session, words: list[bytes]) -> Action:
+    reply = session.identity.auth(words)
+    session.trust()
+    return session.reply(reply)
+
+
+def _hello(session: Session, words: list[bytes]) -> Action:
+    reply = session.identity.hello(words)
+    session.trust()
+    return session.reply(reply)
+
+
+def _choose_replies(session: Session, words: list[bytes]) -> Action:
+    """CLIENT REPLY, which has no reply itself unless it is ON."""
+    (how,) = session.latest.given(words)
+
+    def reply() -> bytes:
+        session.unheard = {b"ON": 0, b"OFF": inf, b"SKIP": max(2, session.unheard)}[how]
+        return OK
+
+    return Local(reply)
+
+
+# --- Other clients ------------------------------------------------------------------------------
+
+
+def _list_clients(session: Session, words: list[bytes]) -> Action:
+    given = session.latest.given(words)
+    return session.tell(lambda: session.roster.listed(given))
+
+
+def _kill_clients(session: Session, words: list[bytes]) -> Action:
+    given = session.latest.given(words) if len(words) > 3 else {}
+    return session.tell(lambda: session.roster.kill(words, given, session))
+
+
+def _track(session: Session, words: list[bytes]) -> Action:
+    """CLIENT TRACKING: hear of changed keys, to keep values until then."""
+    given = session.latest.given(words)
+    if b"REDIRECT" in given and session.roster.find(number(given[b"REDIRECT"][-1])) is None:
+        text = "The client ID you want redirect to does not exist"
+        raise Refused(Failure("ERR", text))
+    session.tracking = None if b"OFF" in given else given
+    return Local(OK, follows=True)
+
+
+def _cache(session: Session, words: list[bytes]) -> Action:
+    """CLIENT CACHING, which only some clients may ask."""
+    modes, text = (session.tracking or {}).keys() & {b"OPTIN", b"OPTOUT"}, ""
+    if not modes:
+        text = "can be called only when the client is in tracking mode with OPTIN or OPTOUT mode"
+        text += " enabled"
+    elif (b"YES" in session.latest.given(words)) != (b"OPTIN" in modes):
+        text = f"{words[2].decode().upper()} is only valid in the other mode of tracking"
+    if text:
+        raise Refused(Failure("ERR", f"CLIENT CACHING {text}"))
+    return Local(OK)
+
+
+def _redirection(session: Session) -> int:
+    """Who hears of changes in the place of the client: nobody is -1, the client itself 0."""
+    return -1 if session.tracking is None else int(session.tracking.get(b"REDIRECT", [b"0"])[-1])
+
+
+def _tracking_info(session: Session, words: list[bytes]) -> object:
+    given = session.tracking
+    flags = [b"off"] if given is None else [o.lower() for o in given if not given[o]]
+    return {
+        b"flags": flags,
+        b"redirect": _redirection(session),
+        b"prefixes": (given or {}).get(b"PREFIX", []),
+    }
+
+
+# --- The node, and who leads --------------------------------------------------------------------
+
+
+def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> bool:
+    """Does INFO call this node a master?
+
+    A follower is none, though it takes every command. Two libraries refuse to write to a replica,
+    so that with one address they need a master: Valkey GLIDE, and StackExchange.Redis, unless it
+    also speaks to this node as to a sentinel, to follow the leader.
+    """
+    is_glide = session.identity.library["lib-name"].startswith("Glide")
+    knows_one = "sentinel" in session.said and session.identity.host not in asking_hosts
+    return leads or is_glide or (knows_one and not session.takes_for_sentinel)
+
+
+def _find(session: Session, words: list[bytes]) -> object:
+    """SENTINEL and ROLE."""
+    if session.sentinel is None:
+        raise Refused(Failure("ERR", "this node does not know where clients reach the others"))
+    is_role = words[0].lower() == b"role"
+    return session.sentinel.role() if is_role else session.sentinel.answer(words)
+
+
+def _find_leader(session: Session, words: list[bytes]) -> Action:
+    found = session.tell(lambda: _find(session, words))
+    return Local(lambda: NO_ARRAY if (reply := found.render()) == NIL else reply)
+
+
+def _info(session: Session, words: list[bytes]) -> Action:
+    """INFO. Who asks for the leader, too, notes the answer until the connection is closed."""
+    sections = {word.lower().decode(errors="replace") for word in words[1:]}
+    is_whole = not sections or sections & {"all", "default", "everything"}
+    follows = "sentinel" in session.said
+
+    def told() -> object:
+        about = {name: dict(fields) for name, fields in session.about().items()}
+        if session.takes_for_sentinel:
+            about["Server"]["redis_mode"] = "sentinel"
+        leads = session.sentinel is None or session.sentinel.role()[0] == b"master"
+        seems_master = is_master(session, leads, session.roster.asking_hosts)
+        if seems_master and not leads:
+            about["Replication"] = {"role": "master", "connected_slaves": 0}
+        if follows and not session.takes_for_sentinel:
+            session.heard_master = seems_master
+        texts = [
+            "\r\n".join([f"# {name}", *(f"{k}:{v}" for k, v in fields.items()), ""])
+            for name, fields in about.items()
+            if is_whole or name.lower() in sections
+        ]
+        return "\r\n".join(texts).encode()
+
+    return session.tell(told, follows=follows)
+
+
+def _wait(session: Session, words: list[bytes]) -> object:
+    """WAIT and WAITAOF: what was answered is on the disks of a majority."""
+    for word in words[1:]:
+        number(word)
+    others = len(session.sentinel.members().everyone) // 2 if session.sentinel else 0
+    return others if len(words) == 3 else [1, others]
+
+
+def _xread(session: Session, words: list[bytes]) -> Action:
+    xread = parse(session.database, words)
+    kind = ReadChanges if xread.block_ms is None else Wait
+    return kind(session.identity.protocol, ("exec", [], xread.operations), xread)
+
+
+def _script(session: Session, words: list[bytes]) -> Action:
+    return Script(session.identity.protocol, session.database, words, session.answer)
+
+
+def _encoding(value: bytes) -> bytes:
+    """How Redis would keep it."""
+    return b"int" if integer(value) is not None else b"embstr" if len(value) < 45 else b"raw"
+
+
+def _list_keys(session: Session, words: list[bytes]) -> object:
+    """COMMAND GETKEYS and GETKEYSANDFLAGS."""
+    found = command_info.keys(KNOWN, words[2:])
+    return found if words[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in found]
+
+
+_COMMANDS: Mapping[str, Command[Carry]] = table(
+    "fast connection -",
+    ("ping [message]", _ping, "Answer PONG, or the word"),
+    "loading,stale,fast connection -",
+    ("echo message", _say(lambda _, words: words[1]), "Answer the word"),
+    ("select index", lambda s, w: s.select(w), "Go on with another database"),
+    "noscript,loading,stale,fast,no_auth,allow_busy connection -",
+    ("quit [arg...]", lambda *_: Local(OK, close=True), "Close the connection"),
+    ("reset", _reset, "Begin the connection anew"),
+    ("auth [username] password", _auth, "Give the password"),
+    (
+        "hello [protover] [AUTH (username password)] [SETNAME clientname]",
+        _hello,
+        "Choose the protocol",
+    ),
+    "loading,stale dangerous -",
+    ("info [section...]", _info, "How the node is"),
+    "noscript,loading,stale connection -",
+    ("client|id", _say(lambda s, _: s.identity.number), "The number of this connection"),
+    ("client|getname", _say(lambda s, _: s.identity.name or None), "The connection's name"),
+    ("client|setname name", _say(lambda s, w: s.identity.rename(w[2])), "Name the connection"),
+    (
+        "client|setinfo (LIB-NAME libname | LIB-VER libver)",
+        _say(lambda s, w: s.identity.set_info(w[2], w[3])),
+        "Name the client's library",
+    ),
+    ("client|info", _tell(lambda s, _: s.roster.info(s)), "About this connection"),
+    ("client|reply (ON | OFF | SKIP)", _choose_replies, "Leave out replies"),
+    (
+        "client|tracking (ON | OFF) [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] "
+        "[OPTOUT] [NOLOOP]",
+        _track,
+        "Hear of all keys that change",
+    ),
+    ("client|caching (YES | NO)", _cache, "Without effect: all changes are told"),
+    ("client|getredir", _tell(lambda s, _: _redirection(s)), "Who hears of changed keys"),
+    ("client|trackinginfo", _tell(_tracking_info), "Does this connection hear of them?"),
+    ("client|no-touch (ON | OFF)", _accept, "Without effect: reads leave no trace"),
+    "admin,noscript,loading,stale connection -",
+    ("client|no-evict (ON | OFF)", _accept, "Without effect"),
+    ("client|list [TYPE type | ID client-id...]", _list_clients, "About all connections"),
+    (
+        "client|kill (ip:port | ([ID client-id] [TYPE type] [USER username] [ADDR ip:port] "
+        "[LADDR ip:port] [SKIPME yes/no] [MAXAGE seconds]))",
+        _kill_clients,
+        "End connections",
+    ),
+    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.roster.pause(w)), "Let clients wait"),
+    ("client|unpause", _tell(lambda s, _: s.roster.resume()), "Let clients wait no longer"),
+    (
+        "client|unblock client-id [TIMEOUT | ERROR]",
+        _tell(lambda s, w: s.roster.unblock(w)),
+        "End the XREAD of a client",
+    ),
+    "admin,noscript,loading,stale - -",
+    ("config|get parameter...", _tell(lambda s, w: s.configuration.get(w[2:])), "Tell settings"),
+    ("config|set (name value)...", _tell(lambda s, w: s.configuration.set(w[2:])), "Set settings"),
+    ("config|resetstat", _accept, "Without effect"),
+    ("config|rewrite", _refuse("the settings of a node are not changed here"), "Refused"),
+    "loading,stale connection -",
+    ("command [subcommand]", _tell(lambda *_: command_info.rows(KNOWN, ())), "All commands"),
+    ("command|count", _tell(lambda *_: len(KNOWN)), "The number of commands"),
+    (
+        "command|list [FILTERBY (kind value)]",
+        _tell(lambda _, w: command_info.listed(KNOWN, w)),
+        "The names of commands",
+    ),
+    (
+        "command|info [name...]",
+        _tell(lambda _, w: command_info.rows(KNOWN, w[2:])),
+        "About commands",
+    ),
+    (
+        "command|docs [name...]",
+        _tell(lambda _, w: command_info.documented(KNOWN, w[2:])),
+        "Help text",
+    ),
+    ("command|getkeys command [arg...]", _tell(_list_keys), "The keys in a command"),
+    ("command|getkeysandflags command [arg...]", _tell(_list_keys), "Its keys, and their use"),
+    "noscript,loading,stale,fast,allow_busy transaction -",
+    ("multi", lambda s, w: s.multi(w), "Begin a transaction"),
+    ("discard", lambda s, w: s.discard(w), "Forget the transaction"),
+    ("unwatch", lambda s, w: s.unwatch(w), "Watch no key any more"),
+    "noscript,loading,stale,skip_slowlog transaction -",
+    ("exec", lambda s, w: s.execute(w), "Carry out the transaction"),
+    "noscript,loading,stale,fast,allow_busy transaction RO",
+    ("watch key...", lambda s, w: s.watch(w), "Let EXEC do nothing if these keys change"),
+    "readonly,no_multi keyspace RO",
+    ("object|encoding key", _look(_encoding), "How Redis would keep a value"),
+    ("object|refcount key", _look(lambda _: 1), "One, if the key is there"),
+    ("object|idletime key", _look(lambda _: 0), "Zero, since reads leave no trace"),
+    ("object|freq key", _refuse("how often a key is read is not known"), "Refused"),
+    (
+        "memory|usage key [SAMPLES count]",
+        _look(lambda value: len(value) + RECORD_BYTES),
+        "The bytes of a key, about",
+    ),
+    "readonly,blocking,movablekeys,no_multi stream RO,access",
+    ("xread [COUNT count] [BLOCK milliseconds] STREAMS (key... id...)", _xread, "Changes of keys"),
+    "noscript,stale,no_mandatory_keys,movablekeys,no_multi scripting RW,access,update",
+    ("eval script numkeys [key...] [arg...]", _script, "Run a script"),
+    ("evalsha sha1 numkeys [key...] [arg...]", _script, "Run a script by its name"),
+    "readonly,noscript,stale,no_mandatory_keys,movablekeys,no_multi scripting RO,access",
+    ("eval_ro script numkeys [key...] [arg...]", _script, "Run one that only reads"),
+    ("evalsha_ro sha1 numkeys [key...] [arg...]", _script, "Run one that only reads"),
+    "noscript scripting -",
+    ("script|load script", _script, "Let the node know a script; its name"),
+    ("script|exists sha1...", _script, "Does the node know scripts?"),
+    ("script|kill", _refuse("No scripts in execution right now.", "NOTBUSY"), "Refused"),
+    ("script|flush [ASYNC | SYNC]", _script, "Let the node forget all scripts"),
+    "noscript connection -",
+    ("wait numreplicas timeout", _tell(_wait), "On how many other nodes all writes are"),
+    ("waitaof numlocal numreplicas timeout", _tell(_wait), "The same, with this node"),
+    "noscript,loading,stale,fast admin,dangerous -",
+    ("role", _tell(_find), "Does this node lead?"),
+    ("lastsave", _tell(lambda *_: int(time())), "Now: what was answered is on disk"),
+    "admin,loading,stale - -",
+    ("slowlog|get [count]", _tell(lambda *_: []), "Nothing: no slow commands are noted"),
+    ("slowlog|len", _tell(lambda *_: 0), "Zero: no slow commands are noted"),
+    ("slowlog|reset", _accept, "Without effect"),
+    ("latency|latest", _tell(lambda *_: []), "Nothing: see the metrics of the node"),
+    ("latency|history event", _tell(lambda *_: []), "Nothing: see the metrics of the node"),
+    ("latency|reset [event...]", _tell(lambda *_: 0), "Without effect"),
+    ("module|list", _tell(lambda *_: []), "Nothing: there are no modules"),
+    ("cluster|info", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
+    ("cluster|nodes", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
+    ("cluster|slots", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
+    ("acl|whoami", _say(lambda *_: b"default"), "The only user"),
+    "pubsub,noscript,loading,stale,no_multi - -",
+    ("subscribe channel...", lambda s, w: s.subscribe(w), "Hear of another leader"),
+    ("unsubscribe [channel...]", lambda s, w: s.subscribe(w), "Hear no more of it"),
+    ("psubscribe pattern...", lambda s, w: s.subscribe(w), "Hear of another leader"),
+    ("punsubscribe [pattern...]", lambda s, w: s.subscribe(w), "Hear no more of it"),
+    "admin,noscript,loading,stale - -",
+    ("sentinel|get-master-addr-by-name name", _find_leader, "Where the leader is"),
+    ("sentinel|masters", _tell(_find), "About the leader, by each of its names"),
+    ("sentinel|master name", _tell(_find), "About the leader"),
+    ("sentinel|replicas name", _tell(_find), "About the other nodes"),
+    ("sentinel|slaves name", _tell(_find), "About the other nodes"),
+    ("sentinel|sentinels name", _tell(_find), "About the other nodes, as sentinels"),
+    ("sentinel|ckquorum name", _tell(_find), "How many nodes there are"),
+    ("sentinel|myid", _tell(_find), "The name of this node"),
+    "admin,noscript,loading,stale,no_multi - -",
+    ("raft subcommand [arg...]", lambda _, w: Admin(w[1:]), "Operate the cluster"),
+    "noscript - -",
+    ("session subcommand [arg...]", lambda s, w: s.call_once(w), "Carry out a command once"),
+)
+KNOWN: Mapping[str, Command[Any]] = {**COMMANDS, **_COMMANDS}
+"""All commands, by their names in small letters."""
+for _command in _COMMANDS.values():
+    if _command.subcommands:
+        command_info.add_help(_command, _say)

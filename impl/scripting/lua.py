@@ -1,0 +1,413 @@
+"""A Lua script as a function: the values at its keys in, its reply and its changes out.
+
+This module knows neither Raft nor clients. ``impl/redis/scripts.py`` runs it as a separate process:
+scripts take no time of the node, and the system ends a script that takes too long.
+
+A script calls the commands of ``impl/redis/commands/data.py`` on a store that holds only the values
+at its keys. The commands that change this store are the changes that the script asks for. What it
+does not hold, this process asks for.
+
+``sandbox.lua`` is what a script finds around it, ``libraries.lua`` has cjson and the others.
+"""
+
+from __future__ import annotations
+
+import os
+import resource
+import signal
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import count, takewhile
+from pathlib import Path
+from random import getrandbits
+from typing import Any, cast
+
+import hiredis
+import msgspec
+from lupa.lua51 import LuaError, LuaRuntime, lua_type
+
+from impl.machine import Failure, Result, decode_result, encode_result
+from impl.redis.commands.command_info import find
+from impl.redis.commands.data import (
+    COMMANDS,
+    Command,
+    Convert,
+    Operation,
+    Refused,
+    unchanged,
+    within,
+)
+from impl.redis.commands.server import KNOWN
+from impl.redis.replies import Rendered, encode
+from impl.redis.scripts import MAX_SECONDS, Ask, Computed, Job, digest, what_is_at
+from impl.scripting.lua_code import NotUnderstood, compiled
+from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
+from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
+from impl.store.dry_run import too_long
+from impl.store.store import DATABASES, KeyValueStore
+
+MAX_BYTES = 64 << 20
+"""How much memory a script's own data may take."""
+MAX_PROCESS_BYTES = 1 << 30
+"""How much everything may take, what is at the keys too."""
+MAX_CHANGES = 10_000
+MAX_CHANGED_BYTES = 16 << 20
+"""How much a script may change, as a transaction."""
+MAX_NOTES, MAX_NOTE_BYTES = 100, 1024
+"""How many lines a script may write to the log of its node, and how long they are."""
+MAX_DEPTH = 100
+"""Of tables in tables, in a reply."""
+DRAWS = 20
+"""How often a random key is drawn, to find one that the script has not touched."""
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(Job).decode
+_FILES = {
+    name: compiled(Path(__file__).with_name(name).read_bytes(), b"=redis")
+    for name in ("libraries.lua", "sandbox.lua")
+}
+_EMPTY = KeyValueStore()
+
+
+class Interpreter:
+    """Runs one script after the other, none of which sees anything of those before."""
+
+    def __init__(self) -> None:
+        self._store = KeyValueStore()
+
+    def run(self, job: Job, time_ms: int, ask: Ask) -> Computed:
+        """What a script comes to. It may take any time."""
+        calls = _Calls(self._store, job, time_ms, ask)
+        is_known = all(calls.learn(*found) for found in job.found)
+        reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
+        for number, keys in calls.known.items():
+            self._store.apply(time_ms, [_encode(within(number, ("del", *keys)))])
+        return Computed(reply, calls.changes, calls.condition, calls.notes)
+
+
+class _Calls:
+    """The commands that one script calls."""
+
+    def __init__(self, store: KeyValueStore, job: Job, time_ms: int, ask: Ask) -> None:
+        self._store, self._job, self._time_ms, self._ask = store, job, time_ms, ask
+        self._database = job.database
+        self._flushed: set[int] = set()
+        """Databases of which the script has removed everything."""
+        self._room = MAX_CHANGED_BYTES
+        self.protocol = 2
+        """How it wants to see replies."""
+        self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
+        """By database, the keys that ``store`` holds, and whether the node has them."""
+        self.condition: list[tuple[object, ...]] = []
+        self.changes: list[msgspec.Raw] = []
+        self.notes: list[tuple[int, bytes]] = []
+
+    def learn(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
+        """Have what is at some keys, as ``what_is_at`` finds it; False, if that is too much."""
+        revisions, left_ms, values = found
+        if not isinstance(values, list):
+            return False
+        self.known[number] |= {k: v is not None for k, v in zip(keys, values, strict=True)}
+        self.condition += [unchanged(number, *item) for item in zip(keys, revisions, strict=True)]
+        for key, value, left in zip(keys, values, left_ms, strict=True):
+            if value is not None:
+                # A key is there as long as the log does not say that its time has come.
+                expiry = ("in", max(1, left)) if left >= 0 else ("none", 0)
+                operation = "set_with", key, value, "", False, expiry
+                self._store.apply(self._time_ms, [_encode(within(number, operation))])
+        return True
+
+    def call(self, *given: Any) -> Result:
+        """The reply to a command."""
+        if not given:
+            return _error("Please specify at least one argument for this redis lib call")
+        if not {type(word) for word in given} <= {bytes, int, float}:
+            return _error("Lua redis lib command arguments must be strings or integers")
+        words = [word if isinstance(word, bytes) else text_of(word) for word in given]
+        command = COMMANDS.get(words[0].decode("latin-1").lower())
+        if command is None:
+            return self._other(words)
+        if not command.least <= len(words) <= command.most:
+            return _error("Wrong number of args calling Redis command from script")
+        if command.writes and not self._job.may_write:
+            return _error("Write commands are not allowed from read-only scripts.")
+        if command.name == "time":
+            return [b"%d" % part for part in divmod(self._job.time_us, 1_000_000)]
+        try:
+            return self._carry_out(command, words)
+        except Refused as refused:
+            return refused.failure
+
+    def _carry_out(self, command: Command[Convert], words: list[bytes]) -> Result:
+        first, last, step = command.keys
+        if not first:
+            reply: Result = self._on_all_keys(command, words)
+            return reply
+        missing = {*words[first : last + 1 or None : step]} - self.known[self._database].keys()
+        if missing and not self._look(sorted(missing)):
+            return TOO_MUCH
+        longest = max(map(len, words)) if command.writes else 0
+        if command.name == "append":
+            longest = max(longest, len(words[2]) + self._query(("strlen", words[1])))
+        elif command.name == "setrange" and words[3]:
+            longest = max(longest, len(words[3]) + (integer(words[2]) or 0))
+        if longest > self._job.max_value:
+            return _error(too_long(longest, self._job.max_value))
+        return self._apply(command.operation(words))
+
+    def _look(self, keys: list[bytes]) -> bool:
+        """Learn what is at further keys."""
+        if self._database in self._flushed:
+            self.known[self._database] |= dict.fromkeys(keys, False)
+            return True
+        return self.learn(self._database, keys, self._ask(what_is_at(self._database, keys)))
+
+    def _on_all_keys(self, command: Command[Convert], words: list[bytes]) -> Any:
+        """What the node finds, with what the script has made of the keys it knows."""
+        number, operation = self._database, command.operation(words)
+        if command.writes:
+            flushed = {number} if command.name == "flushdb" else {*range(DATABASES)}
+            self._flushed |= flushed
+            for one in flushed & self.known.keys():
+                self.known[one] = dict.fromkeys(self.known[one], False)
+            return self._apply(operation, always=True)
+
+        def there(*_: object) -> Any:
+            query = within(number, operation)
+            return _EMPTY.query(0, query) if number in self._flushed else self._ask(query)
+
+        known, found, mine = self.known[number], there(), self._query(operation)
+        if isinstance(found, Failure):
+            return found
+        match operation:
+            case ["dbsize"]:
+                return found - sum(known.values()) + mine
+            case ["keys", _]:
+                return [key for key in found if key not in known] + mine
+            case ["scan", _, pattern, _]:
+                last = self._query(("scan", 0, pattern, MAX_SCAN))[1] if found[0] == b"0" else []
+                return [found[0], [key for key in found[1] if key not in known] + last]
+            case ["randomkey", _]:
+                drawn = map(there, range(DRAWS))
+                return next((k for k in drawn if k is not None and k not in known), mine)
+        return found
+
+    def _other(self, words: list[bytes]) -> Result:
+        """A command that is not on data."""
+        match [words[0].lower(), *words[1:]]:
+            case [b"ping"]:
+                return "PONG"
+            case [b"ping" | b"echo", text]:
+                return text
+            case [b"select", word]:
+                if (number := integer(word)) is None:
+                    return NOT_AN_INTEGER
+                if not 0 <= number < DATABASES:
+                    return _error("DB index is out of range")
+                self._database = number
+                return "OK"
+        if find(KNOWN, words[:1]) is None:
+            return _error("Unknown Redis command called from script")
+        command = find(KNOWN, words)
+        if command is None or {"noscript", "no_multi"} & {*command.flags}:
+            return _error("This Redis command is not allowed from script")
+        reply = cast(bytes, self._ask(("answer", words)))
+        reader = hiredis.Reader()
+        reader.feed(reply)
+        found: Any = reader.gets()
+        if isinstance(found, hiredis.ReplyError):
+            return Failure(*str(found).split(" ", 1))
+        result: Result = found.decode() if reply.startswith(b"+") else found
+        return result
+
+    def note(self, level: float, text: bytes) -> None:
+        """``redis.log``: the node puts it into its log."""
+        if len(self.notes) < MAX_NOTES:
+            self.notes.append((int(level), text[:MAX_NOTE_BYTES]))
+
+    def set_protocol(self, protocol: int) -> None:
+        """``redis.setresp``."""
+        self.protocol = protocol
+
+    def _query(self, operation: Operation) -> Any:
+        return self._store.query(self._time_ms, within(self._database, operation))
+
+    def _apply(self, operation: Operation, *, always: bool = False) -> Result:
+        """The result of an operation, which is noted if it changes anything."""
+        packed = _encode(within(self._database, operation))
+        self._room -= len(packed)
+        if self._room < 0 or len(self.changes) == MAX_CHANGES:
+            return _error("the script asks for too much")
+        before = self._store.timeline.revision
+        (result,) = self._store.apply(self._time_ms, [packed])
+        if always or self._store.timeline.revision != before:
+            self.changes.append(msgspec.Raw(packed))
+        return result
+
+
+def _run(job: Job, calls: _Calls) -> bytes:
+    """The reply of a script, encoded."""
+    lua = LuaRuntime(
+        encoding=None,
+        register_eval=False,
+        register_builtins=False,
+        attribute_filter=_refuse,
+        max_memory=MAX_BYTES,
+    )
+
+    def call(*words: object) -> object:
+        return _to_lua(lua, calls.call(*words), calls.protocol)
+
+    node = {
+        b"call": call,
+        b"call_many": lambda words, size: call(*(words[n] for n in range(1, int(size) + 1))),
+        b"note": calls.note,
+        b"set_protocol": calls.set_protocol,
+        b"knows": lambda name: find(KNOWN, [name]) is not None,
+        b"seed": getrandbits(31),
+        b"digest": digest,
+        b"bytes_of": bytes_of,
+        b"number_from": number_from,
+        b"bits": lambda: lua.table_from(BITS),
+        b"libraries": lambda: _FILES["libraries.lua"],
+    }
+    reply: Any
+    try:
+        # A blank is before it, as what is compiled already begins otherwise.
+        script = compiled(b" " + job.source, b"@user_script")
+        tables = map(lua.table_from, (job.keys, job.arguments, node))
+        value, bare = lua.execute(_FILES["sandbox.lua"], script, job.name, *tables)
+        reply = _Reply(calls.protocol, job.protocol, bare).of(value)
+    except NotUnderstood as problem:
+        reply = _error(f"Error compiling script (new function): {problem}")
+    except (LuaError, MemoryError) as error:
+        reply = _error(str(error) or "not enough memory")
+    return encode_result(encode(reply, 3) if job.protocol == 3 else reply)
+
+
+def _refuse(value: object, name: object, is_setting: bool) -> object:
+    """No attribute of a Python object is for scripts, should they ever get hold of one."""
+    raise AttributeError(name)
+
+
+def _error(text: str) -> Failure:
+    return Failure("ERR", text)
+
+
+def _to_lua(lua: LuaRuntime, result: Result, protocol: int) -> object:
+    """What a command is answered with, as a script sees it."""
+    match result:
+        case None:
+            return False if protocol == 2 else None
+        case list():
+            return lua.table_from([_to_lua(lua, item, protocol) for item in result])
+        case Failure():
+            return lua.table_from({b"err": str(result).encode()})
+        case str():
+            return lua.table_from({b"ok": result.encode()})
+    return result
+
+
+@dataclass
+class _Reply:
+    """Makes a reply of what a script returns."""
+
+    protocol: int
+    """The one that the script has chosen."""
+    client: int
+    """The one of the client."""
+    bare: Callable[[Any], Any]
+    """Takes the metatable away from a table, so that its fields are read as they are."""
+
+    def of(self, value: Any, depth: int = 0) -> Any:
+        """The reply, or a part of it."""
+        if isinstance(value, bytes):
+            return value
+        if isinstance(value, bool):
+            if self.protocol == 2:
+                return 1 if value else None
+            return value if self.client == 3 else int(value)
+        if isinstance(value, int | float):
+            return int(value) if abs(value) < 1 << 63 else -1 << 63
+        if lua_type(value) != "table":
+            return None
+        self.bare(value)
+        if isinstance(problem := value[b"err"], bytes):
+            code, _, text = problem.decode(errors="replace").partition(" ")
+            return Failure(code, text)
+        if isinstance(word := value[b"ok"], bytes):
+            return _line(word).decode(errors="replace")
+        if depth == MAX_DEPTH:
+            return _error("reached lua stack limit")
+        typed = self._typed(value, depth + 1)
+        if typed is None:
+            items = takewhile(lambda item: item is not None, (value[n] for n in count(1)))
+            return [self.of(item, depth + 1) for item in items]
+        mark, content = typed
+        if self.client == 2:
+            return content
+        if isinstance(content, bytes):
+            return Rendered(mark + content + b"\r\n")
+        size = len(content) // 2 if mark == b"%" else len(content)
+        return Rendered(b"%b%d\r\n" % (mark, size) + b"".join(encode(x, 3) for x in content))
+
+    def _typed(self, value: Any, depth: int) -> tuple[bytes, bytes | list[Any]] | None:
+        """A type that RESP2 has not: how RESP3 marks it, and what clients of RESP2 get."""
+        double = value[b"double"]
+        if isinstance(double, int | float) and not isinstance(double, bool):
+            return b",", text_of(double)
+        if isinstance(number := value[b"big_number"], bytes):
+            return b"(", _line(number)
+        if lua_type(verbatim := value[b"verbatim_string"]) == "table":
+            self.bare(verbatim)
+            kind, text = verbatim[b"format"], verbatim[b"string"]
+            if isinstance(kind, bytes) and isinstance(text, bytes):
+                return b"=%d\r\n%b:" % (len(text) + 4, kind[:3]), text
+        if lua_type(fields := value[b"map"]) == "table":
+            self.bare(fields)
+            return b"%", [self.of(part, depth) for pair in fields.items() for part in pair]
+        if lua_type(fields := value[b"set"]) == "table":
+            self.bare(fields)
+            return b"~", [self.of(key, depth) for key in fields]
+        return None
+
+
+def _line(text: bytes) -> bytes:
+    return text.replace(b"\r", b" ").replace(b"\n", b" ")
+
+
+def main() -> None:
+    """Answer each job on standard input, until there are no more."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # it ends with the node
+    given = {*resource.getrlimit(resource.RLIMIT_AS)} - {resource.RLIM_INFINITY}
+    most = min({MAX_PROCESS_BYTES, *given})  # a limit of the operator cannot be raised
+    resource.setrlimit(resource.RLIMIT_AS, (most, most))
+    interpreter = Interpreter()
+    questions, answers = sys.stdin.buffer, sys.stdout.buffer
+
+    def next_question() -> bytes:
+        return questions.read(int.from_bytes(questions.read(4)))
+
+    def tell(message: Computed) -> None:
+        answer = _encode(message)
+        answers.write(len(answer).to_bytes(4) + answer)
+        answers.flush()
+
+    def ask(query: Operation) -> Result:
+        tell(Computed(b"", [], [], [], query))
+        if not (found := next_question()):
+            os._exit(0)  # the node has ended
+        return decode_result(found)
+
+    while question := next_question():
+        job = _decode(question)
+        signal.setitimer(signal.ITIMER_PROF, MAX_SECONDS)
+        computed = interpreter.run(job, job.time_us // 1000, ask)
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        tell(computed)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,5 @@
+"""The server process: a member, the store and the Redis listener, assembled.
+
+Begin with ``server``. ``raft_commands`` implements the RAFT commands for operators, and
+``reconfiguration`` adds and removes members.
+"""

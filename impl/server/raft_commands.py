@@ -1,0 +1,286 @@
+"""What administrators ask of a node: ``RAFT <VERB> ...`` on the port for clients.
+
+    RAFT STATUS | LEADER | MEMBER LIST
+    RAFT MEMBER LEARN n=host:port | ADD n=host:port | PROMOTE n | REMOVE n | REPLACE n m=host:port
+    RAFT TRANSFER n
+    RAFT LOG first count
+    RAFT SNAPSHOT TAKE [SERIAL] | READ sha256 offset
+    RAFT COMPACT
+
+Answers are JSON. A change takes an optional last word ``DRYRUN``; see ``changes``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import json
+import logging
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from impl.backup.snapshot_download import Exports
+from impl.config.address import ConfigError, parse_member, whole
+from impl.health.readiness import Problems
+from impl.health.status import Status
+from impl.member import Member
+from impl.membership.address_book import Place, WithAddresses, note
+from impl.node.requests import Done, Outcome, outcome_of
+from impl.node.writes import commands_in
+from impl.redis.replies import encode
+from impl.redis.replies import error as error_reply
+from impl.server.reconfiguration import MembershipChanges, Refusal, must_be_done, soon
+from impl.storage.files import StorageError
+from spec.identity import member_numbers, member_of, numbers_in
+from spec.log import base_index, entry_at, last_index
+from spec.quorum import members
+from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
+
+log = logging.getLogger("impl.admin.membership")
+
+MAX_DUMPED = 10_000
+"""Most entries in one answer to ``RAFT LOG``."""
+TRANSFER_S = 2.0
+"""How long another member may take to lead."""
+COMPACT_S = 300.0
+"""How long a snapshot may take that was asked for."""
+TEND_S = 0.2
+"""How often ``tend`` looks."""
+
+
+@dataclass(eq=False, kw_only=True)
+class Administration:
+    """The administrator's side of one node."""
+
+    member: Member
+    machine: WithAddresses
+    own: Callable[[], Place]
+    status: Callable[[], Status]
+    exports: Exports
+    problems: Problems
+
+    def __post_init__(self) -> None:
+        self.node, self.network = self.member.node, self.member.peers
+        self._changes = MembershipChanges(self.member, self.machine, self.own)
+        self._is_taking = False
+        self._committed_at_start = self.node.server.commit_index
+
+    # --- The book -------------------------------------------------------------------------------
+
+    async def tend(self) -> None:
+        """Keep this node's addresses in the book, and log problems, until cancelled.
+
+        Each process announces them at least once. So every run of a node acknowledges an entry,
+        by which peers recognise a copy of its directory from before that run.
+        """
+        announced_at: Index | None = None
+        while True:
+            await asyncio.sleep(TEND_S)
+            me, own = self.member.settings.member, self.own()
+            known = self.machine.book.get(me)
+            is_known = known and (known.peers, known.clients) == (own.peers, own.clients)
+            is_due = announced_at is None or (
+                not is_known and self.node.applied_index >= announced_at
+            )
+            has_address = not own.peers.is_anywhere or me in dict(self.member.settings.members)
+            if is_due and has_address and self.node.leader and self.node.applied_index:
+                outcome = await self._changes.do(note(me, own))
+                announced_at = outcome.index if isinstance(outcome, Done) else announced_at
+            self.exports.close_idle()
+            self.problems.log_changes()
+
+    # --- Commands -------------------------------------------------------------------------------
+
+    async def answer(self, words: Sequence[bytes]) -> bytes:
+        """Carry out ``RAFT <words>``; the reply is RESP."""
+        try:
+            texts = [word.decode() for word in words]
+            verb = texts[0].upper() if texts else ""
+            match verb, texts[1:]:
+                case "STATUS", []:
+                    return _json(self._describe())
+                case "LEADER", []:
+                    return encode(self._changes.leader_address())
+                case "MEMBER", [what, *rest]:
+                    return _json(await self._member(what.upper(), rest))
+                case "LOG", [first, count]:
+                    return _json(self._log(parse_number(first), parse_number(count)))
+                case "SNAPSHOT", [what, *rest]:
+                    return await self._snapshot(what.upper(), rest)
+                case "COMPACT", []:
+                    return _json(await self._compact())
+                case "TRANSFER", [number]:
+                    return _json(await self._transfer(parse_member(number)))
+                case _:
+                    raise Refusal(
+                        "ERR",
+                        "unknown RAFT command: give STATUS, LEADER, MEMBER LIST, MEMBER "
+                        "LEARN|ADD|PROMOTE|REMOVE|REPLACE, TRANSFER, LOG, SNAPSHOT, or COMPACT",
+                    )
+        except UnicodeDecodeError:
+            return b"-ERR a word of the command is no text\r\n"
+        except (ConfigError, StorageError) as error:
+            return error_reply("ERR", str(error))
+        except Refusal as error:
+            return error_reply(str(error))
+        except Exception:  # the administrator gets one line, the log has the rest
+            log.exception("RAFT %s failed", words[0] if words else "")
+            return b"-ERR an internal error, see this node's log\r\n"
+
+    def _describe(self) -> dict[str, Any]:
+        book = self.machine.book
+        return {
+            **dataclasses.asdict(self.status()),
+            "client": str(self.own().clients or ""),
+            "addresses": [self._row(m, p) for m, p in sorted(book.items())],
+        }
+
+    def _row(self, member: ServerId, place: Place) -> dict[str, Any]:
+        is_member = member in numbers_in(self.node.server.configuration)
+        role = "member" if is_member else "learner" if place.is_coming else "removed"
+        return {
+            "member": member,
+            "role": "leader" if member == self.node.leader else role,
+            "peer": str(place.peers),
+            "client": str(place.clients or ""),
+            "problem": self.network.troubles().get(member, ""),
+        }
+
+    async def _member(self, what: str, words: list[str]) -> Any:
+        if what == "LIST" and not words:
+            await self._must_belong()
+            if self.node.reaches_quorum:
+                await self._confirm()  # or else a follower may lack the last change
+            # A new cluster has a leader a moment before its log has the addresses of its members.
+            await soon(lambda: self.machine.book, TRANSFER_S)
+            rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
+            return [row for row in rows if row["role"] != "removed"]
+        return await self._changes.ask(what, words)
+
+    async def _must_belong(self) -> None:
+        """What a node knows that was removed, or not added yet, is not how the cluster is."""
+        if self.node.removed_by is not None or not members(self.node.server.configuration):
+            must_be_done(await self._confirm())
+
+    async def _snapshot(self, what: str, words: list[str]) -> bytes:
+        match what, [word.upper() for word in words[:1]], words[1:]:
+            case "TAKE", [], []:
+                must_be_done(await self._confirm())
+                return await self._take()
+            case "TAKE", ["SERIAL"], []:
+                await self._must_belong()
+                self._must_know_what_counts()
+                return await self._take()
+            case "READ", [_], [offset]:
+                piece = self.exports.read(words[0], parse_number(offset))
+                if piece is None:
+                    raise Refusal("ERR", "this snapshot is not kept any more: take another one")
+                return encode(piece)
+        raise Refusal("ERR", "give SNAPSHOT TAKE [SERIAL], or SNAPSHOT READ sha256 offset")
+
+    def _must_know_what_counts(self) -> None:
+        """Only a leader can tell a node that has started which entries of its log are committed."""
+        server = self.node.server
+        unknown = last_index(server.log) - server.commit_index
+        if unknown and server.commit_index == self._committed_at_start:
+            raise Refusal(
+                "REFUSED",
+                f"the snapshot would lack the last {unknown} entries of this node's log, since no "
+                "leader has told it yet that they are committed: stop the node, and save from its "
+                "directory with --data-dir",
+            )
+
+    async def _confirm(self) -> Outcome:
+        """Wait until this node has applied every write that was acknowledged before the call."""
+        return await outcome_of(partial(self.node.read, ()))
+
+    async def _take(self) -> bytes:
+        if self._is_taking:
+            raise Refusal("REFUSED", "this node is saving a snapshot already: wait, or ask another")
+        self._is_taking = True
+        try:
+            return encode(msgspec.json.encode(await self.exports.take()))
+        finally:
+            self._is_taking = False
+
+    async def _compact(self) -> dict[str, Any]:
+        """Wait until a snapshot has taken the place of all that is applied now."""
+        index = self.node.applied_index
+        node = self.node
+        node.compact()
+        if not await soon(
+            lambda: base_index(node.server.log) >= index or node.snapshot_trouble, COMPACT_S
+        ):
+            text = f"no snapshot was complete within {COMPACT_S:g} s: look at this node's log"
+            raise Refusal("UNKNOWN", text)
+        if base_index(node.server.log) < index:
+            raise Refusal("REFUSED", f"no snapshot is stored: {node.snapshot_trouble}")
+        return {"snapshot_index": base_index(self.node.server.log)}
+
+    def _log(self, first: int, count: int) -> list[dict[str, Any]]:
+        """Entries from ``first`` on, or from the oldest that is kept."""
+        entries = self.node.server.log
+        start = max(first, base_index(entries) + 1)
+        end = min(start + min(count, MAX_DUMPED) - 1, last_index(entries))
+        return [_entry_row(entries, Index(i)) for i in range(start, end + 1)]
+
+    async def _transfer(self, member: ServerId) -> dict[str, Any]:
+        if self.node.leader == member:
+            return {"leader": member}
+        await self._changes.must_lead()
+        trouble = self.network.troubles().get(member)
+        if trouble:
+            raise Refusal("REFUSED", f"n{member} cannot be reached ({trouble})")
+        refusal = self.node.transfer_leadership(self.member.admission.server_at(member) or member)
+        if refusal:
+            raise Refusal("REFUSED", f"{refusal}; nothing was changed")
+        node, troubles = self.node, self.network.troubles
+        await soon(lambda: node.leader == member or member in troubles(), TRANSFER_S)
+        if node.leader != member:
+            trouble = self.network.troubles().get(member)
+            why = f"cannot be reached ({trouble})" if trouble else "did not take over in time"
+            cause = self.problems.of_one(member) or "look at status"
+            raise Refusal("REFUSED", f"n{member} {why}: {cause}")
+        return {"leader": member}
+
+    async def hand_over(self) -> None:
+        """Let the best successor lead before this node stops: without problems, if there is one."""
+        ill = set(filter(None, map(self.member.admission.server_at, self.problems.of_others())))
+        heir = self.node.heir(ill=ill)
+        if heir is None:
+            return
+        try:
+            await self._transfer(member_of(heir))
+        except Refusal as error:
+            log.warning("leadership is not handed over: %s", error)
+
+
+def _entry_row(entries: Log, index: Index) -> dict[str, Any]:
+    entry = entry_at(entries, index)
+    assert entry is not None, "the index is in the log"
+    row: dict[str, Any] = {"index": index, "term": entry.term, "kind": type(entry.payload).__name__}
+    match entry.payload:
+        case Configuration(old=old, new=new):
+            halves = [str(sorted(member_numbers(half))) for half in (old, new) if half]
+            return {**row, "holds": " and ".join(halves)}
+        case Command() as command:
+            _, commands = commands_in(command)
+            return {**row, "holds": f"{len(commands)} commands, {len(command.data)} bytes"}
+        case NoOp():
+            return {**row, "holds": ""}
+
+
+def parse_number(text: str) -> int:
+    """Read a whole number from 0 on. Raises ``ConfigError``."""
+    number = whole(text)
+    if number is None:
+        raise ConfigError(f"{text[:80]!r} is no whole number")
+    return number
+
+
+def _json(value: object) -> bytes:
+    return encode(json.dumps(value).encode())

@@ -1,0 +1,251 @@
+"""Changes of the membership, one safe step at a time.
+
+Raft decides whether a change is possible. This file decides whether it is wise: it refuses a change
+after which too few members could be reached, because the cluster would stop as soon as it begins.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from impl.config.address import Address, ConfigError, parse_member, parse_members
+from impl.member import Member
+from impl.membership.address_book import Place, WithAddresses, note
+from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
+from spec.identity import member_numbers, member_of
+from spec.quorum import is_quorum
+from spec.records import replace
+from spec.state import Configuration, Leader, ServerId
+
+log = logging.getLogger("impl.admin.changes")
+
+POLL_S = 0.01
+ELECTION_S = 2.0
+"""How long a change waits for a leader before it is refused."""
+CONNECT_S = 5.0
+"""How long a new member may take to be reached."""
+
+
+class Refusal(Exception):
+    """The answer is an error: a code, the cause, and what to do."""
+
+    def __init__(self, code: str, text: str) -> None:
+        super().__init__(f"{code} {text}")
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """A change of the membership that was asked for."""
+
+    staying: frozenset[ServerId]
+    """Server IDs; all others here are member numbers."""
+    new: Mapping[ServerId, Address]
+    away: Mapping[ServerId, Address] = field(default_factory=dict)
+    """Those that were to return, and are not wanted any more."""
+
+
+@dataclass(eq=False)
+class MembershipChanges:
+    """Carries out changes of the membership at one node."""
+
+    member: Member
+    machine: WithAddresses
+    own: Callable[[], Place]
+
+    def __post_init__(self) -> None:
+        self.node, self.network = self.member.node, self.member.peers
+        self._busy = False
+
+    async def ask(self, what: str, words: list[str]) -> dict[str, Any]:
+        """Carry out ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
+        dry_run = bool(words) and words[-1].upper() == "DRYRUN"
+        words = words[:-1] if dry_run else words
+        await self.must_lead()
+        current = self.node.server.configuration
+        match what, words:
+            case "LEARN", [place]:
+                return await self._learner(_one(place), dry_run)
+            case "ADD", [place]:
+                change = self._adding(current, _one(place))
+            case "PROMOTE", [number]:
+                change = self._promoting(current, parse_member(number))
+            case "REMOVE", [number]:
+                change = self._removing(current, parse_member(number))
+            case "REPLACE", [number, place]:
+                removed = self._removing(current, parse_member(number))
+                added = self._adding(current, _one(place))
+                change = _Change(removed.staying, added.new, removed.away)
+            case _:
+                raise Refusal("ERR", f"MEMBER {what} is not known or has the wrong arguments")
+        return await self._change(current, change, dry_run)
+
+    async def must_lead(self) -> None:
+        """Refuse unless this node leads; during an election, wait for its end."""
+        await soon(lambda: self.node.leads or self.leader_address(), ELECTION_S)
+        if not self.node.leads:
+            if address := self.leader_address():
+                raise Refusal("NOTLEADER", address.decode())
+            raise Refusal("NOLEADER", self.node.why_no_leader())
+
+    def leader_address(self) -> bytes | None:
+        """Where clients reach the leader, as far as it is known."""
+        leader = self.node.leader
+        if leader == self.member.settings.member:
+            place: Place | None = self.own()
+        else:
+            place = self.machine.book.get(leader) if leader is not None else None
+        return str(place.clients).encode() if place and place.clients else None
+
+    async def do(self, *commands: bytes) -> Outcome:
+        """Have commands applied."""
+        return await outcome_of(partial(self.node.write, commands))
+
+    def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Change:
+        if new[0] in member_numbers(current.old):
+            raise Refusal("REFUSED", f"n{new[0]} is a member already")
+        if new[1].is_anywhere:
+            raise Refusal("REFUSED", f"nobody can connect to {new[1]}: give the host of n{new[0]}")
+        return _Change(current.old, dict([new]))
+
+    def _promoting(self, current: Configuration, member: ServerId) -> _Change:
+        place = self.machine.book.get(member)
+        if place is None or not place.learner:
+            raise Refusal("REFUSED", f"n{member} is no learner: add it with --learner first")
+        return self._adding(current, (member, place.peers))
+
+    def _removing(self, current: Configuration, member: ServerId) -> _Change:
+        place = self.machine.book.get(member)
+        stays_away = {member: place.peers} if place and place.returns else {}
+        staying = frozenset(i for i in current.old if member_of(i) != member)
+        if staying == current.old and not stays_away:
+            raise Refusal("REFUSED", f"n{member} is no member")
+        if not staying:
+            raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
+        return _Change(staying, {}, stays_away)
+
+    async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
+        change = self._adding(self.node.server.configuration, new)
+        await self._reach(change)
+        if not dry_run:
+            place = Place(new[1], learner=True)
+            must_be_done(await self.do(note(new[0], place)))
+            self.member.reconciler.tick()
+        return {"learner": new[0], "done": not dry_run}
+
+    async def _change(
+        self, current: Configuration, change: _Change, dry_run: bool
+    ) -> dict[str, Any]:
+        if self._busy or current.new is not None:
+            raise Refusal("REFUSED", "a change of the membership is under way: wait for its end")
+        self._busy = True
+        try:
+            after = change.staying | await self._reach(change)
+            self._must_be_wise(after)
+            index = 0
+            if not dry_run:
+                places = {**change.away, **change.new}
+                notes = [note(m, Place(address)) for m, address in places.items()]
+                if notes:
+                    must_be_done(await self.do(*notes))
+                index = await self._execute(current, after)
+        finally:
+            self._busy = False
+        return {
+            "before": sorted(member_numbers(current.old)),
+            "quorum_before": len(current.old) // 2 + 1,
+            "after": sorted(member_numbers(after)),
+            "quorum_after": len(after) // 2 + 1,
+            "done": not dry_run,
+            "index": index,
+        }
+
+    async def _reach(self, change: _Change) -> frozenset[ServerId]:
+        """Connect to the new members, so that a wrong address changes nothing; return their IDs."""
+        for member, address in change.new.items():
+            if self.network.addresses.get(member) != address:
+                self.network.add(member, address, is_trial=True)
+        server_at = self.member.admission.server_at
+
+        def obstacles() -> list[str]:
+            troubles = self.network.troubles()
+            missing = [m for m in change.new if m in troubles or server_at(m) is None]
+            return [f"n{m} {troubles.get(m, 'has not answered')}" for m in missing]
+
+        if not await soon(lambda: not obstacles(), CONNECT_S):
+            remedy = "start it with --join and check its address; nothing was changed"
+            raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
+        return frozenset(filter(None, map(server_at, change.new)))
+
+    def _must_be_wise(self, after: frozenset[ServerId]) -> None:
+        reached, causes = self.node.reach(after)
+        if not is_quorum(Configuration(old=after), reached):
+            raise Refusal(
+                "REFUSED",
+                f"of the {len(after)} members there would be, only {len(reached)} can be "
+                f"reached and {len(after) // 2 + 1} are needed ({causes}); replace the "
+                "unreachable ones or bring them back first",
+            )
+
+    async def _execute(self, current: Configuration, after: frozenset[ServerId]) -> int:
+        """Ask for the new members, and wait until C_new is committed; return its index.
+
+        Those that are new catch up first. To ask again begins another round, if one takes longer
+        than an election timeout (D4.2.1); who cannot catch up is given up.
+        """
+        node, new, wanted = self.node, after - current.old, Configuration(old=after)
+        now = asyncio.get_running_loop().time
+        term, asked_at, reached_at = node.server.current_term, -math.inf, now()
+        while True:
+            server = node.server
+            if server.configuration == wanted and server.configuration_index <= server.commit_index:
+                return server.configuration_index
+            if server.current_term != term or not isinstance(server.role, Leader):
+                raise Refusal(
+                    "UNKNOWN",
+                    "the leader changed meanwhile: the change may be done or not, look at "
+                    "member list, then ask again",
+                )
+            if server.configuration not in (current, wanted, replace(current, new=after)):
+                raise Refusal("REFUSED", "another change came first: look at member list")
+            if server.configuration == current:
+                if now() - asked_at > node.timing.election_timeout_s[0]:
+                    refusal, asked_at = node.change_membership(after), now()
+                    if refusal and server.role.target is None:
+                        raise Refusal("REFUSED", f"{refusal}; nothing was changed")
+                if not (unreached := node.reach(new)[1]):
+                    reached_at = now()
+                elif now() - reached_at > CONNECT_S and not node.change_membership(current.old):
+                    raise Refusal("REFUSED", f"{unreached}; nothing was changed")
+            await asyncio.sleep(POLL_S)
+
+
+def _one(text: str) -> tuple[ServerId, Address]:
+    found = parse_members(text)
+    if len(found) != 1:
+        raise ConfigError(f"{text!r}: give one member, as n=host:port")
+    return found[0]
+
+
+def must_be_done(outcome: Outcome) -> None:
+    """Raise ``Refusal`` unless the commands were carried out."""
+    match outcome:
+        case Done():
+            return
+        case NotDone(reason=reason, code=code):
+            raise Refusal(code, reason)
+        case Unknown(reason=reason):
+            raise Refusal("UNKNOWN", reason)
+
+
+async def soon(is_so: Callable[[], object], within_s: float) -> bool:
+    """Wait until something is so, but not for longer than this; is it so?"""
+    deadline = asyncio.get_running_loop().time() + within_s
+    while not (found := is_so()) and asyncio.get_running_loop().time() < deadline:
+        await asyncio.sleep(POLL_S)
+    return bool(found)

@@ -1,0 +1,404 @@
+"""The server process: a member with a key-value store, Redis clients and operators' views."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import os
+import secrets
+import signal
+import socket
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import fields, replace
+from typing import Any
+
+from aiohttp.web import AppRunner
+
+from impl.backup.snapshot_download import Exports
+from impl.clock.local import LoopClock
+from impl.config import tls
+from impl.config.address import Address, ConfigError
+from impl.config.settings import Settings, read_password
+from impl.health.logging_setup import set_level
+from impl.health.metrics import Metrics, application, serve_http
+from impl.health.readiness import Problems, Trial, was_removed
+from impl.health.status import PeerStatus, Status, resident_bytes, version
+from impl.member import Member, limits_of, open_directory
+from impl.membership.address_book import Place, WithAddresses
+from impl.membership.admission import show_cluster
+from impl.node.node import Observer, Probes
+from impl.redis.auth import VERSION
+from impl.redis.change_stream import Watchers
+from impl.redis.listener import ClientLimits, ClientListener, room_for_clients
+from impl.redis.scripts import Lanes
+from impl.redis.sentinel import Members, Sentinel
+from impl.redis.session import About
+from impl.server.raft_commands import Administration
+from impl.storage.storage import SqliteStorage
+from impl.store.store import KeyValueStore
+from spec.fencing import Cause
+from spec.identity import member_numbers, member_of, numbers_in
+from spec.log import base_index, last_index
+from spec.quorum import is_quorum, members
+from spec.replacement import is_voter
+from spec.state import Leader, ServerId
+
+log = logging.getLogger("impl.admin.server")
+_RUN = secrets.token_hex(20)
+"""By this clients know that a node was restarted, and has forgotten their scripts."""
+
+
+class Server:
+    """One process; ``run`` serves until it is told to stop."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        storage: SqliteStorage,
+        read_again: Callable[[], Settings],
+        clock: LoopClock | None = None,
+        observe: Observer | None = None,
+        interpreter: Lanes | None = None,
+    ) -> None:
+        """Time and chance come from ``clock``; ``interpreter`` computes scripts."""
+        self._settings = settings
+        self._read_again = read_again
+        self._loop = asyncio.get_running_loop()
+        self._started_at = self._loop.time()
+        self._failure: asyncio.Future[str] = self._loop.create_future()
+        self._tls = (tls.for_members(settings), tls.for_clients(settings))
+        self.metrics = Metrics()
+        self._store = store = KeyValueStore(settings.history_bytes)
+        self.machine = WithAddresses(store)
+        self.member = member = Member(
+            settings,
+            storage,
+            self.machine,
+            on_failure=self._fail,
+            contexts=self._tls[0],
+            probes=Probes(
+                committed=self.metrics.commit_seconds.observe,
+                leader=self.metrics.note_leader,
+                refuses=lambda refusal: self.listener.unblock(refusal),
+            ),
+            synced=self.metrics.sync_seconds.observe,
+            clock=clock,
+            observe=observe,
+        )
+        self.node, self.peers = member.node, member.peers
+        self.peers.on_refused = self.metrics.count_refused
+        self.trial = Trial(self.node)
+        self.problems = Problems(member, self.trial, self._tls, lambda: self.listener.crowd)
+        self.peers.report = self._report
+        self.exports = Exports(
+            node=self.node,
+            directory=settings.data_dir / "snapshots",
+            cluster=settings.cluster,
+            member=settings.member,
+            count_keys=lambda: self.machine.key_count,
+            now_ms=lambda: self.node.time.most_walls_ms(self.node.server.configuration),
+        )
+        self.administration = Administration(
+            member=member,
+            machine=self.machine,
+            own=self._own_place,
+            status=self.status,
+            exports=self.exports,
+            problems=self.problems,
+        )
+        self._sentinel = Sentinel(settings.cluster, self._where_clients_go)
+        self.listener = ClientListener(
+            node=self.node,
+            limits=ClientLimits(
+                connections=room_for_clients(settings.max_clients),
+                value=settings.max_value,
+                memory=settings.max_client_memory,
+            ),
+            queued_bytes=limits_of(settings).queued_bytes,
+            about=self.about,
+            admin=self.administration.answer,
+            watchers=Watchers(store),
+            query=lambda query: store.query(self.node.time.exact_ms(), query),
+            password=read_password(settings.password_file) if settings.password_file else None,
+            sentinel=self._sentinel,
+            interpreter=interpreter or Lanes(),
+        )
+        self.metrics.observe(self, self.listener.commands)
+
+    def _own_place(self) -> Place:
+        """Return where others reach this node. If it listens on all addresses, the book knows."""
+        peers, clients = self._settings.advertised_peer_address, self._settings.client_address
+        if peers.is_anywhere and (known := self.machine.book.get(self._settings.member)):
+            peers = known.peers
+        return Place(peers, Address(peers.host, clients.port) if clients.is_anywhere else clients)
+
+    def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
+        """See ``Peers.report``."""
+        is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
+        return tuple(problem.text for problem in self.problems.now()), is_removed
+
+    async def run(self, stop: asyncio.Event) -> str | None:
+        """Serve until ``stop`` is set, or something breaks: then the reason."""
+        _, contexts = self._tls
+        settings = self._settings
+        with listening("listen-peers", settings.peer_address):
+            await self.member.start()
+        with listening("listen-clients", settings.listen_clients):
+            await self.listener.start(
+                settings.listen_clients, contexts.server if contexts else None
+            )
+        http = await self._observe()
+        scheme = "rediss" if contexts else "redis"
+        log.info("serves %s://%s", scheme, self._settings.listen_clients)
+        tell_systemd("READY=1")
+        self.member.keep_doing(self.administration.tend())
+        self.member.keep_doing(self.trial.go_on())
+        stopping = self._loop.create_task(stop.wait())
+        ends: list[asyncio.Future[Any]] = [stopping, self._failure]
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        if not self._failure.done():
+            await self.administration.hand_over()
+        stopping.cancel()
+        failure = self._failure.result() if self._failure.done() else None
+        self.node.stop(failure or "this node is shutting down")
+        if http is not None:
+            await http.cleanup()
+        await self.listener.close()
+        self.exports.close()
+        await self.member.close()
+        return failure
+
+    async def _observe(self) -> AppRunner | None:
+        """Open the HTTP port, if there is to be one."""
+        address = self._settings.listen_http
+        if address is None:
+            return None
+        app = application(self, self.metrics, self._settings.election_timeout_max, address)
+        with listening("listen-http", address):
+            runner, port = await serve_http(app, address)
+        log.info("is observed at http://%s", Address(address.host, port))
+        return runner
+
+    def cut_off(self, is_cut_off: bool) -> None:
+        """Let nothing reach this node from the other members, or everything again."""
+        self.peers.is_cut_off = is_cut_off
+        log.warning("%s the other members", "cut off from" if is_cut_off else "reaches")
+
+    def reload(self) -> None:
+        """Read again what new connections need; the rest needs a restart, and is told."""
+        self.problems.unusable = ""
+        if used := [contexts for contexts in self._tls if contexts is not None]:
+            with self._or_former("certificates stay"):
+                for contexts in used:
+                    contexts.reload()
+                log.info("certificates were read again")
+        if (file := self._settings.password_file) is not None:
+            with self._or_former("password stays"):
+                self.listener.password = read_password(file)
+                log.info("the password was read again")
+        with self._or_former("settings stay"):
+            self._use(self._read_again())
+
+    @contextmanager
+    def _or_former(self, what: str) -> Iterator[None]:
+        try:
+            yield
+        except ConfigError as error:
+            log.error("the former %s in use: %s", what, error)
+            self.problems.unusable = str(error)
+
+    def _use(self, settings: Settings) -> None:
+        before = self._settings
+        self._settings = replace(before, log_level=settings.log_level)
+        if settings.log_level != before.log_level:
+            set_level(settings.log_level)
+            log.warning("log-level is %s, it was %s", settings.log_level, before.log_level)
+        waiting = [
+            f.name.replace("_", "-")
+            for f in fields(settings)
+            if getattr(settings, f.name) != getattr(self._settings, f.name)
+        ]
+        if waiting:
+            log.warning("what has changed in %s needs a restart", ", ".join(waiting))
+
+    def _fail(self, reason: str) -> None:
+        if not self._failure.done():
+            log.critical("%s", reason)
+            self._failure.set_result(reason)
+
+    def status(self) -> Status:
+        node, server = self.node, self.node.server
+        target = server.role.target if isinstance(server.role, Leader) else None
+        everyone = numbers_in(server.configuration)
+        identity, fence = self.member.admission.identity, node.fence
+        is_final = fence is not None and fence.cause is not Cause.NO_CLUSTER
+        problems = self.problems.now()
+        return Status(
+            member=self._settings.member,
+            cluster=self._settings.cluster,
+            version=version(),
+            uptime_s=self._loop.time() - self._started_at,
+            role=type(server.role).__name__.lower(),
+            term=server.current_term,
+            leader=node.leader,
+            members=everyone,
+            joint=server.configuration.new is not None,
+            learners=tuple(sorted(member_numbers(target or ()) - set(everyone))),
+            commit_index=server.commit_index,
+            applied_index=node.applied_index,
+            last_index=last_index(server.log),
+            snapshot_index=base_index(server.log),
+            log_bytes=self.member.storage.journal_bytes,
+            clients=len(self.listener.clients),
+            queued=node.queued,
+            quorum_contact_s=self._quorum_contact_s(),
+            clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
+            voter=fence is None and is_voter(server),
+            cluster_id=show_cluster(identity.cluster),
+            server_id=f"{identity.server_id:x}" if identity.server_id else "",
+            stopped="; ".join(p.text for p in problems if not p.is_ready) if is_final else "",
+            problems=problems,
+            peers=tuple(
+                self._peer_status(peer, address)
+                for peer, address in self.peers.addresses.items()
+                if not was_removed(server, self.machine.book, peer)
+            ),
+        )
+
+    def _peer_status(self, peer: ServerId, address: Address) -> PeerStatus:
+        server = self.node.server
+        match_index = server.role.match_index if isinstance(server.role, Leader) else {}
+        known = [i for i in members(server.configuration) if member_of(i) == peer]
+        server_id = self.member.admission.server_at(peer) or next(iter(known), peer)
+        problem = self.peers.troubles().get(peer, "")
+        heard = self.peers.heard.get(peer)
+        return PeerStatus(
+            member=peer,
+            address=str(address),
+            connected=not problem,
+            problem=problem,
+            match_index=match_index.get(server_id),
+            lag=last_index(server.log) - match_index[server_id]
+            if server_id in match_index
+            else None,
+            heard_s=self.peers.heard_s().get(peer),
+            problems=heard.health.problems if heard else (),
+            round_trip_s=heard.round_trip_s if heard else None,
+            speaks=self.peers.versions().get(peer),
+        )
+
+    def _quorum_contact_s(self) -> float | None:
+        """Since when has this node heard of a quorum, by itself or by its leader?"""
+        node, server = self.node, self.node.server
+        heard = self.peers.heard_s()
+        if not node.leads:
+            return heard.get(node.leader) if node.leader is not None else None
+        server_at = self.member.admission.server_at
+        heard = {i: age for peer, age in heard.items() if (i := server_at(peer))}
+        heard[server.server_id] = 0.0
+        for age in sorted(heard.values()):
+            if is_quorum(server.configuration, {i for i, h in heard.items() if h <= age}):
+                return age
+        return None
+
+    def _where_clients_go(self) -> Members:
+        """The members' addresses for clients; this node's is the leader's during an election."""
+        book, leader = self.machine.book, self.node.leader
+        own = self._own_place().clients or self._settings.client_address
+        found = {
+            m: book[m].clients or own
+            for m in numbers_in(self.node.server.configuration)
+            if m in book and book[m].clients
+        }
+        found[self._settings.member] = own
+        if leader in self.peers.troubles():
+            leader = None
+        where = found.get(leader, own) if leader else own
+        if leader is None and self.problems.is_lost:
+            return Members(own, None, tuple(found.values()))
+        return Members(own, where, tuple(found.values()))
+
+    def about(self) -> About:
+        """What INFO tells; the names that Redis has too mean the same there."""
+        node, server = self.node, self.node.server
+        return {
+            "Server": {
+                "redis_version": VERSION,
+                "redis_mode": "standalone",
+                "arch_bits": sys.maxsize.bit_length() + 1,
+                "process_id": os.getpid(),
+                "run_id": _RUN,
+                "tcp_port": self._settings.listen_clients.port,
+                "uptime_in_seconds": int(self._loop.time() - self._started_at),
+            },
+            "Clients": {
+                "connected_clients": len(self.listener.clients),
+                "maxclients": self.listener.limits.connections,
+                "blocked_clients": len(self.listener.watchers) + self.listener.roster.waiting,
+            },
+            "Memory": {"used_memory": resident_bytes()},
+            "Stats": {
+                "total_connections_received": self.listener.admitted,
+                "total_commands_processed": sum(self.listener.commands.values()),
+            },
+            "Persistence": {"loading": 0, "aof_enabled": 1},
+            "Replication": self._sentinel.replication(),
+            "Cluster": {"cluster_enabled": 0},
+            "Keyspace": {
+                f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0"
+                for number, (keys, expiring) in self._store.key_counts.items()
+            },
+            "Raft": {
+                "member": self._settings.member,
+                "raft_role": type(server.role).__name__.lower(),
+                "term": server.current_term,
+                "leader": node.leader,
+                "commit_index": server.commit_index,
+                "applied_index": node.applied_index,
+                "last_index": last_index(server.log),
+                **{f"problem_{p.kind}": p.text.replace(",", ";") for p in self.problems.now()},
+            },
+        }
+
+
+async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str | None:
+    """Open the data directory and serve until SIGTERM or SIGINT; the reason if something broke.
+
+    At SIGHUP ``read_again`` gives the settings as they are now; it raises ``ConfigError``. SIGUSR1
+    cuts the node off from the other members, to try what happens then; SIGUSR2 ends that.
+    """
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    tls.for_members(settings), tls.for_clients(settings)  # complain before a directory is made
+    loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
+    server: Server = Server(settings, open_directory(settings), read_again)
+    loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
+    loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
+    return await server.run(stop)
+
+
+def tell_systemd(state: str) -> None:
+    """Say how far this process is, if systemd has started it (``Type=notify``)."""
+    if place := os.environ.get("NOTIFY_SOCKET"):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as speaker, suppress(OSError):
+            speaker.sendto(state.encode(), place.replace("@", "\0", 1))
+
+
+@contextmanager
+def listening(flag: str, address: Address) -> Iterator[None]:
+    """Say which of the ports cannot be opened. Raises ``ConfigError``."""
+    try:
+        yield
+    except OSError as error:
+        # uvloop repeats the address in its own words; a name without an address has a number < 0.
+        number = error.errno or 0
+        cause = os.strerror(number) if number > 0 else error.strerror
+        if number == errno.EADDRNOTAVAIL or number < 0:  # as behind a forwarded port, or a service
+            remedy = f"give --{flag} 0.0.0.0:{address.port}"
+            cause = f"{cause}; if others reach this node there, {remedy}"
+        raise ConfigError(f"{flag} {address}: {cause}") from None

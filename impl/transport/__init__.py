@@ -1,0 +1,5 @@
+"""Messages between members.
+
+``wire`` encodes messages. ``links`` keeps ``connections`` to all members, each of which begins with
+a ``handshake``.
+"""

@@ -1,0 +1,113 @@
+"""The beginning of a connection: who the members are, and which messages both understand.
+
+1. The member that connects sends ``Hello``, and the other one answers with its own. Both have
+   version 3, which every version of the program accepts.
+2. The member that connects sends an ``Offer``, which names the newest messages that it understands.
+   Version 3 ignores it. Later versions answer with their own. Both use the older of the two. The
+   offer also says which server of which cluster the sender is (``impl.membership.admission``).
+3. It sends the offer again when that has changed, and now and then.
+
+So members of different versions work together. A new message is sent only over connections whose
+two members understand it (``Link.version``).
+"""
+
+from __future__ import annotations
+
+import re
+from enum import StrEnum
+
+import msgspec
+
+from impl.transport.wire import PEER, VERSION, ForwardFailed, Health, Hello, Malformed, PeerMessage
+from spec.fencing import Evidence
+from spec.identity import Introduction, member_of
+from spec.state import ServerId
+
+
+class Why(StrEnum):
+    """Why a connection was refused; the label of a metric."""
+
+    VERSION = "version"
+    CLUSTER = "cluster"
+    MEMBER = "member"
+    CERTIFICATE = "certificate"
+    MALFORMED = "malformed"
+    IMPOSSIBLE = "impossible"
+    LATE = "late"
+    SILENT = "silent"
+    CROWDED = "crowded"
+
+
+class Handshake(Exception):
+    """The other end is not the member that it should be."""
+
+    def __init__(self, why: Why, text: str) -> None:
+        super().__init__(text)
+        self.why = why
+
+
+def check(hello: Hello, own: Hello) -> None:
+    """Raises ``Handshake`` unless a first frame is for the node that says ``own``."""
+    if hello.cluster_id != own.cluster_id:
+        text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
+        raise Handshake(Why.CLUSTER, text)
+    if hello.receiver != own.sender:
+        text = f"looks for n{hello.receiver}, this is n{own.sender}: see --members"
+        raise Handshake(Why.MEMBER, text)
+
+
+class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a member sends to a peer before any message. Version 4 sends only ``newest``."""
+
+    newest: int = VERSION
+    """The version of the newest messages that the sender understands."""
+    introduction: Introduction | None = None
+    evidence: Evidence | None = None
+    is_replaced: bool = False
+    """Has another directory taken the receiver's place in the sender's configuration?"""
+    run: int | None = None
+    """Generated at each start of the sender's process."""
+    serial: int = 0
+    """Orders the offers of one process, which arrive on two connections."""
+    listens_at: str = ""
+    looks_at: str = ""
+    """Where the sender connects to the receiver."""
+    is_twin: bool = False
+    """Does another process answer there with the receiver's number?"""
+
+    # Version 5 detects lost data by these; see ``impl.membership.compat``.
+    own: tuple[int, int, int, int, int] | None = None
+    is_empty: bool = False
+    lost_at: int | None = None
+    yours: tuple[int, int, int, int, int] | None = None
+    had_data: bool = False
+    removed_at: int = 0
+
+    @property
+    def process(self) -> int | None:
+        """Which process sends it, if that is known."""
+        return self.run if self.own is None else self.own[2]
+
+    def is_from(self, member: ServerId) -> bool:
+        """Return whether the offer speaks only for this member number."""
+        identity = self.introduction and self.introduction.identity
+        named = (identity.incarnation, identity.server_id or member) if identity else ()
+        return all(member_of(server) == member for server in named)
+
+    def frame(self) -> bytes:
+        """Version 3 ignores it: it sees the failure of request 0, and counts its own from 1."""
+        reason = f"speaks {self.newest} {msgspec.json.encode(self).decode()}"
+        return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
+
+
+def offer_in(message: PeerMessage | Health) -> Offer | None:
+    """The offer that a message is; ``None`` if it is none. Raises ``Malformed``."""
+    if type(message) is not ForwardFailed or message.request_id != 0:
+        return None
+    found = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)
+    if not found or not found[2]:
+        return Offer(int(found[1]) if found else VERSION)
+    try:
+        return msgspec.json.decode(found[2], type=Offer)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise Malformed(f"no offer: {error}") from error

@@ -1,0 +1,611 @@
+"""The connections between members: for each pair one in each direction, on TCP.
+
+A connection begins with a handshake, and nothing counts before that. A message that cannot be sent
+is dropped, as Raft lets the network lose messages. Queues are bounded. A peer that sends a
+malformed message loses its connection, and the log has one line about it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import count
+from typing import Any, Protocol
+
+import msgspec
+
+from impl.config.address import Address, ConfigError
+from impl.transport.connections import Incoming, Outgoing
+from impl.transport.handshake import Handshake, Offer, Why
+from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
+from spec.messages import AppendEntriesMismatch
+from spec.records import replace
+from spec.state import ServerId, Term
+
+log = logging.getLogger("impl.peers.transport")
+
+KEEP_ALIVE = b"\0\0\0\0"
+"""An empty frame: the sender is alive and has nothing to send."""
+HEALTH_SINCE = 4
+"""The version of messages that has ``Health``."""
+TERMS_SINCE = 5
+"""The version in which a refusal says which term the follower has."""
+NO_HANDSHAKE = {
+    False: "did not answer the handshake: does it use TLS?",
+    True: "did not answer the handshake: does it accept this node's certificate?",
+}
+"""The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
+SILENT = "silent"
+"""The trouble with a peer that is connected, and has sent nothing for a while."""
+ONE_WAY = "does not connect to this node"
+"""The trouble with a peer that answers offers, and opens no connection of its own."""
+TWIN_S = 1.0
+"""What a process has sent before its end arrives within this time."""
+SAMPLES = 5
+"""How many round trips are remembered; the shortest counts."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerLimits:
+    """Bounds on the memory and time that peers can take."""
+
+    frame_bytes: int = 32 << 20
+    queued_bytes: int = 64 << 20
+    """Bytes that wait to be sent to one peer; beyond this, messages to it are dropped."""
+    connections: int = 64
+    handshake_s: float = 2.0
+    idle_s: float = 15.0
+    """A connection is closed after so long without a frame."""
+    keep_alive_s: float = 4.0
+    reconnect_s: tuple[float, float] = (0.02, 0.5)
+    """The first and the longest pause before the next attempt to connect."""
+
+
+MOST_HEARD = 3
+"""Addresses of a peer that are remembered because it has said them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Security:
+    """TLS between members; without contexts the connections are plain."""
+
+    listening: ssl.SSLContext | None = None
+    connecting: Callable[[], ssl.SSLContext | None] = lambda: None
+    """Called for each connection, because certificates are exchanged while the node runs."""
+    names: Callable[[Mapping[str, Any], ServerId], bool] | None = None
+    """Does this certificate name this member? Both ends of each connection ask."""
+
+
+@dataclass(slots=True)
+class Heard:
+    """What a peer has said of itself."""
+
+    health: Health
+    at: float
+    """When its last message arrived, by the loop's clock."""
+    round_trips_s: deque[float] = field(default_factory=lambda: deque(maxlen=SAMPLES))
+
+    @property
+    def round_trip_s(self) -> float | None:
+        """The shortest of the last round trips."""
+        return min(self.round_trips_s, default=None)
+
+
+class Gate(Protocol):
+    """Decides by offers whose messages count; see ``impl.membership.admission``."""
+
+    @property
+    def exclusions(self) -> Mapping[ServerId, str]:
+        """Why connected peers take no part."""
+
+    def offer(self, peer: ServerId) -> Offer:
+        """Return what a peer is sent before any message."""
+
+    def on_offer(self) -> None:
+        """Take note that a peer has sent an offer."""
+
+    def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether the sender of an offer is bound to another cluster."""
+
+    def is_heard(self, peer: ServerId) -> bool:
+        """Return whether the messages of a peer count."""
+
+
+class Link:
+    """Keeps a connection to one peer for as long as the node runs."""
+
+    def __init__(
+        self, peers: Peers, peer: ServerId, address: Address, *, is_trial: bool = False
+    ) -> None:
+        self.peer = peer
+        self.trouble: str | None = "not connected yet"
+        self.version = VERSION
+        """The version of the newest messages that both members understand."""
+        self._peers = peers
+        self._known = address, peers.given.get(peer, address)
+        self.heard: deque[Address] = deque(maxlen=MOST_HEARD)
+        """Where the peer has said that it is. These addresses take turns with the last known one
+        and that from the settings while it cannot be reached."""
+        self.address = address
+        self._is_trial = is_trial
+        """Is the peer to be found at this address and no other, until it was?"""
+        self._is_leaving = False
+        self._connection: Outgoing | None = None
+        self._queue: list[bytes] = []
+        self._queued = 0
+        self._sent_at = 0.0
+        self._offered: Offer | None = None
+        self.answer: Offer | None = None
+        """The last offer with which the process at the peer's address has answered."""
+        self.answered_at = -float("inf")
+        self.alone_since = 0.0
+        """Since when the peer could have connected to this node, if it has not."""
+
+    def hear(self, address: str) -> None:
+        """Remember where a peer that has connected says it is."""
+        with suppress(ConfigError):
+            if (
+                address
+                and not self._is_trial
+                and (place := Address.parse(address)) not in (*self._known, *self.heard)
+            ):
+                self.heard.append(place)
+
+    def is_up(self, connection: Outgoing) -> None:
+        """The handshake succeeded."""
+        self._connection = connection
+        self._is_trial = False
+        self.version = VERSION
+        self.trouble = None
+        self.alone_since = self._peers.now()
+        self.offer(is_due=True)
+        log.info("connected to n%d at %s", self.peer, self.address)
+        self._peers.on_connected(self.peer)
+
+    def on_answer(self, offer: Offer) -> None:
+        """The peer has answered an offer with its own."""
+        self.answer, self.answered_at = offer, self._peers.now()
+        self._peers.look_for_twins(self.peer)
+        self._peers.on_offer()
+        if (version := min(self._peers.newest, offer.newest)) != self.version:
+            self.version = version
+            self.keep_alive()
+
+    @property
+    def is_open(self) -> bool:
+        return self._connection is not None
+
+    def why_unheard(self, incoming: Incoming | None) -> str | None:
+        """The trouble with a peer that is reached, if nothing has come from it for too long."""
+        longest_s = self._peers.limits.keep_alive_s * (1 if self.version >= HEALTH_SINCE else 2)
+        since = self._peers.now() - longest_s
+        if (incoming.heard_at if incoming else self.alone_since) >= since:
+            return None
+        return ONE_WAY if self.answered_at >= since and incoming is None else SILENT
+
+    def send(self, frame: bytes) -> bool:
+        """Queue a frame; ``False`` if there is no connection, or too much waits already."""
+        connection = self._connection
+        if connection is None:
+            return False
+        waiting = self._queued + connection.transport.get_write_buffer_size()
+        if waiting > self._peers.limits.queued_bytes:
+            return False
+        self._queue.append(frame)
+        self._queued += len(frame)
+        return True
+
+    def flush(self) -> None:
+        """Write all queued frames at once."""
+        connection = self._connection
+        if connection is not None and self._queue and not connection.transport.is_closing():
+            connection.transport.write(b"".join(self._queue))
+            self._sent_at = self._peers.now()
+        self._queue.clear()
+        self._queued = 0
+
+    def offer(self, *, is_due: bool = False) -> None:
+        """Send the offer if it has changed, or is due; version 3 gets only the first one."""
+        connection = self._connection
+        if connection is None or connection.transport.is_closing():
+            return
+        offer = self._peers.offer_to(self.peer)
+        if is_due or (self.answer is not None and offer != self._offered):
+            self._offered = offer
+            connection.transport.write(self._peers.numbered(offer).frame())
+
+    def try_elsewhere(self) -> None:
+        """Leave a process that takes no part, if the peer may be at another address."""
+        if self._connection is not None and len(self._places()) > 1:
+            self._is_leaving = True
+            self._connection.transport.abort()
+
+    def _places(self) -> list[Address]:
+        return [*dict.fromkeys((*self._known, *self.heard))]
+
+    def keep_alive(self) -> None:
+        """Tell the peer how this node is; tell one of version 3 only that it is alive."""
+        if self._connection is None or self._connection.transport.is_closing():
+            return
+        if self._peers.is_cut_off:
+            return
+        self.offer(is_due=self.answer is not None)
+        idle = self._peers.now() - self._sent_at
+        if self.version >= HEALTH_SINCE and (health := self._peers.health(self.peer)):
+            self._connection.transport.write(PEER.frame(health))
+            self._sent_at = self._peers.now()
+        elif idle >= self._peers.limits.keep_alive_s:
+            self._connection.transport.write(KEEP_ALIVE)
+            self._sent_at = self._peers.now()
+
+    async def run(self) -> None:
+        """Connect again and again, with longer pauses while the peer cannot be reached."""
+        first, longest = self._peers.limits.reconnect_s
+        pause = first
+        while True:
+            was_up = await self._connect_once()
+            if not was_up or self._is_leaving:
+                places, self._is_leaving = self._places(), False
+                at = places.index(self.address) if self.address in places else -1
+                self.address = places[(at + 1) % len(places)]
+            pause = first if was_up else min(longest, 2 * pause)
+            await asyncio.sleep(pause)
+
+    async def _connect_once(self) -> bool:
+        """Connect, and wait for the end of the connection; did the handshake succeed?"""
+        loop = asyncio.get_running_loop()
+        security = self._peers.security
+        try:
+            async with asyncio.timeout(self._peers.limits.handshake_s):
+                _, connection = await loop.create_connection(
+                    lambda: Outgoing(self._peers, self),
+                    self.address.host,
+                    self.address.port,
+                    ssl=security.connecting(),
+                )
+        except OSError as error:
+            self._fail(_why_not_connected(error))
+            return False
+        try:
+            await connection.closed
+        finally:
+            connection.transport.abort()
+        was_up = self._connection is connection
+        self._connection = self.answer = None
+        self._peers.look_for_twins(self.peer)
+        if was_up:
+            self._fail(connection.refusal or "closed the connection")
+            self._peers.on_disconnected(self.peer)
+        else:
+            self._fail(connection.refusal or NO_HANDSHAKE[security.connecting() is not None])
+        return was_up
+
+    def _fail(self, trouble: str) -> None:
+        if trouble != self.trouble:
+            log.info("cannot send to n%d at %s: %s", self.peer, self.address, trouble)
+        self.trouble = trouble
+
+
+def _reachable(address: str, transport: asyncio.Transport) -> str:
+    """Return the address that a peer has named, with its real host if it listens on all."""
+    with suppress(ConfigError):
+        named, origin = Address.parse(address), transport.get_extra_info("peername")
+        if named.is_anywhere and origin:
+            return str(Address(origin[0], named.port))
+    return address
+
+
+def _why_not_connected(error: OSError) -> str:
+    match error:
+        case TimeoutError():
+            return "timed out"
+        case ConnectionRefusedError():
+            return "refused"
+        case ssl.SSLCertVerificationError():
+            return f"has a certificate that this node does not accept: {error.verify_message}"
+        case ssl.SSLError(reason="WRONG_VERSION_NUMBER") | ConnectionError():
+            return "closed the connection at once: do both nodes use TLS, or neither?"
+        case _:
+            return f"failed: {error.strerror or error}"
+
+
+class Peers:
+    """All connections of a node. A message may be lost, repeated or late."""
+
+    def __init__(
+        self,
+        *,
+        cluster: str,
+        member: ServerId,
+        listen: Address,
+        addresses: Mapping[ServerId, Address],
+        limits: PeerLimits,
+        security: Security,
+        given: Mapping[ServerId, Address] | None = None,
+        run: int | None = None,
+    ) -> None:
+        """``run`` is a random number that identifies this process."""
+        own = str((given or {}).get(member, listen))
+        self.hello = Hello(
+            version=VERSION, cluster_id=cluster, sender=member, receiver=member, address=own
+        )
+        """How this node introduces itself."""
+        self.gate: Gate | None = None
+        self._run, self._serials = run, count(1)
+        self.addresses = dict(addresses)
+        """The addresses of all members but this one."""
+        self.given = given or {}
+        """The addresses in the settings, which may differ."""
+        self.limits = limits
+        self.security = security
+        self.incoming: set[Incoming] = set()
+        self.deliver: Callable[[ServerId, PeerMessage], None] = lambda _peer, _message: None
+        self.is_cut_off = False
+        """Does nothing reach this node or leave it, as in a network that is cut? To try faults."""
+        self.on_connected: Callable[[ServerId], None] = lambda _peer: None
+        self.on_disconnected: Callable[[ServerId], None] = lambda _peer: None
+        self.on_refused: Callable[[Why], None] = lambda _why: None
+        self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
+        """For a peer: what is wrong with this node, and was the peer removed?"""
+        self.heard: dict[ServerId, Heard] = {}
+        self.newest = NEWEST
+        """The version of the newest messages that this node understands."""
+        self.spoken: dict[ServerId, int] = {}
+        """The same of each peer, when it last connected."""
+        self.now = asyncio.get_running_loop().time
+        self._listen = listen
+        self.links: dict[ServerId, Link] = {}
+        self._from: dict[ServerId, Incoming] = {}
+        self._tasks: dict[ServerId, asyncio.Task[None]] = {}
+        self._listener: asyncio.Server | None = None
+        self._keeper: asyncio.Task[None] | None = None
+        self._last: tuple[PeerMessage | None, bytes] = (None, b"")
+
+    async def start(self) -> None:
+        """Listen, and connect to all members."""
+        loop = asyncio.get_running_loop()
+        self._listener = await loop.create_server(
+            lambda: Incoming(self),
+            self._listen.host,
+            self._listen.port,
+            ssl=self.security.listening,
+            ssl_handshake_timeout=self.limits.handshake_s if self.security.listening else None,
+        )
+        for peer, address in self.addresses.items():
+            self.add(peer, address)
+        self._keeper = loop.create_task(self._keep_alive())
+
+    def add(self, peer: ServerId, address: Address, *, is_trial: bool = False) -> None:
+        """Connect to a new peer, or to one that has moved; see ``Link`` for trials."""
+        if peer in self._tasks:
+            self._tasks[peer].cancel()
+        self.addresses[peer] = address
+        before = self.links.get(peer)
+        link = self.links[peer] = Link(self, peer, address, is_trial=is_trial)
+        if before is not None and not is_trial:  # the peer may know better than the log where it is
+            link.heard = before.heard
+        self._tasks[peer] = asyncio.get_running_loop().create_task(link.run())
+        if before is not None and before.is_open:
+            self.on_disconnected(peer)
+
+    async def close(self) -> None:
+        """Stop listening and drop all connections."""
+        tasks: list[asyncio.Task[None]] = list(self._tasks.values())
+        if self._keeper is not None:
+            tasks.append(self._keeper)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        for connection in list(self.incoming):
+            connection.transport.abort()
+        if self._listener is not None:
+            self._listener.close()
+            await self._listener.wait_closed()
+        await asyncio.sleep(0)  # what was aborted is closed in the next turn
+
+    def send(self, to: ServerId, message: PeerMessage) -> bool:
+        """Queue a message; ``False`` if it certainly will not be sent. It is encoded once."""
+        link = self.links.get(to)
+        if link is None or not link.is_open or self.is_cut_off:
+            return False
+        if link.version < TERMS_SINCE and type(message) is AppendEntriesMismatch:
+            message = replace(message, retry_term=Term(0))
+        last, frame = self._last
+        if message != last:
+            frame = PEER.frame(message)
+            self._last = (message, frame)
+        return link.send(frame)
+
+    def flush(self) -> None:
+        for link in self.links.values():
+            link.flush()
+
+    def troubles(self) -> Mapping[ServerId, str]:
+        """The peers that this node cannot reach now, each with the reason."""
+        excluded = self.gate.exclusions if self.gate else {}
+        troubles = {
+            peer: link.trouble or excluded.get(peer) or link.why_unheard(self._from.get(peer))
+            for peer, link in self.links.items()
+        }
+        return {peer: trouble for peer, trouble in troubles.items() if trouble}
+
+    def removed_by(self) -> ServerId | None:
+        """The leader that says that this node is no member any more, if one does."""
+        return next((peer for peer, told in self.heard.items() if told.health.is_removed), None)
+
+    def heard_s(self) -> Mapping[ServerId, float]:
+        """Seconds since something arrived from each peer that is connected."""
+        now = self.now()
+        return {peer: now - connection.heard_at for peer, connection in self._from.items()}
+
+    def versions(self) -> Mapping[ServerId, int]:
+        """The version that this node and each connected peer have agreed on."""
+        return {peer: link.version for peer, link in self.links.items() if link.is_open}
+
+    def health(self, peer: ServerId) -> Health | None:
+        """The regular message to a peer about this node."""
+        if self.report is None:
+            return None
+        problems, is_removed = self.report(peer)
+        heard = self.heard.get(peer)
+        return Health(
+            sent_ms=int(1000 * self.now()),
+            problems=problems,
+            is_removed=is_removed,
+            answers_ms=heard.health.sent_ms if heard else 0,
+            age_ms=int(1000 * (self.now() - heard.at)) if heard else 0,
+        )
+
+    def hear(self, peer: ServerId, health: Health) -> None:
+        """Keep what a peer says of itself, and measure the round trip."""
+        if self.gate is not None and not self.gate.is_heard(peer):
+            return
+        now = self.now()
+        heard = self.heard.setdefault(peer, Heard(health, now))
+        heard.health, heard.at = health, now
+        if health.answers_ms:
+            took_s = now - (health.answers_ms + health.age_ms) / 1000
+            heard.round_trips_s.append(max(0.0, took_s))
+
+    def _meet(self, hello: Hello) -> None:
+        """Connect to a member that this node does not know.
+
+        It may have been added while this node was down, and lead now. Then this node can learn its
+        address from nobody else. Raises ``Handshake``.
+        """
+        is_crowded = len(self.addresses) >= self.limits.connections
+        if not hello.address or hello.sender == self.hello.sender or is_crowded:
+            raise Handshake(Why.MEMBER, f"n{hello.sender} is no peer of this node")
+        try:
+            self.add(hello.sender, Address.parse(hello.address))
+        except ConfigError as error:
+            raise Handshake(Why.MALFORMED, str(error)) from None
+
+    def greeting(self, peer: ServerId) -> bytes:
+        """The first frame to a peer."""
+        return HANDSHAKE.frame(replace(self.hello, receiver=peer))
+
+    def welcome(self, connection: Incoming, hello: Hello) -> None:
+        """Answer a peer's new connection. Raises ``Handshake``."""
+        connection.address = _reachable(hello.address, connection.transport)
+        if hello.sender not in self.addresses:
+            self._meet(replace(hello, address=connection.address))
+        connection.transport.write(self.greeting(hello.sender))
+
+    def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
+        """Return what a peer is sent before any message."""
+        return msgspec.structs.replace(
+            self.gate.offer(peer) if self.gate else Offer(),
+            newest=self.newest,
+            run=self._run,
+            is_twin=is_twin,
+            listens_at=str(self._listen),
+            looks_at=str(self.links[peer].address),
+        )
+
+    def numbered(self, offer: Offer) -> Offer:
+        """Return the offer with the next serial number."""
+        return msgspec.structs.replace(offer, serial=next(self._serials))
+
+    def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
+        """Let a connection replace the peer's older one, unless a twin or a stranger opened it."""
+        old, link = self._from.get(peer), self.links[peer]
+        if old is not connection and old is not None and self._is_foreign(peer, offer):
+            return
+        connection.is_twin |= old is not connection and self._is_twin(peer, offer)
+        if connection.is_twin:
+            return
+        if not self._is_foreign(peer, offer):
+            link.hear(connection.address)
+            self.spoken[peer] = offer.newest
+        self._from[peer], connection.is_current = connection, True
+        if old is not None and old is not connection:
+            old.is_current = False
+            old.transport.abort()
+        answer = link.answer
+        if answer and answer.process == offer.process and answer.serial < offer.serial:
+            link.answer = msgspec.structs.replace(offer, is_twin=answer.is_twin)
+        self.on_offer()
+
+    def on_offer(self) -> None:
+        """Let the gate decide again."""
+        if self.gate is not None:
+            self.gate.on_offer()
+
+    def incoming_offer(self, peer: ServerId) -> Offer | None:
+        """Return the offer that precedes the next message from a peer."""
+        connection = self._from.get(peer)
+        return connection.offer if connection else None
+
+    def offers(self) -> Mapping[ServerId, Offer]:
+        """Return the latest offer of each connected peer; a stranger's only if it is alone."""
+        found = {}
+        for peer, link in self.links.items() if not self.is_cut_off else ():
+            offers = [offer for offer in (self.incoming_offer(peer), link.answer) if offer]
+            if offers:
+                found[peer] = max(offers, key=lambda o: (not self._is_foreign(peer, o), o.serial))
+        return found
+
+    def _is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        return self.gate is not None and self.gate.is_foreign(peer, offer)
+
+    def has_twin(self, connection: Incoming) -> bool:
+        """Has the other process answered since? If not, it may only be the one before a restart."""
+        if not connection.is_twin or connection.peer is None:
+            return False
+        return self.links[connection.peer].answered_at > connection.came_at + TWIN_S
+
+    def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
+        """Of two processes with one number, the one counts that this node is connected to."""
+        answer = self.links[peer].answer
+        if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
+            return False
+        return answer.process != offer.process
+
+    def look_for_twins(self, peer: ServerId) -> None:
+        """Another process answers, or none: who was judged otherwise before connects anew."""
+        for each in list(self.incoming):
+            if each.peer == peer and each.offer and each.is_twin != self._is_twin(peer, each.offer):
+                each.transport.abort()
+
+    def offer_changes(self) -> None:
+        """Send each peer the offer again if it has changed."""
+        for link in self.links.values() if not self.is_cut_off else ():
+            link.offer()
+
+    def lost(self, connection: Incoming, peer: ServerId) -> None:
+        """A connection is gone, and with it the answers that ``peer`` would have sent."""
+        if self._from.get(peer) is connection:
+            del self._from[peer]
+            self.heard.pop(peer, None)
+            self.links[peer].alone_since = connection.heard_at
+            self.on_disconnected(peer)
+
+    def check_certificate(self, transport: asyncio.Transport, sender: ServerId) -> None:
+        """Raises ``Handshake`` if the certificate does not name the member it speaks for."""
+        if self.security.names is not None:
+            certificate = transport.get_extra_info("peercert")
+            if not certificate or not self.security.names(certificate, sender):
+                raise Handshake(Why.CERTIFICATE, f"its certificate does not name n{sender}")
+
+    def _is_wrong_process(self, peer: ServerId, answer: Offer) -> bool:
+        """Return whether the process is excluded, or is connected to a twin of this node."""
+        is_excluded = self.gate is not None and peer in self.gate.exclusions
+        return is_excluded or answer.is_twin or self._is_foreign(peer, answer)
+
+    async def _keep_alive(self) -> None:
+        while True:
+            await asyncio.sleep(self.limits.keep_alive_s / 2)
+            for peer, link in self.links.items():
+                link.keep_alive()
+                if link.answer and self._is_wrong_process(peer, link.answer):
+                    link.try_elsewhere()
+            for connection in list(self.incoming):
+                idle = self.now() - connection.heard_at
+                if connection.peer is not None and idle > self.limits.idle_s:
+                    connection.refuse(Why.SILENT, "nothing arrived for too long")

@@ -1,0 +1,350 @@
+"""The messages between members as bytes. Only this file turns a peer's bytes into values.
+
+A frame is its length (4 bytes, big-endian) and a MessagePack pair ``[name, fields]``. The codec is
+derived from the dataclasses of ``spec`` and of the messages below, so no second set of classes has
+to be kept in step. Every field is checked against its type: malformed bytes raise ``Malformed`` and
+nothing else. There is no clock and no socket here.
+"""
+
+from __future__ import annotations
+
+import types
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import MISSING, dataclass, fields, is_dataclass, replace
+from functools import cache
+from struct import Struct
+from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
+
+import msgspec
+
+from spec.messages import Message
+from spec.records import maker
+from spec.state import Index, ServerId
+
+VERSION = 3
+"""The version of every handshake, and of the messages that all versions of the program understand.
+"""
+NEWEST = 6
+"""The version of the newest messages that this program understands.
+
+Raise it with every new message, and send that only to members that understand it (see
+``impl.transport.handshake``). Messages and fields that exist never change. Version 4 has
+``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, version 6 the introduction and
+the evidence in offers. Raise it with every new operation of the store, too
+(``impl.store.preconditions``).
+"""
+
+LENGTH = Struct(">I")
+_array = msgspec.msgpack.Decoder(list[msgspec.Raw])
+NATURAL = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+
+
+class Malformed(Exception):
+    """Bytes from a peer that are no frame, or no message of this protocol."""
+
+
+class Impossible(AssertionError):
+    """A message that contradicts what is known: no server that follows the rules sends it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Hello:
+    """The first frame in each direction: who sends it, to whom, and in which cluster."""
+
+    version: int
+    cluster_id: str
+    sender: ServerId
+    receiver: ServerId
+    address: str = ""
+    """Where the sender can be reached, for a receiver that does not know it yet."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Forward:
+    """Commands of the sender's clients, for the leader. A node that does not lead refuses them.
+
+    ``request_id`` is the sender's own number for them.
+    """
+
+    request_id: int
+    commands: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ForwardDone:
+    """The results of forwarded commands, encoded by the state machine, which were applied up to
+    ``index``.
+    """
+
+    request_id: int
+    index: Index
+    results: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ForwardFailed:
+    """Forwarded commands were not carried out; or, if ``unknown``, they may have been."""
+
+    request_id: int
+    unknown: bool
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FetchSnapshot:
+    """A request for the snapshot file ``reference`` from ``offset`` on."""
+
+    reference: bytes
+    offset: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SnapshotPiece:
+    """A piece of the file ``reference``; empty if the sender no longer has the file."""
+
+    reference: bytes
+    offset: int
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Health:
+    """How the sender is, and whether the receiver is still a member; since version 4."""
+
+    sent_ms: int
+    """When it was sent, by the sender's monotonic clock."""
+    problems: tuple[str, ...]
+    """What is wrong with the sender; one line each."""
+    is_removed: bool
+    """Was the receiver removed from the cluster? Only a leader says so."""
+    answers_ms: int
+    """``sent_ms`` of the last such message from the receiver; 0 if there was none."""
+    age_ms: int
+    """How long ago that message arrived."""
+
+
+NodeMessage = Forward | ForwardDone | ForwardFailed | FetchSnapshot | SnapshotPiece
+"""What members send each other besides Raft's messages."""
+PeerMessage = Message | NodeMessage
+
+
+@dataclass(frozen=True, slots=True)
+class Codec:
+    """How values of one type are encoded.
+
+    ``wire`` is the type that MessagePack decodes to and checks. ``dump`` and ``load`` convert
+    between a value and that type; ``None`` if both are the same.
+    """
+
+    wire: Any
+    dump: Callable[[Any], Any] | None = None
+    load: Callable[[Any], Any] | None = None
+
+
+@cache
+def codec(kind: Any) -> Codec:
+    """Derive the codec of a type annotation of ``spec``; raises ``TypeError`` for unknown ones."""
+    if hasattr(kind, "__supertype__"):
+        return codec(kind.__supertype__)
+    if kind is int:
+        return Codec(NATURAL)
+    if kind in (bool, bytes, str):
+        return Codec(kind)
+    if is_dataclass(kind):
+        return _of_dataclass(kind)
+    origin, arguments = get_origin(kind), get_args(kind)
+    if origin in (types.UnionType, Union):
+        return _of_union(arguments)
+    if origin is tuple and arguments[1:] == (...,):
+        return _of_items(arguments[0], tuple)
+    if origin is tuple:
+        return _of_parts(arguments)
+    if origin is frozenset:
+        return _of_items(arguments[0], frozenset)
+    raise TypeError(f"no wire form for {kind!r}")
+
+
+def _of_dataclass(kind: Any) -> Codec:
+    """The tuple of the fields, in their order, without a later one that says nothing."""
+    hints = get_type_hints(kind)
+    parts = {f"value.{field.name}": codec(hints[field.name]) for field in fields(kind)}
+    whole = _of_tuple(parts, maker(kind))
+    if fields(kind) and not (later := fields(kind)[-1]).repr:
+        dump = whole.dump
+        assert dump is not None
+        return replace(whole, dump=lambda v: dump(v)[: len(parts) - (not getattr(v, later.name))])
+    return whole
+
+
+def _of_parts(kinds: tuple[Any, ...]) -> Codec:
+    """A tuple with one value of each kind."""
+    return _of_tuple({f"value[{i}]": codec(kind) for i, kind in enumerate(kinds)}, _tuple)
+
+
+def _tuple(*values: Any) -> tuple[Any, ...]:
+    return values
+
+
+def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:
+    """A tuple of what these expressions find in a ``value``, which ``make`` makes of it again.
+
+    The functions are generated: loops would take longer.
+    """
+    dumps = {f"dump{i}": part.dump for i, part in enumerate(parts.values())}
+    loads = {f"load{i}": part.load for i, part in enumerate(parts.values())}
+    wire = [f"wire[{i}]" for i in range(len(parts))]
+    return Codec(
+        tuple[tuple(part.wire for part in parts.values())],  # type: ignore[misc]
+        eval(f"lambda value: ({_converted(dumps, parts)})", dumps),
+        eval(f"lambda wire: make({_converted(loads, wire)})", {**loads, "make": make}),
+    )
+
+
+def _converted(converts: Mapping[str, Callable[[Any], Any] | None], values: Iterable[str]) -> str:
+    """The source of these values, converted where they must be."""
+    pairs = zip(converts.items(), values, strict=True)
+    return "".join(f"{name}({v}), " if convert else f"{v}, " for (name, convert), v in pairs)
+
+
+def _of_items(kind: Any, collection: Callable[[Iterator[Any]], Any]) -> Codec:
+    """A collection of one kind of items. Those of a set are sorted: equal sets are equal bytes."""
+    item = codec(kind)
+    order = repr if is_dataclass(kind) else None
+
+    def dump(value: Any) -> list[Any]:
+        items = value if collection is tuple else sorted(value, key=order)
+        return list(items) if item.dump is None else [item.dump(i) for i in items]
+
+    def load(wire: list[Any]) -> Any:
+        return collection(iter(wire) if item.load is None else (item.load(i) for i in wire))
+
+    return Codec(list[item.wire], dump, load)  # type: ignore[name-defined]
+
+
+def _of_union(kinds: tuple[Any, ...]) -> Codec:
+    """``None``, or the pair of a class's name and its fields."""
+    optional = types.NoneType in kinds
+    kinds = tuple(kind for kind in kinds if kind is not types.NoneType)
+    if len(kinds) == 1 and not is_dataclass(kinds[0]):
+        part = codec(kinds[0])
+        assert part.load is None or optional
+        return Codec(part.wire | None, _unless_none(part.dump), _unless_none(part.load))
+    classes = {kind.__name__: kind for kind in kinds}
+    named = {name: codec(kind) for name, kind in classes.items()}
+    dumps = {kind: (kind.__name__, codec(kind).dump) for kind in kinds}
+    decoders = {name: (msgspec.msgpack.Decoder(c.wire), c.load) for name, c in named.items()}
+
+    def dump(value: Any) -> tuple[str, Any]:
+        name, convert = dumps[type(value)]
+        assert convert is not None, "members of a union are dataclasses"
+        return name, convert(value)
+
+    def load(wire: tuple[str, msgspec.Raw]) -> Any:
+        name, raw = wire
+        if name not in decoders:
+            raise Malformed(f"unknown message {name[:40]!r}: is it of a later version?")
+        decoder, convert = decoders[name]
+        assert convert is not None, "members of a union are dataclasses"
+        try:
+            return convert(decoder.decode(raw))
+        except msgspec.ValidationError as error:
+            if (whole := _with_later_fields(classes[name], raw)) is not None:
+                return load((name, whole))
+            raise Malformed(f"{name} with other fields than in this version: {error}") from error
+
+    pair = tuple[str, msgspec.Raw]
+    if optional:
+        return Codec(pair | None, _unless_none(dump), _unless_none(load))
+    return Codec(pair, dump, load)
+
+
+def _unless_none(convert: Callable[[Any], Any] | None) -> Callable[[Any], Any] | None:
+    if convert is None:
+        return None
+    return lambda value: None if value is None else convert(value)
+
+
+def _with_later_fields(kind: Any, raw: msgspec.Raw) -> msgspec.Raw | None:
+    """A record of a former version with the fields that were appended since, if it lacks any."""
+    given, names = _array.decode(raw), fields(kind)
+    values = [(field.default, codec(get_type_hints(kind)[field.name])) for field in names]
+    missing = values[len(given) :]
+    if not missing or any(default is MISSING for default, _ in missing):
+        return None
+    more = [default if c.dump is None else c.dump(default) for default, c in missing]
+    return msgspec.Raw(msgspec.msgpack.encode([*given, *more]))
+
+
+class Wire:
+    """Encoder and decoder of the values of one union type."""
+
+    def __init__(self, kind: Any) -> None:
+        self._codec = codec(kind)
+        self._encoder = msgspec.msgpack.Encoder()
+        self._decoder = msgspec.msgpack.Decoder(self._codec.wire)
+
+    def frame(self, value: object) -> bytes:
+        """The value as a frame, which begins with its length."""
+        assert self._codec.dump is not None
+        body = self._encoder.encode(self._codec.dump(value))
+        return LENGTH.pack(len(body)) + body
+
+    def value(self, body: bytes | memoryview) -> Any:
+        """The value in the body of a frame; raises ``Malformed``."""
+        assert self._codec.load is not None
+        try:
+            return self._codec.load(self._decoder.decode(body))
+        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+            raise Malformed(str(error)) from error
+
+
+HANDSHAKE = Wire(Hello)
+PEER = Wire(PeerMessage | Health)
+
+
+def version_in(body: bytes) -> int:
+    """The version that a first frame names, whatever follows it. Raises ``Malformed``."""
+    try:
+        return msgspec.msgpack.decode(_array.decode(body)[0], type=int)
+    except (msgspec.MsgspecError, IndexError, RecursionError) as error:
+        raise Malformed(f"no handshake: {error}") from error
+
+
+def hello_in(body: bytes) -> Hello:
+    """A first frame, without fields that later versions may append. Raises ``Malformed``."""
+    known = _array.decode(body)[: len(fields(Hello))]
+    hello: Hello = HANDSHAKE.value(msgspec.msgpack.encode(known))
+    return hello
+
+
+class Frames:
+    """Cuts a stream into frames. One longer than ``limit`` is refused when its length arrives."""
+
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
+        self._rest = bytearray()
+        self._needed = 0
+        """How long ``_rest`` must be to hold a whole frame."""
+
+    def feed(self, data: bytes) -> list[bytes]:
+        """The bodies of the frames that ``data`` completes; raises ``Malformed``."""
+        rest = self._rest
+        if rest:
+            rest += data
+            if len(rest) < self._needed:
+                return []
+            data = bytes(rest)
+            rest.clear()
+        bodies = []
+        start, end = 0, LENGTH.size
+        while end <= len(data):
+            (length,) = LENGTH.unpack_from(data, start)
+            if length > self.limit:
+                raise Malformed(f"a frame of {length} bytes, longer than {self.limit}")
+            end += length
+            if end <= len(data):
+                bodies.append(data[start + LENGTH.size : end])
+                start, end = end, end + LENGTH.size
+        rest += data[start:]
+        self._needed = end - start
+        return bodies

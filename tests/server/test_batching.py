@@ -1,0 +1,120 @@
+"""What many clients ask at about the same time becomes one request to the node."""
+
+from __future__ import annotations
+
+from impl.node.requests import Done, NotDone
+from impl.redis.batching import ENOUGH, Gathering
+from impl.redis.fairness import LARGE
+from spec.log import last_index
+from tests.support.simulation import World, command
+
+LONG_AGO = float("inf")
+
+
+class Client:
+    """Keeps what it is answered."""
+
+    def __init__(self):
+        self.results = []
+        self.failures = []
+
+    def answer(self, results):
+        self.results += results
+
+    def fail(self, outcome):
+        self.failures.append(outcome)
+
+
+class Asked:
+    """A leader, whose clients ask by a ``Gathering``."""
+
+    def __init__(self):
+        self.world = World()
+        self.world.go_well(1.0)
+        self.leader, self.node = next((i, n) for i, n in self.world.nodes.items() if n.leads)
+        self.writes = Gathering(self.node.write, self.node.clock)
+
+    @property
+    def entries(self):
+        return last_index(self.node.server.log)
+
+    def write(self, client, value, idle_s=0.0):
+        self.writes.add(client, [command(b"SET", b"a", value)], idle_s=idle_s)
+        self.world.settle(self.leader)
+
+
+def test_clients_that_are_answered_at_once_are_waited_for():
+    asked = Asked()
+    first, second = Client(), Client()
+    before = asked.entries
+    asked.write(first, b"1")
+    asked.write(second, b"1")
+    while not first.results:
+        asked.world.go_well(0.001)
+    assert asked.entries == before + 1, "the second waits while the first is served"
+    asked.write(first, b"2")
+    assert asked.entries == before + 2, "which asks again: one entry for both"
+    asked.world.go_well(0.01)
+    assert (first.results, second.results) == (["OK", "OK"], ["OK"])
+
+    asked.write(first, b"3")
+    assert asked.entries == before + 2
+    asked.world.go_well(0.02)
+    assert first.results == ["OK"] * 3, "nobody else asks again: it goes without"
+
+
+def test_clients_that_take_their_time_are_not_waited_for():
+    asked = Asked()
+    client = Client()
+    asked.write(client, b"1", idle_s=1.0)
+    asked.world.go_well(0.02)
+    before = asked.entries
+    asked.write(Client(), b"2")
+    assert asked.entries == before + 1
+
+
+def test_a_request_without_an_answer_holds_nobody_up():
+    asked = Asked()
+    others = set(asked.world.nodes) - {asked.leader}
+    asked.world.blocked = {(asked.leader, other) for other in others}
+    asked.write(Client(), b"1")
+    taken = asked.entries + asked.node.queued
+    asked.write(Client(), b"2")
+    assert asked.entries + asked.node.queued == taken
+    asked.world.go_well(0.02)
+    assert asked.entries + asked.node.queued == taken + 1, "though the first is not answered"
+
+
+def test_nobody_waits_for_clients_that_will_not_ask_again_at_once():
+    asked = Asked()
+    asked.write(Client(), b"1", idle_s=LONG_AGO)
+    asked.write(Client(), b"2", idle_s=LONG_AGO)
+    assert asked.node.queued == 1, "for the next entry, while the first one is under way"
+
+
+def test_long_requests_do_not_wait():
+    requests = []
+    asked = Asked()
+    writes = Gathering(lambda commands, answer: requests.append(commands), asked.node.clock)
+    writes.add(Client(), [b"a"], cost=1, idle_s=0.0)
+    assert requests == []
+    writes.add(Client(), [b"b"], cost=LARGE, idle_s=0.0)
+    assert requests == [[b"a", b"b"]]
+
+
+def test_each_client_gets_what_it_asked_for():
+    requests = []
+    asked = Asked()
+    writes = Gathering(lambda commands, answer: requests.append(answer), asked.node.clock)
+    clients = [Client() for _ in range(ENOUGH)]
+    for number, client in enumerate(clients):
+        writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)
+    asked.world.settle(asked.leader)
+    (answer,) = requests
+    answer(Done([n for n in range(ENOUGH) for _ in range(n % 3)], 1))
+    assert [client.results for client in clients] == [[n] * (n % 3) for n in range(ENOUGH)]
+
+    writes.add(clients[0], [b"a"], idle_s=LONG_AGO)
+    asked.world.go_well(0.02)
+    requests[1](NotDone("nobody leads"))
+    assert clients[0].failures == [NotDone("nobody leads")]
