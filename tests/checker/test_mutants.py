@@ -32,7 +32,7 @@ RUNNABLE = [m for m in MUTANTS if not m.not_in_spec]
 KILLED = {m.name: m for m in MUTANTS if m.noticed_by}
 
 
-LONG = {"B30", "B42", "B44", "B51", "L19", "L20", "X24", "X36", "X48", "X68", "X89", "X96"}
+LONG = {"B30", "B42", "B44", "B51", "L20", "X36", "X48", "X68", "X89", "X96"}
 """Those that take up to a minute."""
 
 
