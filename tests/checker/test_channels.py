@@ -17,13 +17,21 @@ from examples.peterson import Exchanged, Peterson
 from examples.primary_backup import Patient, PrimaryBackup
 from examples.ring_election import Ring
 from examples.two_phase_commit import TwoPhaseCommit
-from model_check import AnyState, Channel, Goal, Limits, Model, ModelError, Outcome, Property, check
-from model_check.claims import Sent
-from model_check.cli.command_line import main
+from model_check import (
+    AnyState,
+    Channel,
+    Goal,
+    Limits,
+    Model,
+    ModelError,
+    Outcome,
+    Property,
+    Sent,
+    check,
+)
 from model_check.content import Numbering
-from model_check.engine.reductions import NONE
 from model_check.search.path import Path
-from model_check.search.walks import simulate
+from tests.support.checker import UNREDUCED, main, simulate
 from tests.support.guide import ROOT
 
 FIFO = Channel(in_order=True, loses=False, repeats=False)
@@ -132,7 +140,7 @@ ROWS = re.findall(
 @pytest.mark.parametrize(("file", "name", "states"), ROWS)
 def test_the_page_tells_how_many_states_there_are(file, name, states):
     model = getattr(import_module(f"examples.{file}"), name)()
-    assert check(model, reductions=NONE).states == int(states.replace(",", ""))
+    assert check(model, reductions=UNREDUCED).states == int(states.replace(",", ""))
     assert len((ROOT / "examples" / f"{file}.py").read_text().splitlines()) <= 80
 
 
@@ -142,7 +150,7 @@ def test_without_promises_the_compiled_search_finds_the_same(model):
         def channel(self, source, target):
             return Channel()
 
-    found, compiled = check(Defined()), check(model(), reductions=NONE)
+    found, compiled = check(Defined()), check(model(), reductions=UNREDUCED)
     assert (found.result, found.states) == (compiled.result, compiled.states)
     assert found.depth == compiled.depth
 

@@ -26,8 +26,8 @@ from model_check import (
 from model_check.content import Content, among, numbered, same
 from model_check.search.checkpoint import Checkpoints
 from model_check.search.network import Network
-from model_check.search.walks import simulate
 from spec.entries import Entries
+from tests.support.checker import simulate
 from tests.support.reduction_evidence import PLAIN
 
 

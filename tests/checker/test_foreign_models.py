@@ -25,12 +25,11 @@ from model_check import (
     check,
     rerun,
 )
-from model_check.cli.command_line import main
 from model_check.cli.explore import explorer_of, flags
 from model_check.cli.report import summary
 from model_check.content import kind_of, show
-from model_check.search.trace_text import as_text, differences
-from model_check.search.walks import simulate
+from model_check.search.trace_text import differences
+from tests.support.checker import main, simulate
 
 ROOT = File(__file__).parent.parent.parent
 
@@ -146,7 +145,7 @@ class InOrder(Names):
 def test_a_puzzle_needs_no_messages_and_tells_where_it_began():
     result = check(Crossing())
     assert (result.exit_code, result.trace.initial) == (12, (Boat(4),))
-    told = as_text(result.trace)
+    told = str(result.trace)
     assert "P0 = Boat(people=4, bank=LEFT)" in told
     assert "people: 4 -> 3\n       bank: LEFT -> RIGHT" in told
 
@@ -156,7 +155,6 @@ def test_what_a_check_returns_can_be_read():
     result = check(Crossing())
     assert f"{result}" == "violated: never_three"
     assert f"{result!r}" == "<Result: violated: never_three>"
-    assert f"{result.trace}" == as_text(result.trace)
     assert f"{result.trace!r}" == "<Trace: 1 steps>"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from itertools import count
 
 import pytest
@@ -10,8 +11,9 @@ import pytest
 from model_check import AnyFact, AnyState, Goal, Limits, Model, ModelError, Outcome, Property, check
 from model_check.pictures.page import page_of
 from model_check.search.path import Path
+from model_check.search.trace import CheckerFault
 from model_check.search.trace_text import as_json
-from model_check.search.walks import simulate
+from tests.support.checker import simulate
 
 
 class Stairs(Model):
@@ -142,3 +144,30 @@ def test_the_recommended_test_notices_a_model_that_shows_nothing():
     for model in (stuck, vacuous):
         assert (check(model).exit_code, check(model).holds) == (0, False)
     assert "never applied: silent" in repr(check(vacuous))
+
+
+class Flaky(Stairs):
+    """One call of ``act`` records a fact that no other call does."""
+
+    def __init__(self, glitch):
+        self.glitch, self.calls = glitch, count()
+
+    def actions(self, process, state):
+        return ["up"] * (process == 0 and state < 3)
+
+    def act(self, process, state, action):
+        return Outcome(state=state + 1, facts=("glitch",) * (next(self.calls) == self.glitch))
+
+    def properties(self):
+        return [Property(name="low", over=(AnyState(),), predicate=lambda state: state < 3)]
+
+    def may_end(self, states):
+        return True
+
+
+def test_a_counterexample_has_only_steps_that_the_model_repeats():
+    steady = Flaky(glitch=None)
+    expected = check(steady).trace.steps
+    for glitch in range(next(steady.calls)):
+        with suppress(ModelError, CheckerFault):
+            assert check(Flaky(glitch)).trace.steps == expected

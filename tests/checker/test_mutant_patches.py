@@ -1,15 +1,13 @@
 """The catalogue of known bugs: every patch applies, changes the rules, and leaves nothing behind.
 
-What kills a mutant is confirmed here by a search that is as dumb as possible and knows nothing of
-``model_check``, wherever the plain graph is small.
+Where the unreduced graph is small, ``model_check.small`` confirms which property kills a mutant.
 """
 
 from __future__ import annotations
 
 import sys
-from collections import deque
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -18,6 +16,7 @@ import spec.raft
 from model_check.claims import NO_EXCEPTION
 from model_check.cli.command_line import main
 from model_check.raft import mutants
+from model_check.raft.model import RaftModel
 from model_check.raft.mutants import (
     BadMutant,
     Mutant,
@@ -28,40 +27,17 @@ from model_check.raft.mutants import (
     load,
     patched,
 )
+from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
-from spec.cluster import Fact, facts, initial_server
+from model_check.small import explore
+from spec.cluster import initial_server
 from spec.events import (
-    ClientRequest,
     ElectionTimeout,
-    Event,
-    HeartbeatTimeout,
-    Receive,
-    Replicate,
-    Restart,
-    RetryTimeout,
-    Send,
 )
-from spec.log import last_index
-from spec.messages import Message
 from spec.progress import GOALS
-from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
-from spec.raft import PAPER, SERVER
-from spec.state import (
-    Command,
-    Index,
-    Leader,
-    Server,
-    ServerId,
-)
-from tests.support.cluster import (
-    KINDS,
-    SHAPES,
-    Shape,
-    cases,
-)
+from spec.raft import PAPER
 
-PROFILES = {"paper": PAPER, "server": SERVER}
 ROWS = [
     "B01", "B02", "B03", "B04", "B05", "B06", "B07", "B08", "B10", "B11", "B12", "B13",
     "B14", "B15", "B16", "B18", "B19", "B21", "B22", "B23", "B25", "B26", "B27", "B28",
@@ -73,105 +49,32 @@ MUTANTS = every()
 OF_RAFT = [mutant for mutant in MUTANTS if not mutant.scenario]
 MADE = [mutant for mutant in OF_RAFT if not mutant.not_in_spec]
 
-Packet = tuple[ServerId, ServerId, Message]
-World = tuple[tuple[Server, ...], frozenset[Packet], frozenset[Fact]]
-
 
 def each(mutants: Sequence[Mutant]) -> pytest.MarkDecorator:
     """One test for every mutant."""
     return pytest.mark.parametrize("mutant", mutants, ids=lambda m: m.name)
 
 
-# --- The dumb search ----------------------------------------------------------------------------
+# --- The reference checker ----------------------------------------------------------------------
 
 
-def beginning(size: int) -> World:
-    """The initial state of the plain system."""
-    ids = [ServerId(i) for i in range(1, size + 1)]
-    return tuple(initial_server(i, ids) for i in ids), frozenset(), frozenset()
+def violated(rules, setup: Setup, only: str = "") -> str | None:
+    """Return the property that the one-page checker finds violated in the unreduced model."""
+    model = RaftModel(setup.unreduced(), rules)
+    selected = [prop for prop in model.properties() if only in ("", prop.name)]
+    model.properties = lambda: selected
+    if only:  # a mutant may fail an assertion of the rules before it violates this property
+        model.deliver = partial(unless_it_fails, model.deliver)
+    _, found, _ = explore(model)
+    return found and found.name
 
 
-def offered(
-    world: World, terms: int, length: int, *, streaming: bool
-) -> Iterator[tuple[int, Event]]:
-    """All that may happen next within the bounds, each with the place of its server."""
-    servers, sent, _ = world
-    for place, server in enumerate(servers):
-        yield from ((place, event) for event in (Restart(), HeartbeatTimeout(), RetryTimeout()))
-        if not isinstance(server.role, Leader):
-            if server.current_term < terms:
-                yield place, ElectionTimeout()
-            continue
-        for to, next_index in server.role.next_index.items() if streaming else ():
-            for first in range(next_index, last_index(server.log) + 2):
-                for count in range(last_index(server.log) + 2 - first):
-                    yield place, Replicate(to=to, first_index=Index(first), count=count)
-        if last_index(server.log) < length:
-            data = f"{server.current_term}.{last_index(server.log) + 1}".encode()
-            yield place, ClientRequest(commands=(Command(data=data),))
-    for source, to, message in sorted(sent, key=repr):
-        yield to - 1, Receive(source=source, message=message)
-
-
-def happened(
-    step, world: World, place: int, event: Event, profile: str, length: int
-) -> tuple[World, set[str]]:
-    """The world after a step, and the claims that are false; a failed step changes nothing."""
-    servers, sent, history = world
-    before = servers[place]
-    full = last_index(before.log) >= length
+def unless_it_fails(step, *arguments):
+    """Return the outcomes of a step, or none if an assertion fails."""
     try:
-        options = PROFILES[profile]
-        after, effects = step(replace(options, no_op=options.no_op and not full), before, event)
+        return step(*arguments)
     except AssertionError:
-        return world, {
-            NO_EXCEPTION.name,
-            "within_bounds",
-        }
-    servers = (*servers[:place], after, *servers[place + 1 :])
-    sent |= {(before.server_id, e.to, e.message) for e in effects if isinstance(e, Send)}
-    history |= set(facts(before, after, effects))
-    false = set()
-    for claim in PROPERTIES:
-        if not claim.in_force(options):
-            continue
-        step_like = SHAPES[claim.name] is Shape.STEP
-        arguments = (
-            [(Step(before, event, after, effects),)]
-            if step_like
-            else cases(KINDS[claim.name], servers, history)
-        )
-        if any(is_false(claim, values) for values in arguments):
-            false.add(claim.name)
-    return (servers, sent, history), false
-
-
-def is_false(claim: SpecProperty, values) -> bool:
-    """Is a claim false of these values? One that fails is."""
-    try:
-        return claim.predicate(*values) is False
-    except AssertionError:
-        return True
-
-
-def ever_false(step, bounds: Setup, wanted: str) -> set[str]:
-    """Search breadth first until ``wanted`` is false, or to the end of the plain graph."""
-    start = beginning(bounds.servers)
-    seen, waiting, false = {start}, deque([start]), set[str]()
-    while waiting and wanted not in false:
-        world = waiting.popleft()
-        for place, event in offered(
-            world,
-            bounds.terms,
-            bounds.log_length,
-            streaming=PROFILES[bounds.profile].streaming,
-        ):
-            after, broken = happened(step, world, place, event, bounds.profile, bounds.log_length)
-            false |= broken
-            if after not in seen:
-                seen.add(after)
-                waiting.append(after)
-    return false
+        return []
 
 
 def small(mutant: Mutant) -> bool:
@@ -196,14 +99,14 @@ def is_extended(setup: Setup) -> bool:
 
 
 @each([mutant for mutant in OF_RAFT if small(mutant)])
-def test_dumb_search_finds_the_claim_that_kills(mutant: Mutant) -> None:
-    assert mutant.noticed_by in ever_false(load(mutant).step, mutant.setup, mutant.noticed_by)
+def test_reference_checker_confirms_the_killing_property(mutant: Mutant) -> None:
+    assert violated(load(mutant), mutant.setup, mutant.noticed_by) == mutant.noticed_by
 
 
 @pytest.mark.parametrize("profile", ["paper", pytest.param("server", marks=pytest.mark.long)])
-def test_dumb_search_finds_nothing_in_the_rules_themselves(profile: str) -> None:
+def test_reference_checker_finds_no_violation_without_a_mutant(profile: str) -> None:
     bounds = Setup(servers=2, terms=1, log_length=1, profile=profile)
-    assert not ever_false(spec.raft.step, bounds, "nothing")
+    assert violated(RULES, bounds) is None
 
 
 # --- The patches --------------------------------------------------------------------------------
@@ -215,6 +118,11 @@ def test_every_patch_applies_exactly_once(mutant: Mutant) -> None:
     assert all(p.module in mutant.patchable and p.old != p.new for p in mutant.patches)
     for module in mutant.patchable:
         patched(mutant, module)
+
+
+@each([mutant for mutant in MADE if mutant.schedule])
+def test_every_schedule_can_be_played(mutant: Mutant) -> None:
+    assert main(["--mutant", mutant.name, "--max-states", "1", "--quiet"]) != 2
 
 
 @pytest.mark.parametrize("old", ["nothing of the kind", "server"])
@@ -275,7 +183,7 @@ def test_loading_leaves_nothing_behind() -> None:
 
 
 def test_mutants_speak_of_the_same_types() -> None:
-    (server, *_), _, _ = beginning(3)
+    server = initial_server(1, [1, 2, 3])
     after, effects = load(find("B07")).step(PAPER, server, ElectionTimeout())
     assert (after, effects) == spec.raft.step(PAPER, server, ElectionTimeout())
 

@@ -20,13 +20,12 @@ from model_check import (
     rerun,
     small,
 )
-from model_check.engine.reductions import NONE
 from model_check.search.checkpoint import Checkpoints
 from model_check.search.path import Path
 from model_check.search.trace_text import title_of
-from model_check.search.walks import simulate
-from tests.support.dumb_search import Dumb
+from tests.support.checker import UNREDUCED, simulate
 from tests.support.little_memory import LIMITS, have_little_memory
+from tests.support.reference_search import Reference
 
 
 class Dice(Model):
@@ -60,22 +59,22 @@ class Dice(Model):
 
 
 class Listed(Dice):
-    """The same with lists, as the dumb search needs them."""
+    """The same with lists, as the reference search needs them."""
 
     def deliver(self, *step):
         return [*super().deliver(*step)]
 
 
 def test_all_outcomes_are_explored():
-    found, dumb = check(Dice(), reductions=NONE), Dumb(Listed())
-    assert (found.states, found.transitions) == (len(dumb.nodes), dumb.transitions)
+    found, reference = check(Dice(), reductions=UNREDUCED), Reference(Listed())
+    assert (found.states, found.transitions) == (len(reference.depths), reference.transitions)
     assert found.states == len(small.explore(Dice())[0])
     reduced = check(Dice())
     assert (reduced.holds, reduced.refuted) == (True, ())
     assert reduced.states < found.states
 
 
-@pytest.mark.parametrize("reductions", [Reductions(), NONE], ids=str)
+@pytest.mark.parametrize("reductions", [Reductions(), UNREDUCED], ids=str)
 def test_a_violation_may_need_the_last_outcome(reductions):
     trace = check(Dice(never=frozenset({2, 3})), reductions=reductions).trace
     assert sorted(step.alternative for step in trace.steps if step.process) == [2, 3]
@@ -84,12 +83,12 @@ def test_a_violation_may_need_the_last_outcome(reductions):
 
 
 def test_outcomes_outlive_forgetting_and_checkpoints(monkeypatch, tmp_path):
-    wanted = check(Dice(), reductions=NONE)
+    wanted = check(Dice(), reductions=UNREDUCED)
     saved = Checkpoints(directory=tmp_path)
-    assert check(Dice(), reductions=NONE, limits=Limits(states=9), checkpoints=saved).reason
-    resumed = check(Dice(), reductions=NONE, checkpoints=replace(saved, resume=True))
+    assert check(Dice(), reductions=UNREDUCED, limits=Limits(states=9), checkpoints=saved).reason
+    resumed = check(Dice(), reductions=UNREDUCED, checkpoints=replace(saved, resume=True))
     have_little_memory(monkeypatch)
-    forgetful = check(Dice(), reductions=NONE, limits=LIMITS)
+    forgetful = check(Dice(), reductions=UNREDUCED, limits=LIMITS)
     assert "forgot what steps do" in forgetful.economy
     for found in (resumed, forgetful):
         assert (found.states, found.transitions) == (wanted.states, wanted.transitions)

@@ -14,7 +14,9 @@ import pytest
 from examples.two_phase_commit import Manager, State, Step, TwoPhaseCommit
 from model_check import (
     AllStates,
+    AllWhere,
     AnyFact,
+    AnyState,
     AnyStep,
     Channel,
     Eventually,
@@ -30,11 +32,9 @@ from model_check import (
 )
 from model_check.claims import NO_EXCEPTION
 from model_check.cli.report import simulation_summary, summary
-from model_check.model import AllWhere, AnyState
 from model_check.search.deadlock import NO_DEADLOCK
 from model_check.search.result import EXIT_WITNESS
-from model_check.search.trace_text import as_text
-from model_check.search.walks import simulate
+from tests.support.checker import simulate
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 
 
@@ -69,7 +69,7 @@ def test_a_broken_protocol_gives_a_shortest_counterexample(reductions: Reduction
     assert result.trace is not None
     # Both prepare, both votes arrive, the decision, one obeys, the other one aborts.
     assert result.trace.length == 7
-    assert "consistent is violated" in as_text(result.trace).replace(" (consistent)", "")
+    assert "consistent is violated" in str(result.trace).replace(" (consistent)", "")
 
 
 def test_an_unreached_witness_has_its_own_exit_code() -> None:
@@ -161,7 +161,7 @@ def test_an_exception_in_a_step_is_a_violation_with_a_trace() -> None:
     result = check(Fragile(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "fails: ZeroDivisionError: nobody expects a commit" in as_text(result.trace)
+    assert "fails: ZeroDivisionError: nobody expects a commit" in str(result.trace)
 
 
 def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -176,7 +176,7 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
     result = check(Endless(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "fails: TimeoutError: this does not end" in as_text(result.trace)
+    assert "fails: TimeoutError: this does not end" in str(result.trace)
 
 
 def test_an_endless_loop_in_a_goal_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -202,9 +202,7 @@ def test_a_step_that_ends_the_program_is_a_violation_with_a_trace() -> None:
     result = check(Leaving(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "fails: SystemExit: 0 (tests/checker/test_second_protocol.py, line " in as_text(
-        result.trace
-    )
+    assert "fails: SystemExit: 0 (tests/checker/test_second_protocol.py, line " in str(result.trace)
 
 
 @pytest.mark.parametrize("error", [SystemExit(0), ZeroDivisionError("odd")], ids=repr)
@@ -247,7 +245,7 @@ def test_a_property_that_raises_is_violated_and_says_so() -> None:
     result = check(Careless(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "the property fails = ZeroDivisionError" in as_text(result.trace)
+    assert "the property fails = ZeroDivisionError" in str(result.trace)
 
 
 def test_a_witness_that_raises_is_no_witness_that_was_not_reached() -> None:
@@ -261,7 +259,7 @@ def test_a_witness_that_raises_is_no_witness_that_was_not_reached() -> None:
     result = check(Careless(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "the witness fails = ZeroDivisionError" in as_text(result.trace)
+    assert "the witness fails = ZeroDivisionError" in str(result.trace)
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyState, ModelError, Property, Shared, Threads, check
-from tests.support.dumb_search import Dumb
+from tests.support.reference_search import Reference
 
 
 class Counter(Threads):
@@ -35,12 +35,12 @@ class Counter(Threads):
 
 @pytest.mark.parametrize("lock", [True, False])
 def test_threads_are_searched_as_one_process(lock):
-    found, dumb = check(Counter(lock)), Dumb(Counter(lock))
+    found, reference = check(Counter(lock)), Reference(Counter(lock))
     assert found.result == ("exhausted" if lock else "violated")
     if lock:
-        assert (found.states, found.transitions) == (len(dumb.nodes), dumb.transitions)
+        assert (found.states, found.transitions) == (len(reference.depths), reference.transitions)
     else:
-        assert found.trace.length == dumb.wrong["counts"]
+        assert found.trace.length == reference.violations["counts"]
         assert found.trace.final[0].memory[0] < 3
 
 

@@ -23,9 +23,8 @@ from model_check import (
     Sent,
     check,
 )
-from model_check.cli.command_line import main
-from model_check.search.walks import simulate
-from tests.support.dumb_search import Dumb
+from tests.support.checker import main, simulate
+from tests.support.reference_search import Reference
 
 
 def changed(model, *claims, **attributes):
@@ -49,16 +48,19 @@ def changed(model, *claims, **attributes):
     ],
     ids=lambda value: getattr(value, "name", value),
 )
-def test_examples_are_as_a_dumb_search_finds_them(model, claim):
-    found, dumb = check(model), Dumb(model)
+def test_examples_are_as_the_reference_finds_them(model, claim):
+    found, reference = check(model), Reference(model)
     walked = simulate(model, runs=99 if claim else 5, depth=40, seed=1).trace
-    assert [*dumb.wrong] == [claim] * bool(claim)
+    assert [*reference.violations] == [claim] * bool(claim)
     if claim:
-        assert (found.trace.clash.property.name, found.depth) == (claim, dumb.wrong[claim])
+        assert (found.trace.clash.property.name, found.depth) == (
+            claim,
+            reference.violations[claim],
+        )
         assert walked.clash.property.name == claim
     else:
         assert (found.holds, walked) == (True, None)
-        assert (found.states, found.transitions) == (len(dumb.nodes), dumb.transitions)
+        assert (found.states, found.transitions) == (len(reference.depths), reference.transitions)
 
 
 def test_a_counterexample_says_what_was_lost():
