@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from impl.config.address import Address, ConfigError
 from impl.machine import Result, restore_at_once
 from impl.membership.address_book import FILE, Place, WithAddresses, load, note, save
+from impl.testing.filesystem import FileSystem
 from spec.state import ServerId
-from tests.support.power import Power
 
 
 class Appender:
@@ -93,10 +93,10 @@ def test_a_new_peer_address_forgets_the_old_client_address() -> None:
     assert machine.book[member] == Place(two, None)
 
 
-def test_the_addresses_survive_a_power_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_addresses_survive_a_power_cut(tmp_path: Path) -> None:
     node, book = tmp_path / "node", {ServerId(2): Place(Address("127.0.0.1", 7), None)}
     node.mkdir()
-    power = Power(node, monkeypatch)
+    power = FileSystem(node)
     try:
         save(node, {})
         save(node, book)

@@ -21,8 +21,8 @@ from impl.redis.connection import Client
 from impl.redis.fairness import LARGE
 from impl.redis.listener import ClientLimits, ClientListener
 from impl.redis.memory import UNCOUNTED
+from impl.testing.checks import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
-from tests.support.replicas import state_of
 
 ABOUT = {"Server": {"node": 1}}
 NOBODY = NotDone("no quorum: reached 1 of 3")

@@ -7,8 +7,7 @@ from random import Random
 
 import pytest
 
-from tests.support.linearizable import NEVER, Value, expected, is_linearizable
-from tests.support.simulation import Operation
+from impl.testing.linearizability import NEVER, Operation, Value, expected, is_linearizable
 
 
 def operation(words: str, result: object, invoked: int, returned: float) -> Operation:

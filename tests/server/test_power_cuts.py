@@ -16,6 +16,7 @@ from impl.storage.files import DiskFull, StorageError
 from impl.storage.journal import Stored
 from impl.storage.snapshots import SnapshotFiles
 from impl.storage.storage import SqliteStorage
+from impl.testing.filesystem import FileSystem
 from spec.events import Persist, PersistSnapshot
 from tests.server.test_storage import (
     entries,
@@ -26,7 +27,6 @@ from tests.server.test_storage import (
     snapshot,
     vote,
 )
-from tests.support.power import Power
 
 
 @pytest.fixture
@@ -86,36 +86,35 @@ def survives_power_cuts(place: Path) -> int:
     cuts = 0
     done: list[Persist] = []
     pending: list[Persist] = []
-    with pytest.MonkeyPatch.context() as patch:
-        power = Power(root, patch)
+    power = FileSystem(root)
 
-        def cut() -> None:
-            nonlocal cuts
-            cuts += 1
-            copy = place / "after"
-            power.on_sync = lambda: None
-            shutil.rmtree(copy, ignore_errors=True)
-            power.cut(copy)
-            if (copy / "node" / "store").exists() or done:
-                found = readable(copy / "node")
-                assert found in (expected_after(*done), expected_after(*done, *pending))
-            power.on_sync = cut
+    def cut() -> None:
+        nonlocal cuts
+        cuts += 1
+        copy = place / "after"
+        power.on_sync = lambda: None
+        shutil.rmtree(copy, ignore_errors=True)
+        power.cut(copy)
+        if (copy / "node" / "store").exists() or done:
+            found = readable(copy / "node")
+            assert found in (expected_after(*done), expected_after(*done, *pending))
+        power.on_sync = cut
 
-        def do(disk: SqliteStorage, batch: list[Persist]) -> None:
-            pending[:] = batch
-            disk.write(batch)
-            pending.clear()
-            done.extend(batch)
-            cut()
+    def do(disk: SqliteStorage, batch: list[Persist]) -> None:
+        pending[:] = batch
+        disk.write(batch)
+        pending.clear()
+        done.extend(batch)
+        cut()
 
-        try:
-            disk = opened(root / "node", wal_bytes=1 << 14)
-            power.on_sync = cut
-            live(disk, [], do)
-            power.on_sync = lambda: None
-            disk.close()
-        finally:
-            power.close()
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 14)
+        power.on_sync = cut
+        live(disk, [], do)
+        power.on_sync = lambda: None
+        disk.close()
+    finally:
+        power.close()
     return cuts
 
 
@@ -130,25 +129,24 @@ def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
     """
     root = place / f"disk-{fails_at}"
     root.mkdir()
-    with pytest.MonkeyPatch.context() as patch:
-        power = Power(root, patch)
-        try:
-            disk = opened(root / "node", wal_bytes=1 << 16)
-            power.syncs, power.sync_fails_at = 0, fails_at
-            with suppress(StorageError):
-                live(disk, [])
-            disk.close()
-            is_there, power.sync_fails_at = power.syncs >= fails_at, None
-            disk = opened(root / "node", wal_bytes=1 << 16)
-            known = disk.load()
-            for _ in range(4):
-                end = known.first_index + len(known.entries)
-                known.carry_out(more := entries(end, entry(9, bytes(5000))))
-                disk.write([more])
-            disk.close()
-            power.cut(place / f"after-{fails_at}")
-        finally:
-            power.close()
+    power = FileSystem(root)
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 16)
+        power.syncs, power.sync_fails_at = 0, fails_at
+        with suppress(StorageError):
+            live(disk, [])
+        disk.close()
+        is_there, power.sync_fails_at = power.syncs >= fails_at, None
+        disk = opened(root / "node", wal_bytes=1 << 16)
+        known = disk.load()
+        for _ in range(4):
+            end = known.first_index + len(known.entries)
+            known.carry_out(more := entries(end, entry(9, bytes(5000))))
+            disk.write([more])
+        disk.close()
+        power.cut(place / f"after-{fails_at}")
+    finally:
+        power.close()
     assert readable(place / f"after-{fails_at}" / "node") == known
     return is_there
 
@@ -200,16 +198,15 @@ def survives_a_full_disk(place: Path, fails_at: int) -> bool:
     """Is there a step with this number? There is no room for it; the node begins anew after it."""
     directory = place / f"node-{fails_at}"
     done: list[Persist] = []
-    with pytest.MonkeyPatch.context() as patch:
-        power = Power(place, patch)
-        try:
-            disk = opened(directory, wal_bytes=1 << 14)
-            power.steps, power.fails_at = 0, fails_at
-            with suppress(DiskFull):
-                live(disk, done)
-            disk.close()
-        finally:
-            power.close()
+    power = FileSystem(place)
+    try:
+        disk = opened(directory, wal_bytes=1 << 14)
+        power.steps, power.fails_at = 0, fails_at
+        with suppress(DiskFull):
+            live(disk, done)
+        disk.close()
+    finally:
+        power.close()
     assert readable(directory) == expected_after(*done)
     return power.steps >= fails_at
 
@@ -227,35 +224,33 @@ def test_a_snapshot_whose_sync_failed_is_received_anew(place: Path) -> None:
     writer.write(data)
     reference = writer.finish()
     node = SnapshotFiles(place / "node", cluster_id="blue")
-    with pytest.MonkeyPatch.context() as patch:
-        power = Power(place / "node", patch)
-        try:
-            for power.sync_fails_at in (1, None):  # it fails the first time
-                receiver = node.receive(reference)
-                assert (receiver.offset, receiver.is_complete) == (0, False)
-                receiver.write(0, sender.read(reference, 0, 10_000))
-                with suppress(StorageError):
-                    receiver.finish()
-                receiver.close()
-            power.cut(place / "after")
-        finally:
-            power.close()
+    power = FileSystem(place / "node")
+    try:
+        for power.sync_fails_at in (1, None):  # it fails the first time
+            receiver = node.receive(reference)
+            assert (receiver.offset, receiver.is_complete) == (0, False)
+            receiver.write(0, sender.read(reference, 0, 10_000))
+            with suppress(StorageError):
+                receiver.finish()
+            receiver.close()
+        power.cut(place / "after")
+    finally:
+        power.close()
     SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
 
 
 def test_a_snapshot_that_is_there_already_gets_a_durable_name(place: Path) -> None:
     """The disk had no room to synchronise its name, nor to take it back."""
     node = SnapshotFiles(place / "node", cluster_id="blue")
-    with pytest.MonkeyPatch.context() as patch:
-        power = Power(place / "node", patch)
-        try:
-            with patch.context() as failing:
-                failing.setattr(files, "sync_directory", lambda path: None)
-                reference = node.begin().finish()
-            node.receive(reference).finish()
-            power.cut(place / "after")
-        finally:
-            power.close()
+    power = FileSystem(place / "node")
+    try:
+        with pytest.MonkeyPatch.context() as failing:
+            failing.setattr(files, "sync_directory", lambda path: None)
+            reference = node.begin().finish()
+        node.receive(reference).finish()
+        power.cut(place / "after")
+    finally:
+        power.close()
     SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
 
 

@@ -31,6 +31,7 @@ from impl.node.reads import Reads
 from impl.node.requests import Done, NotDone, Outcome, Unknown
 from impl.store.preconditions import conditional
 from impl.store.store import KeyValueStore
+from impl.testing.linearizability import broken_keys
 from impl.transport.wire import Forward, Impossible
 from spec.disk import durable_up_to, is_about_the_log
 from spec.events import ReadReady, ReadRefused, ReadRequest
@@ -38,7 +39,6 @@ from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse
 from spec.quorum import members
 from spec.state import Index, Log, ServerId, Term
-from tests.support.linearizable import broken_keys
 from tests.support.replicas import have_little_room
 from tests.support.simulation import (
     LIMITS,

@@ -9,12 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.soak.clients import History, Unheard, Void, Words, load, save
+from impl.testing.clients import History, NotExecuted, UnknownOutcome, Words
+from tests.soak.clients import load, save
 from tests.support.processes import ROOT
 
 
 def test_histories_are_saved_whole(tmp_path: Path) -> None:
-    answers = [b"1,", 3, None, Unheard(), Void()]
+    answers = [b"1,", 3, None, UnknownOutcome(), NotExecuted()]
 
     async def ask(words: Words) -> object:
         answer = answers.pop(0)
@@ -26,7 +27,7 @@ def test_histories_are_saved_whole(tmp_path: Path) -> None:
     for words in ((b"GET", b"a"), (b"APPEND", b"a", b"2,"), (b"GET", b"b"), *[(b"INCR", b"a")] * 2):
         try:
             asyncio.run(history.add(words, ask))
-        except (Unheard, Void):
+        except (UnknownOutcome, NotExecuted):
             continue
     operations = history.take()
     save(operations, tmp_path / "history")

@@ -5,30 +5,23 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Iterator
-from random import Random
 
 import hiredis
 import pytest
 
 from impl.client import Client
 from impl.server.server import Server
+from impl.testing import Operator, simulate
 from spec.log import last_index
-from tests.world.judges import agree
-from tests.world.network import NetworkLoop
-from tests.world.servers import Node
 
 
 @pytest.fixture(scope="module")
-def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
+def servers() -> Iterator[list[Server]]:
     """A leader, a follower, and one that has heard nothing of the last writes, in this order."""
-    loop = NetworkLoop(Random(1))
-    members = ",".join(f"{i}=127.0.0.1:{8000 + i}" for i in (1, 2, 3))
-    nodes = [Node(loop, i, members, tmp_path_factory.mktemp("nodes")) for i in (1, 2, 3)]
 
-    async def live() -> list[Server]:
-        for node in nodes:
-            node.start()
-        await agree(loop, nodes)
+    async def live(operator: Operator) -> list[Server]:
+        loop, nodes = operator.loop, operator.nodes
+        await operator.start()
         await asyncio.sleep(2)
         leader, follower, away = sorted(nodes, key=lambda node: not node.server.node.leads)
         async with Client([f"127.0.0.1:{leader.clients}"]) as client:
@@ -40,12 +33,8 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
             await asyncio.sleep(0.2)
         return [node.server for node in (leader, follower, away)]
 
-    try:
-        yield loop.run_until_complete(live())
-    finally:
-        for node in nodes:
-            node.kill()
-        loop.close()
+    with simulate(1) as simulation:
+        yield simulation.run(live(Operator(*simulation, 3)))
 
 
 def test_status_is_that_of_the_node_and_of_each_other_one(servers: list[Server]) -> None:

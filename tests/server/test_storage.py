@@ -22,11 +22,11 @@ from hypothesis import strategies as st
 from impl.storage.files import DirectoryInUse, DiskFull, StorageDamaged, StorageError
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
+from impl.testing.filesystem import BASE_VFS
 from spec.disk import stored
 from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAndVote
 from spec.state import Command, Configuration, Entry, Index, NoOp, ServerId, Snapshot, Term
 from tests.support.memory_storage import EMPTY, as_loaded
-from tests.support.power import SYSTEMS
 
 FIRST = Configuration(old=frozenset(map(ServerId, (1, 2, 3))))
 """``make check-all`` flips every byte; otherwise a sample."""
@@ -447,7 +447,7 @@ class FaultyDisk(apsw.VFS):
     def __init__(self) -> None:
         self.fails_to_sync = False
         self.room: int | None = None
-        super().__init__("faulty", SYSTEMS, makedefault=True)
+        super().__init__("faulty", BASE_VFS, makedefault=True)
 
     def xOpen(self, name: object, flags: list[int]) -> apsw.VFSFile:
         return FaultyFile(self, name, flags)
@@ -458,7 +458,7 @@ class FaultyFile(apsw.VFSFile):
 
     def __init__(self, disk: FaultyDisk, name: object, flags: list[int]) -> None:
         self._disk = disk
-        super().__init__(SYSTEMS, name, flags)  # type: ignore[arg-type]
+        super().__init__(BASE_VFS, name, flags)  # type: ignore[arg-type]
 
     def xSync(self, flags: int) -> None:
         if self._disk.fails_to_sync:

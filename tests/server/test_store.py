@@ -29,6 +29,7 @@ from impl.store.cow_map import ShardedMap
 from impl.store.glob import matcher, matches
 from impl.store.sessions import EXPIRED
 from impl.store.store import KeyValueStore
+from impl.testing.checks import state_of
 from spec.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId
 from tests.support.redis_commands import (
@@ -43,7 +44,7 @@ from tests.support.redis_commands import (
     parsed,
     real_redis,
 )
-from tests.support.replicas import have_little_room, state_of
+from tests.support.replicas import have_little_room
 
 pack = msgspec.msgpack.encode
 

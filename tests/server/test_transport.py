@@ -26,6 +26,9 @@ from impl.node.node import Node
 from impl.redis.change_stream import Watchers
 from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, room_for_clients
 from impl.store.store import KeyValueStore
+from impl.testing.disk import Disk
+from impl.testing.loop import HERE, Machine
+from impl.testing.network import NetworkLoop
 from impl.transport.handshake import Offer, Why, offer_in
 from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
 from impl.transport.wire import (
@@ -42,9 +45,6 @@ from impl.transport.wire import (
 from spec.messages import AppendEntriesMismatch, TimeoutNow
 from spec.state import Index, ServerId, Term
 from tests.support.processes import free_port
-from tests.world.disk import Disk
-from tests.world.loop import HERE, Machine
-from tests.world.network import NetworkLoop
 
 ONE, TWO = ServerId(1), ServerId(2)
 HELLO = Hello(version=VERSION, cluster_id="blue", sender=TWO, receiver=ONE)

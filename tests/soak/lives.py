@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count
 
-from tests.soak.clients import PlainClient, Unheard, Void, Words
+from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome, Words
 
 LIVES_MS = 4_000, 20_000, 600_000
 TOLERANCE_MS = 1_000
@@ -60,6 +60,6 @@ class Lives:
 
     async def _ask(self, words: Words) -> object:
         """The answer, or nothing if there is none."""
-        with suppress(Void, Unheard):
+        with suppress(NotExecuted, UnknownOutcome):
             return await self._client.ask(words)
         return None

@@ -11,7 +11,7 @@ from random import Random
 
 import hiredis
 
-from tests.soak.clients import PATIENCE_S, Unheard, Void, meaning
+from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, result_of
 from tests.support.redis_commands import encoded
 
 LONGEST = 200
@@ -61,7 +61,7 @@ class Pipelines:
                 return
             sent = Sent(self._prefix + b"%d" % number)
             with suppress(OSError, EOFError, TimeoutError):
-                async with asyncio.timeout(2 * PATIENCE_S):
+                async with asyncio.timeout(2 * REPLY_S):
                     await self._use(sent, ended)
             self.sent.append(sent)
             await asyncio.sleep(self._rest_s)
@@ -99,10 +99,10 @@ class Pipelines:
                     return
                 number += 1
                 try:
-                    meaning(reply)
-                except Void:
+                    result_of(reply)
+                except NotExecuted:
                     sent.refused.append(number)
-                except Unheard:
+                except UnknownOutcome:
                     continue
                 else:
                     sent.acknowledged.append(number)

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import copy
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from enum import Enum, auto
-from inspect import signature
-from typing import Annotated, Any, Self, get_origin, get_type_hints
+from typing import Any, Self
 
-from spec.cluster import Committed, Elected, Fact, facts, initial_server, remembered
+from impl.testing.properties import KINDS, SHAPES, Shape, cases
+from spec.cluster import Fact, facts, initial_server, remembered
 from spec.disk import durable_up_to, is_about_the_log
 from spec.elections import hears_leader
 from spec.events import (
@@ -66,80 +65,8 @@ Rules = Callable[[Options, Server, Event], tuple[Server, Effects]]
 S1, S2, S3, S4, S5, S6, S7 = (ServerId(i) for i in range(1, 8))
 
 
-# --- Claims: the signature is the quantifier ----------------------------------------------------
-
-
 class ClaimBroken(AssertionError):
     """A property is false; the message begins with its title."""
-
-
-class Shape(Enum):
-    """What a claim speaks about."""
-
-    STEP = auto()
-    PRESENT = auto()
-    HISTORY = auto()
-    PRESENT_AND_HISTORY = auto()
-
-
-def parameter_kinds(claim: SpecProperty) -> tuple[Any, ...]:
-    """The annotations of the claim's parameters, in order."""
-    hints = get_type_hints(claim.predicate, include_extras=True)
-    return tuple(kind for name, kind in hints.items() if name != "return")
-
-
-def shape_of(claim: SpecProperty) -> Shape:
-    """Told from the signature alone."""
-    kinds = parameter_kinds(claim)
-    if kinds == (Step,):
-        return Shape.STEP
-    if not {Elected, Committed} & set(kinds):
-        return Shape.PRESENT
-    return Shape.HISTORY if set(kinds) <= {Elected, Committed} else Shape.PRESENT_AND_HISTORY
-
-
-KINDS = {claim.name: parameter_kinds(claim) for claim in PROPERTIES + WITNESSES}
-SHAPES = {claim.name: shape_of(claim) for claim in PROPERTIES + WITNESSES}
-
-
-def cases(
-    kinds: tuple[Any, ...], servers: Iterable[Server], history: Iterable[Fact]
-) -> Iterator[tuple[Any, ...]]:
-    """All ways to choose the arguments; two parameters are never given the same value.
-
-    A log is that of a server. A relation stands to as many of the arguments just before it as it
-    has parameters to spare.
-    """
-    if Log not in kinds:
-        yield from choices(kinds, servers, history)
-        return
-    for chosen in choices(kinds, servers, history):
-        yield tuple(v.log if kind is Log else v for kind, v in zip(kinds, chosen, strict=True))
-
-
-def choices(
-    kinds: tuple[Any, ...], servers: Iterable[Server], history: Iterable[Fact]
-) -> Iterator[tuple[Any, ...]]:
-    """The same, with a server in the place of its log."""
-    if not kinds:
-        yield ()
-        return
-    *former, kind = kinds
-    if get_origin(kind) is Annotated:
-        relation = kind.__metadata__[0]
-        spare = len(signature(relation).parameters) - 1
-        for chosen in choices(tuple(former), servers, history):
-            related_to = chosen[len(chosen) - spare :]
-            yield *chosen, frozenset(s.server_id for s in servers if relation(*related_to, s))
-        return
-    values = None
-    for chosen in choices(tuple(former), servers, history):
-        if values is None:
-            wanted = Server if kind is Log else kind
-            values = [value for value in (*servers, *history) if isinstance(value, wanted)]
-        for value in values:
-            if value not in chosen:
-                yield *chosen, value
 
 
 # --- The cluster --------------------------------------------------------------------------------

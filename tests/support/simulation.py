@@ -23,6 +23,7 @@ from impl.redis.session import Session
 from impl.storage.files import StorageError
 from impl.storage.snapshots import SnapshotFileReceiver
 from impl.store.store import KeyValueStore
+from impl.testing.checks import state_of
 from impl.transport.wire import LENGTH, NEWEST, PEER, NodeMessage, PeerMessage
 from spec.cluster import facts
 from spec.events import Effects, Event, Persist
@@ -33,7 +34,6 @@ from spec.raft import SERVER
 from spec.state import Command, Configuration, Index, Server, ServerId
 from tests.support.cluster import SHAPES, Cluster, Shape
 from tests.support.memory_storage import MemoryStorage
-from tests.support.replicas import state_of
 
 TIMING = Timing(request_s=0.8)
 LIMITS = Limits(

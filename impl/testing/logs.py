@@ -1,16 +1,16 @@
-"""What the servers log, by machine and in the time of the world."""
+"""The log lines of all nodes, with their machine and virtual time."""
 
 from __future__ import annotations
 
 import logging
 from dataclasses import dataclass
 
-from tests.world.loop import HERE, Loop
+from impl.testing.loop import HERE, Loop
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """Of a log."""
+    """One log line."""
 
     at: float
     machine: str
@@ -18,12 +18,11 @@ class Line:
     text: str
 
     def __str__(self) -> str:
-        """With its time."""
         return f"{self.at:9.3f} {self.machine} {logging.getLevelName(self.level)} {self.text}"
 
 
 class Log(logging.Handler):
-    """What all servers have logged."""
+    """Collects the lines. A logged traceback is an error of the simulation."""
 
     def __init__(self, loop: Loop) -> None:
         super().__init__(logging.INFO)
@@ -31,7 +30,6 @@ class Log(logging.Handler):
         self.lines: list[Line] = []
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Keep a line."""
         if record.exc_info:
             self._loop.errors.append(self.format(record))
         machine = HERE.get()
@@ -39,6 +37,6 @@ class Log(logging.Handler):
         self.lines.append(Line(self._loop.time(), name, record.levelno, record.getMessage()))
 
     def of(self, machine: object, since: float = 0) -> str:
-        """All that one machine has logged."""
+        """Return all that one machine has logged since a given time."""
         name = str(machine)
         return "\n".join(x.text for x in self.lines if x.machine == name and x.at >= since)

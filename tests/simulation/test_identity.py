@@ -8,18 +8,11 @@ import shutil
 import pytest
 
 from impl.connection import Connection, encode
-from impl.health.readiness import why_not_ready
-from tests.world.judges import agree
-from tests.world.operators import Operator
-from tests.world.servers import Node
-from tests.world.test_lost_data import all_have, members_at, start, until, wipe
+from impl.testing import Operator, ServerNode, agree
+from tests.simulation.test_lost_data import all_have, members_at, start, until, wipe
 
 
-def is_ready(node: Node) -> bool:
-    return not why_not_ready(node.server.status(), 1, serial=False)
-
-
-def leaders(nodes) -> list[Node]:
+def leaders(nodes) -> list[ServerNode]:
     return [node for node in nodes if node.task and node.server.node.leads]
 
 
@@ -32,7 +25,9 @@ async def change(operator: Operator, *words: str) -> None:
     assert b'"done": true' in await leaders(operator.nodes)[0].ask("RAFT", "MEMBER", *words)
 
 
-async def add(operator: Operator, member: int, *, replacing: Node | None = None) -> Node:
+async def add(
+    operator: Operator, member: int, *, replacing: ServerNode | None = None
+) -> ServerNode:
     node = operator.prepare(member)
     node.start()
     how = ("REPLACE", str(replacing.member)) if replacing else ("ADD",)
@@ -41,7 +36,7 @@ async def add(operator: Operator, member: int, *, replacing: Node | None = None)
 
 
 def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(live) -> None:
-    async def scenario(operator: Operator, first: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
         for member in (2, 3):
             await add(operator, member)
         assert await first.ask("SET", "k", "A", "NX") == b"OK"
@@ -58,7 +53,7 @@ def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(live)
 
 @pytest.mark.parametrize("has_snapshot", [False, True])
 def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has_snapshot) -> None:
-    async def scenario(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         *removed, kept = nodes
         for old, member in zip(removed, (4, 5), strict=True):
             await add(operator, member, replacing=old)
@@ -73,7 +68,7 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has
             assert isinstance(await kept.ask("INCR", "k"), int)
             await asyncio.sleep(0.2)
         assert not leaders(removed)
-        assert not any(map(is_ready, removed))
+        assert not any(node.is_ready for node in removed)
         assert kept.server.status().term == term
         await all_have(operator, b"25")
 
@@ -83,7 +78,7 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has
 @pytest.mark.parametrize("size", [2, 3, 5])
 @pytest.mark.parametrize("seed", [1, 2])
 def test_disks_can_be_replaced_in_turn_by_trusting_readyz(live, size, seed) -> None:
-    async def scenario(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:
             node.disk.takes_s = 0.002, 0.03
@@ -92,7 +87,7 @@ def test_disks_can_be_replaced_in_turn_by_trusting_readyz(live, size, seed) -> N
             node.wipe()
             node.start()
             await asyncio.sleep(0.001)
-            while not is_ready(node):
+            while not node.is_ready:
                 assert all(len(members_at(other)) == size for other in leaders(nodes))
                 await asyncio.sleep(0.004)
         await all_have(operator, b"v")
@@ -101,7 +96,7 @@ def test_disks_can_be_replaced_in_turn_by_trusting_readyz(live, size, seed) -> N
 
 
 def test_a_pair_recovers_if_the_emptied_follower_is_back_before_it_is_missed(live) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, follower = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         wipe(follower)
@@ -112,7 +107,9 @@ def test_a_pair_recovers_if_the_emptied_follower_is_back_before_it_is_missed(liv
 
 
 def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(live) -> None:
-    async def scenario(operator: Operator, first: Node, second: Node, third: Node) -> None:
+    async def scenario(
+        operator: Operator, first: ServerNode, second: ServerNode, third: ServerNode
+    ) -> None:
         await change(operator, "REMOVE", "3")
         operator.nodes.remove(third)
         await asyncio.sleep(1)
@@ -125,7 +122,7 @@ def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(live) -> None:
 
 
 def test_a_successor_with_a_full_disk_delays_no_other(live) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *others = operator.by_role()
         low, high = sorted(others, key=lambda node: node.member)[-2:]
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -135,8 +132,8 @@ def test_a_successor_with_a_full_disk_delays_no_other(live) -> None:
         low.disk.is_full = True
         high.start()
         await asyncio.sleep(0.01)
-        await until(lambda: is_ready(high))
-        assert not is_ready(low)
+        await until(lambda: high.is_ready)
+        assert not low.is_ready
         low.disk.is_full = False
         await all_have(operator, b"v")
 
@@ -144,7 +141,7 @@ def test_a_successor_with_a_full_disk_delays_no_other(live) -> None:
 
 
 def test_a_new_member_that_dies_while_catching_up_is_given_up(live) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, new = operator.by_role()[0], operator.prepare(4)
         new.start()
         await until(lambda: leader.server.member.admission.server_at(4))
@@ -162,7 +159,7 @@ def test_a_new_member_that_dies_while_catching_up_is_given_up(live) -> None:
 
 
 def test_a_learner_is_not_ready_and_catches_up_after_losing_its_disk(live) -> None:
-    async def scenario(operator: Operator, first: Node, *_: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode, *_: ServerNode) -> None:
         assert await first.ask("SET", "k", "v") == b"OK"
         learner = operator.prepare(4)
         learner.start()
@@ -172,16 +169,16 @@ def test_a_learner_is_not_ready_and_catches_up_after_losing_its_disk(live) -> No
         learner.start()
         await asyncio.sleep(0.1)
         await agree(operator.loop, operator.nodes)
-        assert not is_ready(learner)
+        assert not learner.is_ready
         await change(operator, "PROMOTE", "4")
         await all_have(operator, b"v")
-        assert is_ready(learner)
+        assert learner.is_ready
 
     live(scenario)
 
 
 def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
-    async def scenario(operator: Operator, first: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "v") == b"OK"
         new = [operator.prepare(member, joins=False) for member in (2, 3)]
         new[0].flags["members"] = new[1].flags["members"]
@@ -199,7 +196,7 @@ def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
 
 
 def test_first_members_with_different_lists_do_not_bootstrap(live) -> None:
-    async def scenario(operator: Operator, first: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
         wipe(first)
         nodes = [first, *(operator.prepare(member, joins=False) for member in (2, 3))]
         start(*nodes)
@@ -211,21 +208,21 @@ def test_first_members_with_different_lists_do_not_bootstrap(live) -> None:
 
 
 def test_a_majority_bootstraps_and_a_late_member_joins(live) -> None:
-    async def scenario(operator: Operator, late: Node, *others: Node) -> None:
+    async def scenario(operator: Operator, late: ServerNode, *others: ServerNode) -> None:
         wipe(late, *others)
         start(*others)
         await agree(operator.loop, others)
         assert await others[0].ask("SET", "k", "v") == b"OK"
         late.start()
         await all_have(operator, b"v")
-        await until(lambda: is_ready(late))
+        await until(lambda: late.is_ready)
 
     live(scenario)
 
 
 @pytest.mark.parametrize("bootstrap", ["true", "false"])
 def test_an_empty_majority_creates_a_separate_cluster_only_if_it_may(live, bootstrap) -> None:
-    async def scenario(operator: Operator, first: Node, *others: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode, *others: ServerNode) -> None:
         assert await first.ask("SET", "k", "former") == b"OK"
         await first.stop()
         wipe(*others)
@@ -240,7 +237,7 @@ def test_an_empty_majority_creates_a_separate_cluster_only_if_it_may(live, boots
         first.start()
         await asyncio.sleep(4)
         assert list(first.server.node.server.log.entries) == entries
-        assert not is_ready(first)
+        assert not first.is_ready
         for node in operator.nodes:
             assert ("foreign-cluster" in node.problems()) == (bootstrap == "true")
 
@@ -248,7 +245,7 @@ def test_an_empty_majority_creates_a_separate_cluster_only_if_it_may(live, boots
 
 
 def test_a_node_of_another_cluster_is_refused_and_leaves_no_trace(live) -> None:
-    async def scenario(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         third = nodes[2]
         assert await third.ask("SET", "k", "other") == b"OK"
         await asyncio.sleep(1)
@@ -265,7 +262,7 @@ def test_a_node_of_another_cluster_is_refused_and_leaves_no_trace(live) -> None:
         third.start()
         await asyncio.sleep(4)
         assert all("foreign-cluster" in node.problems() for node in nodes)
-        assert [is_ready(node) for node in nodes] == [True, True, False]
+        assert [node.is_ready for node in nodes] == [True, True, False]
         assert [file.read_bytes() for file in files] == before
         third.kill()
         third.restore(own)
@@ -276,7 +273,7 @@ def test_a_node_of_another_cluster_is_refused_and_leaves_no_trace(live) -> None:
 
 
 def test_a_replaced_directory_does_not_come_back(live) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         await node.stop()
@@ -288,7 +285,7 @@ def test_a_replaced_directory_does_not_come_back(live) -> None:
         node.restore(former)
         node.start()
         await asyncio.sleep(3)
-        assert not is_ready(node)
+        assert not node.is_ready
         assert "with an empty one" in node.problems()["lost-data"].text
         assert str(node) in leader.problems()["lost-data"].text
         await operator.recover(node)
@@ -298,7 +295,7 @@ def test_a_replaced_directory_does_not_come_back(live) -> None:
 
 
 def test_restarts_do_not_hide_a_stale_copy(live) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         copy = second.copy()
         assert await first.ask("SET", "k", "old") == b"OK"
@@ -322,7 +319,7 @@ def test_restarts_do_not_hide_a_stale_copy(live) -> None:
 
 @pytest.mark.parametrize("copy_is_replaced", [False, True])
 def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced) -> None:
-    async def scenario(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
         third.kill()
@@ -353,7 +350,7 @@ def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced)
 
 
 def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
-    async def scenario(operator: Operator, first: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "old") == b"OK"
         copy = first.copy()  # of a time when it was a quorum by itself
         others = [await add(operator, member) for member in (2, 3)]
@@ -378,7 +375,7 @@ def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
 
 
 def test_copies_that_are_started_elsewhere_leave_the_original_alone(live) -> None:
-    async def scenario(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         await asyncio.sleep(1)
         copies = [operator.twin(node) for node in nodes]
         elsewhere = ",".join(f"{n.member}=127.0.0.1:{8100 + n.member}" for n in nodes)
@@ -400,7 +397,7 @@ def test_copies_that_are_started_elsewhere_leave_the_original_alone(live) -> Non
 
 
 def test_a_member_that_listens_on_all_addresses_keeps_the_one_it_was_added_with(live) -> None:
-    async def scenario(operator: Operator, first: Node, *_: Node) -> None:
+    async def scenario(operator: Operator, first: ServerNode, *_: ServerNode) -> None:
         new = operator.prepare(4)
         new.flags |= {"members": first.flags["members"], "listen_peers": "0.0.0.0:8004"}
         new.flags["insecure_peers"] = "true"
@@ -414,7 +411,7 @@ def test_a_member_that_listens_on_all_addresses_keeps_the_one_it_was_added_with(
 
 
 def test_the_identity_file_is_repaired_while_the_node_runs_and_required_at_a_start(live) -> None:
-    async def scenario(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         node.remove("store/identity")
         await asyncio.sleep(1)

@@ -1,11 +1,11 @@
-"""A disk as Linux has it: what a power cut leaves of it, and what a failed synchronisation does.
+"""A model of what a power loss or a failed fsync leaves of real files on Linux.
 
-The strictest one that POSIX allows: a file has the contents of its last synchronisation, and a
-directory has the names of its last one. So a rename, a removal or a new file is lost unless the
-directory was synchronised after it.
+It is the strictest model that POSIX allows: a file has the contents of its last fsync, and a
+directory has the names of its last fsync. So a rename, a removal or a new file is lost unless the
+directory was fsynced afterwards.
 
-After a synchronisation that fails, the pages that it should have written are called clean: they are
-read back from memory as they are, and no later one writes them, unless they are written to again.
+After a failed fsync, the pages that it should have written are marked clean. Reads still return
+them from the page cache, but no later fsync writes them unless they are modified again.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterable
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from stat import S_ISDIR
@@ -20,60 +21,59 @@ from typing import Any
 from weakref import finalize
 
 import apsw
-import pytest
 
 PAGE = 4096
 UNWRITTEN = 1
-"""The time of the last change of a file that nobody has written to since its synchronisation."""
-SYSTEMS = "unix"
-"""The file layer of SQLite below this one."""
+"""The modification time that marks a file as unchanged since its last fsync."""
+BASE_VFS = "unix"
+"""The SQLite VFS below this one."""
 
 
 @dataclass(eq=False)
 class Stored:
-    """What the disk has of a file or a directory."""
+    """The durable state of a file or a directory."""
 
     number: int
-    """The system gives it to no other one while this is known, because the file is kept open."""
+    """Its inode number, which is not reused because ``file`` keeps it open."""
     file: int
     names: dict[str, Stored] = field(default_factory=dict)
     pages: dict[int, bytes] = field(default_factory=dict)
     size: int = 0
     changed: set[int] = field(default_factory=set)
-    """The pages that SQLite has written since the last synchronisation."""
+    """The pages that SQLite has written since the last fsync."""
 
     @property
     def is_directory(self) -> bool:
-        """Has it names?"""
         return S_ISDIR(os.fstat(self.file).st_mode)
 
     def all_pages(self) -> range:
-        """The numbers of the pages that it has now."""
+        """Return the numbers of the pages that the file has now."""
         return range(-(-os.fstat(self.file).st_size // PAGE))
 
     def read(self, page: int) -> bytes:
-        """As processes read it."""
+        """Return a page as processes read it."""
         return os.pread(self.file, PAGE, page * PAGE)
 
 
-class Power(apsw.VFS):
-    """Watches what is synchronised below a directory, which is durable itself.
+class FileSystem(apsw.VFS):
+    """Tracks what is durable below a root directory, which is durable itself.
 
-    All of this process' files are on it, those of SQLite too, until it is closed.
+    It intercepts the file operations of the whole process, including SQLite's, until it is closed.
     """
 
-    def __init__(self, root: Path, patch: pytest.MonkeyPatch) -> None:
-        super().__init__("power", SYSTEMS, makedefault=True)
+    def __init__(self, root: Path) -> None:
+        super().__init__("simulated", BASE_VFS, makedefault=True)
         self.root = root
+        self._cleanup = ExitStack()
         self._stored: dict[int, Stored] = {}
         self.steps = 0
-        """How many writes, renames, removals and synchronisations there were."""
+        """How many writes, renames, removals and fsyncs there were."""
         self.fails_at: int | None = None
-        """The number of the step for which there is no room."""
+        """The number of the step that fails for lack of space."""
         self.syncs = 0
-        """How many synchronisations of files there were."""
+        """How many fsyncs of files there were."""
         self.sync_fails_at: int | None = None
-        """The number of the one that fails."""
+        """The number of the fsync that fails."""
         self.on_sync: Callable[[], None] = lambda: None
         """Is called whenever something has become durable."""
         rename, unlink = Path.rename, Path.unlink
@@ -86,36 +86,40 @@ class Power(apsw.VFS):
             self.step()
             unlink(path, missing_ok)
 
-        patch.setattr(os, "fsync", self._fsync)
-        patch.setattr(Path, "rename", watched_rename)
-        patch.setattr(Path, "unlink", watched_unlink)
+        self._patch(os, "fsync", self._fsync)
+        self._patch(Path, "rename", watched_rename)
+        self._patch(Path, "unlink", watched_unlink)
+
+    def _patch(self, owner: object, name: str, replacement: object) -> None:
+        self._cleanup.callback(setattr, owner, name, getattr(owner, name))
+        setattr(owner, name, replacement)
 
     def step(self) -> None:
-        """Something needs room. Raises ``OSError``: there is none."""
+        """Count an operation that needs space, and raise ``OSError`` if there is none."""
         self.steps += 1
         if self.steps == self.fails_at:
             raise OSError(errno.ENOSPC, "No space left on device")
 
     def fails(self, stored: Stored) -> bool:
-        """Does the synchronisation of this file fail?"""
+        """Return whether this fsync of a file fails."""
         self.syncs += 1
         return self.syncs == self.sync_fails_at
 
-    # --- What is synchronised -------------------------------------------------------------------
+    # --- Durability -----------------------------------------------------------------------------
 
     def at(self, path: Path | str) -> Stored:
-        """What is stored of the file that is there now."""
+        """Return the durable state of the file that is at a path now."""
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         number = os.fstat(file).st_ino
         if number in self._stored:
             os.close(file)
         else:
             self._stored[number] = stored = Stored(number, file)
-            finalize(stored, os.close, file)
+            self._cleanup.callback(finalize(stored, os.close, file))
         return self._stored[number]
 
     def _fsync(self, descriptor: int) -> None:
-        """``os.fsync``, by which Python's files and all directories are synchronised."""
+        """Replace ``os.fsync``, which Python's files and all directories use."""
         if not Path(os.readlink(f"/proc/self/fd/{descriptor}")).is_relative_to(self.root):
             return
         self.step()
@@ -129,14 +133,14 @@ class Power(apsw.VFS):
             self.sync(stored, stored.all_pages() if is_written else ())
 
     def note_names(self, directory: Path) -> None:
-        """The names in a directory are durable."""
+        """Make the names in a directory durable."""
         self.at(directory).names = {path.name: self.at(path) for path in directory.iterdir()}
         for stored in list(self._stored.values()):
             if not os.fstat(stored.file).st_nlink:
-                del self._stored[stored.number]  # the disk may have it still, under a former name
+                del self._stored[stored.number]  # it may still be durable under a former name
 
     def sync(self, stored: Stored, changed: Iterable[int]) -> None:
-        """A file is synchronised, some pages of which have changed."""
+        """Make the changed pages of a file durable, or raise ``OSError``."""
         if self.fails(stored):
             raise OSError(errno.EIO, "Input/output error")
         stored.size = os.fstat(stored.file).st_size
@@ -147,14 +151,14 @@ class Power(apsw.VFS):
     def xOpen(self, name: Any, flags: list[int]) -> apsw.VFSFile:
         return _File(self, name, flags)
 
-    # --- When the power fails -------------------------------------------------------------------
+    # --- Power loss ------------------------------------------------------------------------
 
     def cut(
         self, target: Path, source: Path | None = None, *, are_names_durable: bool = False
     ) -> None:
-        """Make in ``target`` what a power cut would leave now of the whole, or of a directory.
+        """Create in ``target`` what a power loss would leave now of ``source``, or of the root.
 
-        Many systems write names by themselves, and long before the contents.
+        With ``are_names_durable`` all names survive: many systems write them long before the data.
         """
         source = source or self.root
         if are_names_durable:
@@ -176,7 +180,7 @@ class Power(apsw.VFS):
                 file.truncate(stored.size)
 
     def settle(self, path: Path) -> None:
-        """All that is there now is durable."""
+        """Make everything at and below a path durable."""
         stored = self.at(path)
         if stored.is_directory:
             self.note_names(path)
@@ -188,25 +192,26 @@ class Power(apsw.VFS):
             os.utime(path, ns=(UNWRITTEN, UNWRITTEN))
 
     def close(self) -> None:
-        """Be the disk no longer."""
+        """Undo the patches, and close the files that were kept open."""
+        self._cleanup.close()
         self.unregister()
 
 
 class _File(apsw.VFSFile):
-    """A file of SQLite's."""
+    """A file that SQLite has opened."""
 
-    def __init__(self, power: Power, name: Any, flags: list[int]) -> None:
-        self._power = power
+    def __init__(self, files: FileSystem, name: Any, flags: list[int]) -> None:
+        self._files = files
         filename = name.filename() if isinstance(name, apsw.URIFilename) else name
-        super().__init__(SYSTEMS, name, flags)
-        self._stored = power.at(filename) if filename else None
+        super().__init__(BASE_VFS, name, flags)
+        self._stored = files.at(filename) if filename else None
         is_new_log = flags[0] & apsw.SQLITE_OPEN_WAL and flags[0] & apsw.SQLITE_OPEN_CREATE
         self._directory = Path(filename).parent if is_new_log else None
-        """Is to be synchronised with the file."""
+        """A directory that SQLite fsyncs together with the file."""
 
-    def xWrite(self, data: bytes, offset: int) -> None:
+    def xWrite(self, data: Any, offset: int) -> None:
         try:
-            self._power.step()
+            self._files.step()
         except OSError as error:
             raise apsw.FullError("no room") from error
         super().xWrite(data, offset)
@@ -218,9 +223,9 @@ class _File(apsw.VFSFile):
             return
         changed, self._stored.changed = self._stored.changed, set()
         try:
-            self._power.sync(self._stored, changed)
+            self._files.sync(self._stored, changed)
         except OSError as error:
             raise apsw.IOError(str(error)) from error
         if self._directory:
-            self._power.note_names(self._directory)
+            self._files.note_names(self._directory)
             self._directory = None

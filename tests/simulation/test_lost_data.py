@@ -9,25 +9,23 @@ import shutil
 
 import pytest
 
+from impl.testing import Operator, ServerNode, agree
 from spec.identity import numbers_in
-from tests.world.judges import agree
-from tests.world.operators import Operator
-from tests.world.servers import Node
 
 
-def wipe(*nodes: Node) -> None:
+def wipe(*nodes: ServerNode) -> None:
     """Their machines are new."""
     for node in nodes:
         node.kill()
         node.wipe()
 
 
-def start(*nodes: Node) -> None:
+def start(*nodes: ServerNode) -> None:
     for node in nodes:
         node.start()
 
 
-def told(node: Node) -> str:
+def lost_data(node: ServerNode) -> str:
     return node.problems()["lost-data"].text
 
 
@@ -37,7 +35,7 @@ async def until(holds) -> None:
             await asyncio.sleep(0.002)
 
 
-def members_at(node: Node) -> tuple[int, ...]:
+def members_at(node: ServerNode) -> tuple[int, ...]:
     return numbers_in(node.server.node.server.configuration)
 
 
@@ -52,23 +50,23 @@ async def all_have(operator: Operator, value: bytes) -> None:
 
 @pytest.mark.parametrize("size", [2, 3])
 def test_a_member_that_lost_its_disk_comes_back_by_itself(live, size: int) -> None:
-    async def story(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:  # one of them leads
             wipe(node)
             await asyncio.sleep(1)
             node.start()
             await until(lambda n=node: n.task and "lost-data" in n.problems())
-            assert "has no data, but" in told(node)
+            assert "has no data, but" in lost_data(node)
             await all_have(operator, b"v")
 
-    live(story, size)
+    live(scenario, size)
 
 
 def test_an_emptied_member_does_not_vote_away_what_was_acknowledged(live) -> None:
     """It happens right after the first start, before the log has anybody's address."""
 
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         assert await first.ask("SET", "k", "old") == b"OK"
         third.kill()
@@ -82,13 +80,13 @@ def test_an_emptied_member_does_not_vote_away_what_was_acknowledged(live) -> Non
         first.start()
         await all_have(operator, b"new")
 
-    live(story)
+    live(scenario)
 
 
 def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_configuration(
     live,
 ) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, emptied = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         wipe(emptied)
@@ -102,11 +100,11 @@ def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_conf
         start(*operator.nodes)
         await all_have(operator, b"v")
 
-    live(story)
+    live(scenario)
 
 
 def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, emptied, *_ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         await away.stop()
@@ -117,11 +115,11 @@ def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None
         away.start()
         await all_have(operator, b"v")
 
-    live(story, 5)
+    live(scenario, 5)
 
 
 def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, _, emptied = operator.by_role()
         wipe(emptied)
         emptied.start()
@@ -133,12 +131,12 @@ def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
         await asyncio.sleep(5)
         assert len(members_at(leader)) == 2
 
-    live(story)
+    live(scenario)
 
 
 @pytest.mark.parametrize("runs", [True, False], ids=["copied while it runs", "while it is stopped"])
 def test_an_older_copy_does_not_vote_away_what_was_acknowledged(live, runs: bool) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
         if runs:
@@ -159,18 +157,18 @@ def test_an_older_copy_does_not_vote_away_what_was_acknowledged(live, runs: bool
             second.start()
             await asyncio.sleep(2)
             assert not any(node.server.node.leads for node in (second, third))
-            assert "it is an older copy" in told(second)
-            assert told(third).startswith(f"{second} has lost")
+            assert "it is an older copy" in lost_data(second)
+            assert lost_data(third).startswith(f"{second} has lost")
             second.kill()
         wipe(second)
         start(first, second)
         await all_have(operator, b"new")
 
-    live(story)
+    live(scenario)
 
 
 def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
         third.kill()
@@ -184,17 +182,17 @@ def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) ->
         await agree(operator.loop, [second, third])
         first.start()
         await asyncio.sleep(3)
-        assert "leads without acknowledged writes" in told(first)
+        assert "leads without acknowledged writes" in lost_data(first)
         assert "leads without writes that were acknowledged" in await first.ask("GET", "k")
         assert b"new" in first.server.node.server.log.entries[-1].payload.data
 
-    live(story)
+    live(scenario)
 
 
 def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
     """Copies of different moments are one when nobody remembers the later ones."""
 
-    async def story(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         copies = []
         for node in nodes:
             assert await node.ask("SET", "k", "v") == b"OK"
@@ -207,11 +205,11 @@ def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
         start(*nodes)
         await all_have(operator, b"v")
 
-    live(story)
+    live(scenario)
 
 
 def test_a_damaged_file_of_marks_costs_nothing(live) -> None:
-    async def story(operator: Operator, node: Node, *_: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode, *_: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         await node.stop()
         file = node.data / "store" / "marks"
@@ -220,11 +218,11 @@ def test_a_damaged_file_of_marks_costs_nothing(live) -> None:
         await all_have(operator, b"v")
         assert "marks is damaged" in operator.loop.log.of(node)
 
-    live(story)
+    live(scenario)
 
 
 def test_a_removed_member_begins_anew_under_its_number(live) -> None:
-    async def story(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         leader, _, other = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
@@ -236,11 +234,11 @@ def test_a_removed_member_begins_anew_under_its_number(live) -> None:
         assert b'"done": true' in await leader.ask(*add)
         await all_have(operator, b"v")
 
-    live(story)
+    live(scenario)
 
 
 def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, second, third = operator.by_role()
         await asyncio.sleep(1)
         for other in (second, third):
@@ -252,27 +250,27 @@ def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
         assert b'"done": true' in await leader.ask(*add)
         assert set(members_at(leader)) == {leader.member, third.member}
 
-    live(story)
+    live(scenario)
 
 
 def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
-    async def story(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         away = node.data.rename(node.place / "away")
         await asyncio.sleep(0.5)
         assert await node.ask("SET", "other", "v") != b"OK"
-        assert "was removed or changed" in told(node)
+        assert "was removed or changed" in lost_data(node)
         assert b'"keys":1' in await node.ask("RAFT", "SNAPSHOT", "TAKE"), "its data can be rescued"
         node.server.exports.close()
         away.rename(node.data)
         await all_have(operator, b"v")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 @pytest.mark.parametrize("how", ["copied over", "watermark", "journal.db", "journal.db-wal"])
 def test_a_journal_that_somebody_changes_is_written_no_more(live, how: str) -> None:
-    async def story(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         await asyncio.sleep(1)
         older = node.copy().rename(node.place.with_suffix(".older"))
         assert await node.ask("SET", "k", "v") == b"OK"
@@ -283,15 +281,15 @@ def test_a_journal_that_somebody_changes_is_written_no_more(live, how: str) -> N
             node.empty(f"store/{how}")
         await asyncio.sleep(0.5)
         assert await node.ask("SET", "other", "v") != b"OK"
-        assert "was removed or changed" in told(node)
+        assert "was removed or changed" in lost_data(node)
         shutil.copytree(right, node.place, dirs_exist_ok=True)
         await all_have(operator, b"v")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -> None:
-    async def story(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "old") == b"OK"
         for path in node.data.rglob("*"):
             path.chmod(0o750)
@@ -302,7 +300,7 @@ def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -
         node.start()
         await all_have(operator, b"v")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 def given_up(path, flags, *more, real=os.open, **named):
@@ -314,7 +312,7 @@ def given_up(path, flags, *more, real=os.open, **named):
 
 @pytest.mark.parametrize(("name", "call"), [("access", lambda *_: False), ("open", given_up)])
 def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch, name, call):
-    async def story(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         with monkeypatch.context() as patch:
             patch.setattr(os, name, call)  # no mode keeps root out
             await asyncio.sleep(0.5)
@@ -322,25 +320,25 @@ def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeyp
             assert await node.ask("SET", "k", "v") == b"OK"
         await all_have(operator, b"v")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> None:
-    async def story(operator: Operator, node: Node) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         node.disk.is_full = True
         (node.data / "store" / "journal.db").chmod(0o750)
         await asyncio.sleep(1)
-        assert "was touched, and cannot be opened again (" in told(node)
+        assert "was touched, and cannot be opened again (" in lost_data(node)
         node.disk.is_full = False
         await all_have(operator, b"v")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 @pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])
 def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
-    async def story(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
         for node in nodes:
@@ -360,11 +358,11 @@ def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
             node.start()
         await all_have(operator, b"v")
 
-    live(story)
+    live(scenario)
 
 
 def test_a_twin_disturbs_nobody_and_both_are_named(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, _ = operator.by_role()
         await asyncio.sleep(1)
         term, twin = leader.server.node.server.current_term, operator.twin(leader)
@@ -374,8 +372,8 @@ def test_a_twin_disturbs_nobody_and_both_are_named(live) -> None:
         assert leader.server.node.leads
         assert leader.server.node.server.current_term == term
         both = f"they are {leader}: 127.0.0.1:{8000 + leader.member} and"
-        assert f"{both} 127.0.0.1:8004" in other.problems()["twin"].text
+        assert f"{both} 127.0.0.1:8501" in other.problems()["twin"].text
         assert f"{both} this one" in twin.problems()["twin"].text
         assert not twin.problems()["twin"].is_ready
 
-    live(story)
+    live(scenario)

@@ -1,4 +1,4 @@
-"""Connections in memory: what one end writes arrives at the other one, in order, after a while."""
+"""In-memory connections: what one end writes arrives at the other, in order, after a delay."""
 
 from __future__ import annotations
 
@@ -8,59 +8,66 @@ from collections.abc import Callable
 from contextvars import copy_context
 from random import Random
 from types import SimpleNamespace
+from typing import Any
 
-from tests.world.logs import Log
-from tests.world.loop import HERE, Call, Loop, Machine
+from impl.testing.logs import Log
+from impl.testing.loop import HERE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
-GIVES_UP_S = 10.0
-"""After so long without a sign of the other end, the system ends a connection."""
+TCP_TIMEOUT_S = 10.0
+"""The kernel closes a connection that has made no progress for this long."""
 WINDOW = 1 << 16
-"""Bytes that are on their way, or not read yet, before a sender is told to wait."""
+"""How many bytes may be in flight or unread before they count as the sender's write buffer."""
 
+Factory = Callable[[], asyncio.Protocol]
 Way = tuple[str, str]
-"""From one machine to another, by their names."""
+"""A direction between two machines, by their names."""
 
 
 class NetworkLoop(Loop):
-    """A loop with a network."""
+    """An event loop with a network."""
 
-    def __init__(self, *args: object) -> None:
-        super().__init__(*args)
+    def __init__(self, random: Random) -> None:
+        super().__init__(random)
         self.cut: set[Way] = set()
+        """The directions that are partitioned."""
         self.slow_s: dict[Way, float] = {}
+        """Additional latency, by direction."""
         self.connections: list[End] = []
-        self._listeners: dict[tuple[str, int], tuple[Machine, Callable[[], asyncio.Protocol]]] = {}
+        self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
         self._ports = 40_000
         self.log = Log(self)
 
     def close(self) -> None:
-        """The world ends, and with it all connections."""
-        for end in list(self.connections):
-            end.abort()
         super().close()
+        self.connections.clear()
+        self._listeners.clear()
 
-    async def create_server(self, factory, host=None, port=None, **_) -> SimpleNamespace:
-        """Accept connections."""
+    async def create_server(  # type: ignore[override]
+        self, factory: Factory, host: str, port: int, **_: object
+    ) -> SimpleNamespace:
         place, machine = (host, port), HERE.get()
+        assert machine is not None, "only a simulated machine can listen"
         found = self._listeners.get(place)
         if found is not None and not found[0].is_dead:
             raise OSError(98, "Address already in use")
         self._listeners[place] = machine, factory
 
         async def closed() -> None:
-            """At once."""
+            """Return at once."""
 
         return SimpleNamespace(
             close=lambda: self._listeners.pop(place, None), wait_closed=closed, sockets=()
         )
 
-    async def create_connection(self, factory, host=None, port=None, **_):
-        """Connect, if somebody listens; while the way is cut, that takes for ever."""
+    async def create_connection(  # type: ignore[override]
+        self, factory: Factory, host: str, port: int, **_: object
+    ) -> tuple[End, asyncio.Protocol]:
+        """Connect to a listener. While the link is partitioned, keep trying."""
         here = HERE.get()
         while True:
             listener = self._listeners.get((host, port)) or self._listeners.get(("0.0.0.0", port))
-            way = name_of(here), name_of(listener and listener[0])
+            way = name_of(here), name_of(listener[0] if listener else None)
             await asyncio.sleep(LATENCY_S[1] + self.slow_s.get(way, 0))
             if not {way, way[::-1]} & self.cut:
                 break
@@ -84,7 +91,7 @@ class NetworkLoop(Loop):
 
 
 def name_of(machine: Machine | None) -> str:
-    """Of a client, "clients"."""
+    """Return the name of a machine, or "clients" for none."""
     return machine.name if machine else "clients"
 
 
@@ -99,110 +106,105 @@ class End(asyncio.Transport):
         self._loop = loop
         self.machine = machine
         self._random = Random(loop.random.random())
-        """Its own: servers may use their connections in any order."""
+        """A generator of its own, since servers may use their connections in any order."""
         self._context = copy_context()
         self._context.run(HERE.set, machine)
-        self._coming: deque[tuple[float, float, bytes | None]] = deque()
-        """What is on its way here, each with the times when it was sent and when it is here."""
+        self._incoming: deque[tuple[float, float, bytes | None]] = deque()
+        """The data in flight to this end, with the times when it was sent and when it arrives."""
         self._timer: Call | None = None
-        self._on_its_way = 0
-        """Bytes that the other end has not read yet."""
+        self._unread = 0
+        """How many bytes the other end has not read yet."""
         self.hangs = False
-        """Has something on the way forgotten this connection?"""
-        self._is_held_up = self._is_paused = self._is_closing = self._has_ended = False
+        """Whether a middlebox has silently dropped this connection."""
+        self._is_writer_paused = self._is_paused = self._is_closing = self._has_ended = False
 
-    # --- What a protocol asks for ---------------------------------------------------------------
+    # --- The transport interface ---------------------------------------------------------------
 
-    def write(self, data: bytes) -> None:
-        """Send."""
+    def write(self, data: Any) -> None:
         if data and not self._is_closing:
-            self._on_its_way += len(data)
-            self.other._expect(bytes(data))
-            if self._on_its_way > 2 * WINDOW and not self._is_held_up:
-                self._is_held_up = True
+            self._unread += len(data)
+            self.other._enqueue(bytes(data))
+            if self._unread > 2 * WINDOW and not self._is_writer_paused:
+                self._is_writer_paused = True
                 self.protocol.pause_writing()
 
     def get_write_buffer_size(self) -> int:
-        """What does not fit into the window."""
-        return max(0, self._on_its_way - WINDOW)
+        return max(0, self._unread - WINDOW)
 
     def is_closing(self) -> bool:
-        """Will no more be sent?"""
         return self._is_closing
 
     def close(self) -> None:
-        """Send what was written, and end."""
+        """Close the connection after what was written."""
         if not self._is_closing:
             self._is_closing = True
-            self.other._expect(None)
+            self.other._enqueue(None)
             self._loop.call_soon(self._end, context=self._context)
 
     def abort(self) -> None:
-        """End; what is on its way arrives."""
+        """Close the connection. Data in flight still arrives."""
         self.close()
 
     def pause_reading(self) -> None:
-        """Take no more."""
         self._is_paused = True
 
     def resume_reading(self) -> None:
-        """Take what has come, and more."""
         self._is_paused = False
-        self._look()
+        self._schedule()
 
-    # --- What happens ---------------------------------------------------------------------------
+    # --- Delivery -------------------------------------------------------------------------------
 
-    def _expect(self, data: bytes | None) -> None:
-        """Something was sent to this end."""
-        loop, coming = self._loop, self._coming
+    def _enqueue(self, data: bytes | None) -> None:
+        """Queue data that was sent to this end; ``None`` is the end of the stream."""
+        loop, incoming = self._loop, self._incoming
         due = loop.now + LATENCY_S[0] + self._random.random() * (LATENCY_S[1] - LATENCY_S[0])
         if loop.slow_s:
             due += loop.slow_s.get(self._way, 0)
-        coming.append((loop.now, due, data))
+        incoming.append((loop.now, due, data))
         if self._timer is None:
-            self._look()
+            self._schedule()
 
     @property
     def _way(self) -> Way:
         return name_of(self.other.machine), name_of(self.machine)
 
-    def _look(self, at: float = 0) -> None:
-        """Take what comes next when it is there."""
+    def _schedule(self, at: float = 0) -> None:
+        """Set the timer for the next arrival."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if self._coming and not self._is_paused and not self._has_ended:
-            at = max(at, self._coming[0][1])
+        if self._incoming and not self._is_paused and not self._has_ended:
+            at = max(at, self._incoming[0][1])
             self._timer = self._loop.arrive_at(at, self._arrive, self._context)
 
     def _arrive(self) -> None:
-        """Take it; while the way is cut, the system sends it again and again."""
+        """Deliver the next data. During a partition, retransmit it until the kernel gives up."""
         loop, self._timer = self._loop, None
         if self._is_paused or self._has_ended:
             return
         if self.hangs or self.other.hangs or (loop.cut and self._way in loop.cut):
-            if loop.now - self._coming[0][0] > GIVES_UP_S:
+            if loop.now - self._incoming[0][0] > TCP_TIMEOUT_S:
                 self.break_off()
             else:
-                self._look(loop.now + 0.2)
+                self._schedule(loop.now + 0.2)
             return
-        _, _, data = self._coming.popleft()
+        _, _, data = self._incoming.popleft()
         if data is None:
             self._end()
             return
         self.other._was_read(len(data))
         self.protocol.data_received(data)
-        if self._coming:
-            self._look()
+        if self._incoming:
+            self._schedule()
 
     def _was_read(self, size: int) -> None:
-        self._on_its_way -= size
-        if self._is_held_up and not self.get_write_buffer_size() and not self._has_ended:
-            self._is_held_up = False
+        self._unread -= size
+        if self._is_writer_paused and not self.get_write_buffer_size() and not self._has_ended:
+            self._is_writer_paused = False
             self._loop.call_soon(self.protocol.resume_writing, context=self._context)
 
     def _end(self) -> None:
-        """Nothing more comes or goes here."""
+        """Notify the protocol that the connection has ended."""
         if not self._has_ended:
             self.close()
             self._has_ended = True
@@ -210,16 +212,16 @@ class End(asyncio.Transport):
             self._loop.call_soon(self.protocol.connection_lost, None, context=self._context)
 
     def break_off(self) -> None:
-        """Lose what is on its way, both ways, but for the beginning of a message."""
+        """Reset the connection, and lose all data in flight except half of one write."""
         now = self._loop.time()
         for end in (self, self.other):
-            cut = [(now, now, data[: len(data) // 2]) for *_, data in end._coming if data][:1]
-            end._coming = deque([*cut, (now, now, None)])
+            cut = [(now, now, data[: len(data) // 2]) for *_, data in end._incoming if data][:1]
+            end._incoming = deque([*cut, (now, now, None)])
             end._is_closing, end.hangs = True, False
-            end._look()
+            end._schedule()
 
     def vanish(self) -> None:
-        """The process at this end is gone, and the system tells the other one."""
+        """Close the connection as the kernel does when the process at this end dies."""
         self._has_ended = True
         self._loop.connections.remove(self)
-        self.other._expect(None)
+        self.other._enqueue(None)

@@ -8,16 +8,17 @@ from contextlib import asynccontextmanager
 from random import Random
 
 from impl.client import Client
-from tests.soak.clients import Follower, History, LibraryClient, PlainClient, use
+from impl.testing.clients import History, LibraryClient, PlainClient, use
+from impl.testing.linearizability import broken_keys
+from tests.soak.clients import Follower
 from tests.soak.lives import Lives
+from tests.soak.locks import Lock
 from tests.soak.pipelines import Pipelines
-from tests.support.linearizable import broken_keys
-from tests.world.locks import Lock
-from tests.world.sessions import Sessions
+from tests.soak.sessions import Sessions
 
 PREFIX = b"r:"
 PAUSE_S, REST_S = 0.15, 1.0
-"""Of clients, and between two pipelines: the time goes to troubles, not to commands."""
+"""Of clients, and between two pipelines: the time goes to faults, not to commands."""
 QUIET_S = 2.0
 """What is still on its way has arrived after that."""
 
@@ -34,7 +35,7 @@ class Clients:
         self._lock = Lock(ports, random)
         self._numbers: list[int] = []
         self.count = 0
-        """Of commands whose results were judged one by one."""
+        """Of commands whose results were checked one by one."""
 
     @asynccontextmanager
     async def working(self) -> AsyncIterator[None]:
@@ -69,7 +70,7 @@ class Clients:
     def _client(self) -> Client:
         return Client([f"127.0.0.1:{port}" for port in self._ports], timeout_s=60)
 
-    async def judge(self) -> None:
+    async def check(self) -> None:
         """Raises ``AssertionError``."""
         once = list(range(1, len(self._numbers) + 1))
         assert sorted(self._numbers) == once, "an increment did not happen once"

@@ -15,7 +15,7 @@ from random import Random
 
 import hiredis
 
-from tests.soak.clients import PATIENCE_S, Unheard, Void, Words, meaning
+from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
 from tests.support.redis_commands import encoded
 
 DATABASES = 3
@@ -108,8 +108,8 @@ class Sessions:
         for number in count():
             if ended.is_set():
                 return
-            with suppress(OSError, EOFError, TimeoutError, Void, Unheard):
-                async with asyncio.timeout(2 * PATIENCE_S):
+            with suppress(OSError, EOFError, TimeoutError, NotExecuted, UnknownOutcome):
+                async with asyncio.timeout(2 * REPLY_S):
                     await self._use(b"session%d:" % number)
             await asyncio.sleep(REST_S)
 
@@ -145,7 +145,7 @@ class Sessions:
                     raise EOFError
                 parser.feed(data)
             if isinstance(reply, hiredis.ReplyError):
-                meaning(reply)
+                result_of(reply)
             before = b"; ".join(b" ".join(words) for words, _ in sent[: place + 1]).decode()
             assert reply == expected, f"{words} gives {reply}, not {expected}, after {before}"
             self.count += 1

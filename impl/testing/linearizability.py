@@ -1,8 +1,8 @@
-"""Is a history of one key linearizable? Wing and Gong's search, with the memory of Lowe's.
+"""Check that a history is linearizable: Wing and Gong's search with Lowe's memoisation.
 
-Kept apart from everything it judges: it knows commands and their results, no server. Thousands of
-operations take it no long time if every value that is written ends with a comma and has no other
-one: then each result tells which writes had happened.
+The checker knows commands and their results, and nothing about the server. It handles thousands
+of operations quickly if every written value ends with a comma and contains no other, because each
+result then shows which writes have happened.
 """
 
 from __future__ import annotations
@@ -10,20 +10,34 @@ from __future__ import annotations
 import warnings
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
-
-from tests.support.simulation import Operation
+from dataclasses import dataclass, replace
 
 Value = bytes | None
 NEVER = float("inf")
-UNHEARD = object()
-"""The result of what certainly happened, although nobody was told."""
-MOST_STATES = 500_000
-"""A few histories have too many orders to try them all: these are not judged, with a warning."""
+UNSEEN = object()
+"""The result of a write that certainly happened although its client got no reply."""
+MAX_STATES = 500_000
+"""A history that needs more search states than this is skipped with a warning."""
+
+
+@dataclass(slots=True, eq=False)
+class Operation:
+    """One command of a client, and its reply if one came."""
+
+    words: tuple[bytes, ...]
+    invoked: int
+    """Its position in the order of all invocations and replies."""
+    result: object = None
+    returned: float = NEVER
+    """The position of its reply; ``NEVER`` while the outcome is unknown."""
+    is_void: bool = False
+    """Whether it certainly did not happen."""
+    note: str = ""
+    """When and where it was sent, for the reader of a failure."""
 
 
 def expected(value: Value, words: Sequence[bytes]) -> tuple[Value, object]:
-    """What one command does to the value of its key, and its result."""
+    """Return the new value of the key and the result of one command."""
     match words:
         case [b"GET", _]:
             return value, value
@@ -46,11 +60,11 @@ def expected(value: Value, words: Sequence[bytes]) -> tuple[Value, object]:
 
 
 def is_linearizable(operations: Sequence[Operation]) -> bool:
-    """Is there one order, in keeping with real time, that explains every result?
+    """Return whether some order that respects real time explains every result for one key.
 
-    An operation without an answer may have happened at any time after it began, or never.
+    An operation without a reply may have happened at any time after its invocation, or never.
     """
-    known = sharpened([o for o in operations if not (o.is_void or is_unheard_read(o))])
+    known = simplified([o for o in operations if not (o.is_void or is_unanswered_read(o))])
     known.sort(key=lambda o: o.invoked)
     answered = [o for o in known if o.returned != NEVER]
     unanswered = [o for o in known if o.returned == NEVER]
@@ -60,34 +74,36 @@ def is_linearizable(operations: Sequence[Operation]) -> bool:
         state = stack.pop()
         if state in seen:
             continue
-        if len(seen) == MOST_STATES:
-            warnings.warn(f"not judged: {len(known)} operations with too many orders", stacklevel=2)
+        if len(seen) == MAX_STATES:
+            warnings.warn(
+                f"not checked: {len(known)} operations with too many orders", stacklevel=2
+            )
             return True
         seen.add(state)
         done, used, value = state
         if done == (1 << len(answered)) - 1:
             return True
-        ready, horizon = next_ones(answered, done)
-        # What is right now and changes nothing: if there is any order, there is one with it now.
-        right = [i for i in ready if is_idle(answered[i], value)]
+        ready, horizon = candidates(answered, done)
+        # If any order exists, one exists in which a matching no-op comes next.
+        right = [i for i in ready if is_no_op(answered[i], value)]
         if right:
             stack.append((done | 1 << right[0], used, value))
             continue
-        # The last one that is pushed is tried first: the one that was answered first, and what has
-        # no answer only where nothing else explains what was seen.
+        # The last one pushed is tried first: the earliest reply, and operations without a reply
+        # only where nothing else explains the results.
         for i in first_of_each(unanswered, used, horizon):
             after, _ = expected(value, unanswered[i].words)
             if after != value:
                 stack.append((done, used | 1 << i, after))
         for i in sorted(ready, key=lambda i: answered[i].returned, reverse=True):
             after, result = expected(value, answered[i].words)
-            if answered[i].result in (result, UNHEARD):
+            if answered[i].result in (result, UNSEEN):
                 stack.append((done | 1 << i, used, after))
     return False
 
 
-def next_ones(answered: Sequence[Operation], done: int) -> tuple[list[int], float]:
-    """Those that may happen next: they began before any that is left was answered, and when."""
+def candidates(answered: Sequence[Operation], done: int) -> tuple[list[int], float]:
+    """Return the operations invoked before the earliest remaining reply, and its time."""
     i = (~done & (done + 1)).bit_length() - 1  # the first that is left
     left, horizon = [], NEVER
     while i < len(answered) and answered[i].invoked < horizon:
@@ -99,42 +115,42 @@ def next_ones(answered: Sequence[Operation], done: int) -> tuple[list[int], floa
 
 
 def first_of_each(unanswered: Sequence[Operation], used: int, horizon: float) -> Iterator[int]:
-    """Of those that are alike only the first: the others can wait longer."""
-    alike = set()
+    """Yield the first of each group of equal operations, since the others can wait longer."""
+    equal = set()
     for i, operation in enumerate(unanswered):
-        if operation.invoked < horizon and not used >> i & 1 and operation.words not in alike:
-            alike.add(operation.words)
+        if operation.invoked < horizon and not used >> i & 1 and operation.words not in equal:
+            equal.add(operation.words)
             yield i
 
 
-def is_unheard_read(operation: Operation) -> bool:
-    """Did it change nothing, and tell nobody?"""
+def is_unanswered_read(operation: Operation) -> bool:
+    """Return whether an operation is a read without a reply, which constrains nothing."""
     return operation.words[0] == b"GET" and operation.returned == NEVER
 
 
-def is_idle(operation: Operation, value: Value) -> bool:
-    """Would it be right if it happened now, and does its result say that it changed nothing?"""
+def is_no_op(operation: Operation, value: Value) -> bool:
+    """Return whether an operation would have its result now, and that result shows no change."""
     name, result = operation.words[0], operation.result
     is_refused = result is None or (name == b"DELEX" and result == 0)
     return (name == b"GET" or is_refused) and expected(value, operation.words)[1] == result
 
 
 def broken_keys(operations: Sequence[Operation]) -> list[bytes]:
-    """The keys whose histories are not linearizable; keys are independent of each other."""
+    """Return the keys whose histories are not linearizable. Keys are independent."""
     keys = sorted({operation.words[1] for operation in operations})
     return [
         key for key in keys if not is_linearizable([o for o in operations if o.words[1] == key])
     ]
 
 
-# --- What values tell: without it, orders of unanswered writes would be tried one by one ---------
+# --- Inference from values, which avoids trying every order of writes without a reply ------------
 
 
-def sharpened(operations: Sequence[Operation]) -> list[Operation]:
-    """The same history with less to try, if all values are as the module says.
+def simplified(operations: Sequence[Operation]) -> list[Operation]:
+    """Return an equivalent history with fewer orders to try, if all values end with their comma.
 
-    A write without an answer whose value was seen has happened, before the answer that shows it.
-    Of a value that nobody has seen, only the length matters: so these writes are alike.
+    A write without a reply whose value was read has happened, before the reply that shows it. Of a
+    value that nobody has read only the length matters, so such writes become equal.
     """
     values = Counter(value for o in operations if (value := written(o)) is not None)
     if any(value.find(b",") != len(value) - 1 for value in values):
@@ -148,27 +164,27 @@ def sharpened(operations: Sequence[Operation]) -> list[Operation]:
         if b"IFEQ" in operation.words:
             asked_for.update(parts(operation.words[-1]))
 
-    def sharper(operation: Operation) -> Operation:
+    def simplify(operation: Operation) -> Operation:
         value = written(operation)
         if value is None:
             return operation
         if value in shown:
             is_sure = operation.returned == NEVER and values[value] == 1
-            happened = replace(operation, returned=shown[value], result=UNHEARD)
+            happened = replace(operation, returned=shown[value], result=UNSEEN)
             return happened if is_sure else operation
         if value in asked_for:
             return operation
         name, key, _, *rest = operation.words
         return replace(operation, words=(name, key, b"?" * len(value), *rest))
 
-    return [sharper(operation) for operation in operations]
+    return [simplify(operation) for operation in operations]
 
 
 def written(operation: Operation) -> bytes | None:
-    """What a command adds to the value of its key, or sets it to."""
+    """Return the value that a command sets or appends."""
     return operation.words[2] if operation.words[0] in (b"SET", b"APPEND") else None
 
 
 def parts(value: bytes) -> list[bytes]:
-    """The values that were written one behind the other."""
+    """Split a value into the values that were appended to form it."""
     return [part + b"," for part in value.split(b",")[:-1]]

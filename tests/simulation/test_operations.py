@@ -5,18 +5,17 @@ from __future__ import annotations
 import asyncio
 import json
 
-from tests.world.judges import agree
-from tests.world.operators import Operator
-from tests.world.servers import BEGINS_MS, Node
+from impl.testing import Operator, agree
+from impl.testing.nodes import EPOCH_MS, ServerNode
 
 
-def addresses_known_to(node: Node) -> str:
+def addresses_known_to(node: ServerNode) -> str:
     book = json.loads((node.data / "addresses.json").read_bytes())
     return ",".join(f"{member}={place[0]}" for member, place in book.items())
 
 
 def test_all_nodes_can_move_to_other_addresses(live) -> None:
-    async def story(operator: Operator, *nodes: Node) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "a", "1") == b"OK"
         await asyncio.sleep(1)
         for node in nodes:
@@ -31,11 +30,11 @@ def test_all_nodes_can_move_to_other_addresses(live) -> None:
             assert await node.ask("GET", "a") == b"1"
             assert addresses_known_to(node) == moved
 
-    live(story)
+    live(scenario)
 
 
 def test_addresses_that_the_disk_has_not_taken_are_written_later(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         _, bad, moving = operator.by_role()
         await asyncio.sleep(1)
         (bad.data / "addresses.json.new").mkdir()
@@ -48,11 +47,11 @@ def test_addresses_that_the_disk_has_not_taken_are_written_later(live) -> None:
         await asyncio.sleep(1)
         assert addresses_known_to(bad) == moving.flags["members"]
 
-    live(story)
+    live(scenario)
 
 
 def test_a_node_that_was_away_is_caught_up_by_a_snapshot(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, _ = operator.by_role()
         away.kill()
         for number in range(100):
@@ -63,11 +62,13 @@ def test_a_node_that_was_away_is_caught_up_by_a_snapshot(live) -> None:
         assert "received a snapshot" in operator.loop.log.of(away)
         assert await away.ask("MGET", "n0", "n99") == [b"0", b"99"]
 
-    live(story)
+    live(scenario)
 
 
 def test_without_a_quorum_the_error_says_who_is_missing(live) -> None:
-    async def story(operator: Operator, last: Node, second: Node, third: Node) -> None:
+    async def scenario(
+        operator: Operator, last: ServerNode, second: ServerNode, third: ServerNode
+    ) -> None:
         second.kill()
         third.kill()
         said = "TRYAGAIN NOLEADER no quorum: reached 1 of 3 (n2 refused, n3 refused)"
@@ -76,22 +77,22 @@ def test_without_a_quorum_the_error_says_who_is_missing(live) -> None:
         await agree(operator.loop, [last, second])
         assert await last.ask("SET", "a", "1") == b"OK"
 
-    live(story)
+    live(scenario)
 
 
 def test_a_member_at_a_wrong_address_is_not_added(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *_ = operator.by_role()
         said = await leader.ask("RAFT", "MEMBER", "ADD", "4=127.0.0.1:1")
         assert said.startswith("REFUSED n4 refused")
         assert said.endswith("nothing was changed")
         assert leader.server.status().members == (1, 2, 3)
 
-    live(story)
+    live(scenario)
 
 
 def test_a_removed_node_says_so_at_once_and_sends_clients_to_the_next_sentinel(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, removed = operator.by_role()
         await asyncio.sleep(1)
         waits = asyncio.create_task(removed.ask("XREAD", "BLOCK", "0", "STREAMS", "watch:", "$"))
@@ -109,14 +110,16 @@ def test_a_removed_node_says_so_at_once_and_sends_clients_to_the_next_sentinel(l
         assert (await removed.ask("ROLE"))[:4:3] == [b"slave", b"connect"]
         assert "ask the next sentinel" in await removed.ask("SENTINEL", "MASTER", "raft")
 
-    live(story, 2, request_timeout="60s")
+    live(scenario, 2, request_timeout="60s")
 
 
 def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
     def now_s() -> int:
-        return BEGINS_MS // 1000 + int(asyncio.get_running_loop().time())
+        return EPOCH_MS // 1000 + int(asyncio.get_running_loop().time())
 
-    async def story(operator: Operator, wrong: Node, other: Node, _: Node) -> None:
+    async def scenario(
+        operator: Operator, wrong: ServerNode, other: ServerNode, _: ServerNode
+    ) -> None:
         await wrong.stop()
         wrong.wrong_ms = 3_600_000
         wrong.start()
@@ -138,19 +141,21 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
         assert [round(n.server.status().clock_ahead_s) for n in (wrong, other)] == [3600, 0]
         assert b"raft_clock_ahead_seconds 3" in wrong.server.metrics.text()
 
-    live(story)
+    live(scenario)
 
 
 def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) -> None:
-    async def story(operator: Operator, node: Node) -> None:
-        node.is_spoilt, node.server.member.reconciler = True, None
+    async def scenario(operator: Operator, node: ServerNode) -> None:
+        node.may_fail, node.server.member.reconciler = True, None
         assert (await node.task).startswith("an internal error: AttributeError")
 
-    live(story, 1)
+    live(scenario, 1)
 
 
 def test_a_member_that_the_leader_has_never_met_understands_the_first_operations(live) -> None:
-    async def story(operator: Operator, one: Node, other: Node, away: Node) -> None:
+    async def scenario(
+        operator: Operator, one: ServerNode, other: ServerNode, away: ServerNode
+    ) -> None:
         for node in (one, other, away):
             node.kill()
         for node in (one, other):
@@ -158,11 +163,11 @@ def test_a_member_that_the_leader_has_never_met_understands_the_first_operations
         await agree(operator.loop, [one, other])
         assert await one.ask("APPEND", "k", "v") == 1, "the leader decides on its length"
 
-    live(story, max_value="1M")
+    live(scenario, max_value="1M")
 
 
 def test_a_node_that_restarts_behind_a_dead_connection_is_no_twin(live) -> None:
-    async def story(operator: Operator, *_: Node) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         for end in operator.loop.connections:
             end.hangs = (end.machine, end.other.machine) == (leader.machine, node.machine)
@@ -172,4 +177,4 @@ def test_a_node_that_restarts_behind_a_dead_connection_is_no_twin(live) -> None:
         assert not any("two processes" in line.text for line in operator.loop.log.lines)
         assert await node.ask("SET", "k", "v") == b"OK"
 
-    live(story)
+    live(scenario)

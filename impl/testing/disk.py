@@ -1,4 +1,4 @@
-"""The disks of all machines: what is wrong with each of them, and what it has after a power cut."""
+"""The disks of all machines: their latency, and whether they hang, are full or fail."""
 
 from __future__ import annotations
 
@@ -10,37 +10,36 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
+from typing import Any
 
-import pytest
+from impl.testing.filesystem import FileSystem, Stored
+from impl.testing.loop import HERE
 
-from tests.support.power import Power, Stored
-from tests.world.loop import HERE
-
-TAKES_S = 0.001, 0.004
-"""What is written and synchronised in one go."""
+LATENCY_S = 0.001, 0.004
+"""The range of the latency of one job, such as a write with its fsync."""
 
 
 @dataclass(eq=False)
 class Disk:
-    """Of one machine: it outlives what runs there."""
+    """The disk of one node. It outlives the node's processes."""
 
     random: Random
-    takes_s: tuple[float, float] = TAKES_S
+    takes_s: tuple[float, float] = LATENCY_S
     hangs: bool = False
     is_full: bool = False
-    """Few writes find room, not even those that replace something, as where files are copied."""
+    """Even overwrites fail then, as on a copy-on-write file system."""
     frees: int = 0
-    """Then other programs free up to so many pages now and then."""
+    """While it is full, other programs free up to this many pages now and then."""
     room: int = 0
-    """For so many pages there is room now."""
+    """How many pages are free now."""
     on_failure: Callable[[], None] | None = None
-    """If there is one, some files cannot be synchronised, and it is called then."""
+    """If set, fsync fails for some files, and this is called each time."""
     bad_share: float = 0.5
-    """Of files, those on a bad part of the disk."""
-    looked_at: set[Stored] = field(default_factory=set)
+    """The share of files that lie on a bad part of the disk."""
+    tested: set[Stored] = field(default_factory=set)
 
     def while_full(self, call: Callable[[], object]) -> None:
-        """Run something on this machine."""
+        """Run a callback of this machine with the few pages that happen to be free."""
         self.room = self.random.randint(0, self.frees)
         if not self.room:
             with no_room():
@@ -49,15 +48,15 @@ class Disk:
             call()
 
     def has_room(self) -> bool:
-        """For one more page?"""
+        """Take one page, and return whether there was room for it."""
         self.room -= 1
         return not self.is_full or self.room >= 0
 
     def fails(self, stored: Stored) -> bool:
-        """Does the synchronisation of a file fail? Never twice: then it is written elsewhere."""
-        if self.on_failure is None or stored in self.looked_at:
+        """Return whether an fsync fails. It fails once at most: then the sector is remapped."""
+        if self.on_failure is None or stored in self.tested:
             return False
-        self.looked_at.add(stored)
+        self.tested.add(stored)
         is_bad = self.random.random() < self.bad_share
         if is_bad:
             self.on_failure()
@@ -66,7 +65,7 @@ class Disk:
 
 @contextmanager
 def no_room() -> Iterator[None]:
-    """Let the system refuse whatever this process writes to files."""
+    """Make the kernel refuse all that this process writes to files."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
     try:
@@ -75,30 +74,28 @@ def no_room() -> Iterator[None]:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
 
 
-class Disks(Power):
-    """Each machine meets the faults of its own disk."""
+class Disks(FileSystem):
+    """A file system in which each machine meets the faults of its own disk."""
 
-    def __init__(self, root: Path, patch: pytest.MonkeyPatch) -> None:
-        super().__init__(root, patch)
-        patch.setattr(mmap, "mmap", Mapped)
+    def __init__(self, root: Path) -> None:
+        super().__init__(root)
+        self._patch(mmap, "mmap", Mapped)
 
     def step(self) -> None:
-        """See ``Power``."""
         machine = HERE.get()
         if machine is not None and not machine.disk.has_room():
             raise OSError(errno.ENOSPC, "No space left on device")
 
     def fails(self, stored: Stored) -> bool:
-        """See ``Power``."""
         machine = HERE.get()
         return machine is not None and machine.disk.fails(stored)
 
 
 class Mapped(mmap.mmap):
-    """A file in memory. Without room for a page that is written to, the system ends the process."""
+    """A mapped file. Writing to it on a full disk kills the process with SIGBUS."""
 
-    def __setitem__(self, place: int | slice, value: int | bytes) -> None:
+    def __setitem__(self, place: Any, value: Any) -> None:
         machine = HERE.get()
         if machine is not None and not machine.disk.has_room():
-            machine.abort("SIGBUS: there is no room for what it has written to a mapped file")
+            machine.abort("SIGBUS: wrote to a mapped file on a full disk")
         super().__setitem__(place, value)

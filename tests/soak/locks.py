@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import count
 from random import Random
 
-from tests.soak.clients import PlainClient, Unheard, Void
+from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome
 
 GIVE_BACK = b"""
 if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
@@ -62,6 +62,6 @@ class Lock:
         """The answer; none if nothing is certain, or the lock is not free."""
         try:
             return await client.send([words])
-        except (Void, Unheard):
+        except (NotExecuted, UnknownOutcome):
             client.close()
             return None

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from pathlib import Path
-from random import Random
 
 import pytest
 from msgspec import DecodeError
@@ -17,15 +15,14 @@ from impl.redis.actions import pack
 from impl.redis.commands.data import table
 from impl.store import database
 from impl.store.store import KeyValueStore
+from impl.testing import ServerNode, agree, simulate
+from impl.testing.network import NetworkLoop
 from impl.transport.wire import NEWEST
-from tests.world.judges import agree
-from tests.world.network import NetworkLoop
-from tests.world.servers import Node
 
 MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
 
 
-class Versioned(Node):
+class Versioned(ServerNode):
     """A node that knows TURN, or one of the version before."""
 
     knows_it = True
@@ -68,7 +65,7 @@ def test_members_say_that_they_know_the_latest_operation() -> None:
     assert max([*database.READS.values(), *database.WRITES.values()]) <= NEWEST
 
 
-async def ask(node: Node, *commands: list[str]) -> object:
+async def ask(node: ServerNode, *commands: list[str]) -> object:
     """The reply of a node to the last command; an error as its text."""
     connection = await Connection.open(f"127.0.0.1:{node.clients}")
     for words in commands:
@@ -77,7 +74,7 @@ async def ask(node: Node, *commands: list[str]) -> object:
     return reply if isinstance(reply, bytes | int | None) else str(reply)
 
 
-async def tell(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
+async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
     """n3 is older at first, then upgraded, and at last taken back too late."""
     one, _, three = nodes
     three.knows_it = False
@@ -104,10 +101,9 @@ async def tell(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
     assert "'turn' is of a later version: upgrade this node" in (three.reason or "")
 
 
-def test_a_command_is_added_while_two_versions_run(turn: None, tmp_path: Path) -> None:
-    loop = NetworkLoop(Random(1))
-    try:
-        nodes = [Versioned(loop, member, MEMBERS, tmp_path) for member in (1, 2, 3)]
-        loop.run_until_complete(asyncio.wait_for(tell(loop, nodes), 90))
-    finally:
-        loop.close()
+def test_a_command_is_added_while_two_versions_run(turn: None) -> None:
+    with simulate(1) as simulation:
+        nodes = [Versioned(*simulation, member) for member in (1, 2, 3)]
+        for node in nodes:
+            node.flags["members"] = MEMBERS
+        simulation.run(upgrade(simulation.loop, nodes))

@@ -1,0 +1,165 @@
+"""Check the properties of ``spec`` on the steps and states of real nodes.
+
+The evaluator reads each property's signature as its quantifier, and knows no single property. It
+shares no code with ``model_check``, so that each can expose a mistake in the other.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from inspect import signature
+from typing import TYPE_CHECKING, Annotated, Any, get_origin, get_type_hints
+
+from spec.cluster import Committed, Elected, Fact, facts
+from spec.identity import ClusterId
+from spec.properties.base import SpecProperty, Step
+from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.raft import SERVER
+from spec.state import Configuration, Log, Server, ServerId
+
+if TYPE_CHECKING:
+    from impl.testing.loop import Loop
+    from impl.testing.nodes import Node
+
+
+class Shape(Enum):
+    """What a property quantifies over."""
+
+    STEP = auto()
+    PRESENT = auto()
+    HISTORY = auto()
+    PRESENT_AND_HISTORY = auto()
+
+
+def parameter_kinds(claim: SpecProperty) -> tuple[Any, ...]:
+    """Return the annotations of a property's parameters, in order."""
+    hints = get_type_hints(claim.predicate, include_extras=True)
+    return tuple(kind for name, kind in hints.items() if name != "return")
+
+
+def shape_of(claim: SpecProperty) -> Shape:
+    """Return the shape of a property, from its signature alone."""
+    kinds = parameter_kinds(claim)
+    if kinds == (Step,):
+        return Shape.STEP
+    if not {Elected, Committed} & set(kinds):
+        return Shape.PRESENT
+    return Shape.HISTORY if set(kinds) <= {Elected, Committed} else Shape.PRESENT_AND_HISTORY
+
+
+KINDS = {claim.name: parameter_kinds(claim) for claim in PROPERTIES + WITNESSES}
+SHAPES = {claim.name: shape_of(claim) for claim in PROPERTIES + WITNESSES}
+
+
+def cases(
+    kinds: tuple[Any, ...], servers: Collection[Server], history: Collection[Fact]
+) -> Iterator[tuple[Any, ...]]:
+    """Yield all ways to choose the arguments. Two parameters never get the same value.
+
+    A log is that of a server. A relation takes a server, preceded by as many of the previous
+    arguments as it has further parameters.
+    """
+    if Log not in kinds:
+        yield from choices(kinds, servers, history)
+        return
+    for chosen in choices(kinds, servers, history):
+        yield tuple(v.log if kind is Log else v for kind, v in zip(kinds, chosen, strict=True))
+
+
+def choices(
+    kinds: tuple[Any, ...], servers: Collection[Server], history: Collection[Fact]
+) -> Iterator[tuple[Any, ...]]:
+    """Yield the cases, with a server in the place of each log."""
+    if not kinds:
+        yield ()
+        return
+    *former, kind = kinds
+    if get_origin(kind) is Annotated:
+        relation = kind.__metadata__[0]
+        spare = len(signature(relation).parameters) - 1
+        for chosen in choices(tuple(former), servers, history):
+            related_to = chosen[len(chosen) - spare :]
+            yield *chosen, frozenset(s.server_id for s in servers if relation(*related_to, s))
+        return
+    values = None
+    for chosen in choices(tuple(former), servers, history):
+        if values is None:
+            wanted = Server if kind is Log else kind
+            values = [value for value in (*servers, *history) if isinstance(value, wanted)]
+        for value in values:
+            if value not in chosen:
+                yield *chosen, value
+
+
+IN_FORCE = [claim for claim in PROPERTIES if claim.in_force(SERVER)]
+ON_STEPS = [claim for claim in IN_FORCE if SHAPES[claim.name] is Shape.STEP]
+ON_STATES = [claim for claim in IN_FORCE if SHAPES[claim.name] is not Shape.STEP]
+
+
+@dataclass(slots=True)
+class _Observed:
+    """The servers and the history of one cluster ID."""
+
+    servers: dict[ServerId, Server] = field(default_factory=dict)
+    """The latest state of each server. That of a lost disk stays, like a server that is down."""
+    history: dict[tuple[object, ...], Fact] = field(default_factory=dict)
+    """All elections, and each term's latest commit, which implies its earlier ones."""
+    is_checked: bool = True
+
+
+class Monitor:
+    """Observes nodes, and adds each violation to the errors of the loop."""
+
+    def __init__(self, loop: Loop) -> None:
+        self._loop = loop
+        self._clusters: defaultdict[ClusterId | None, _Observed] = defaultdict(_Observed)
+        self.voters: set[ServerId] = set()
+        """The servers that have been in a committed configuration that is not joint."""
+
+    def observe(self, node: Node, step: Step) -> None:
+        """Check the action properties on one step. Use it as ``Node.observe``."""
+        if node.is_stale:  # it is outside Raft's model, and must be fenced instead
+            return
+        for claim in ON_STEPS:
+            if claim.predicate(step) is False:
+                self._report(claim, f"{node} handles {step.event}")
+        if step.after is not step.before:
+            self._record(self._clusters[node.process.admission.identity.cluster], step)
+
+    def _record(self, cluster: _Observed, step: Step) -> None:
+        cluster.servers[step.after.server_id], cluster.is_checked = step.after, False
+        for fact in facts(step.before, step.after, step.effects):
+            cluster.history[type(fact), fact.term, step.after.server_id] = fact
+            if isinstance(fact, Committed):
+                payload = fact.entry.payload
+                if isinstance(payload, Configuration) and payload.new is None:
+                    self.voters |= payload.old
+
+    def check(self) -> None:
+        """Check the invariants on the latest states and the history of each cluster."""
+        for cluster_id, cluster in self._clusters.items():
+            if cluster_id is not None and not cluster.is_checked:
+                cluster.is_checked = True
+                servers, history = cluster.servers.values(), cluster.history.values()
+                for claim in ON_STATES:
+                    for case in cases(KINDS[claim.name], servers, history):
+                        if claim.predicate(*case) is False:
+                            self._report(claim, ", ".join(map(_describe, case)))
+
+    def _report(self, claim: SpecProperty, where: str) -> None:
+        self._loop.errors.append(f"{claim.name} is violated ({claim.title}): {where[:400]}")
+
+
+def _describe(value: object) -> str:
+    match value:
+        case Server():
+            return f"server {value.server_id} in term {value.current_term}"
+        case Elected():
+            return f"server {value.leader_id} elected in term {value.term}"
+        case Committed():
+            return f"index {value.index} committed in term {value.term}"
+        case _:
+            return repr(value)

@@ -1,0 +1,1 @@
+"""Scenarios and stateful tests of whole servers and replicas, on ``impl.testing``."""

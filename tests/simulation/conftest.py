@@ -1,0 +1,20 @@
+"""The fixture that runs a scenario on simulated servers."""
+
+from __future__ import annotations
+
+import pytest
+
+from impl.testing import Operator, simulate
+
+
+@pytest.fixture
+def live():
+    """Return a function that calls ``scenario(operator, *nodes)`` once the nodes have a leader."""
+
+    def live(scenario, size=3, seed=1, **settings) -> None:
+        with simulate(seed) as simulation:
+            operator = Operator(*simulation, size, **settings)
+            simulation.run(operator.start())
+            simulation.run(scenario(operator, *operator.nodes))
+
+    return live

@@ -1,0 +1,127 @@
+"""The simulator itself: it runs embedded replicas, is deterministic, and restores its host."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import logging
+import mmap
+import os
+import random
+import resource
+import threading
+import warnings
+from contextlib import suppress
+from pathlib import Path
+
+import apsw
+import pytest
+
+from impl.errors import OutcomeUnknown, Unavailable
+from impl.testing import FAULTS, Nemesis, Operator, ReplicaCluster, check_replicas, simulate
+
+
+class Counter:
+    """Adds numbers, and counts how often."""
+
+    def __init__(self):
+        self.total = self.count = 0
+
+    def apply(self, time_ms, commands):
+        for command in commands:
+            self.total, self.count = self.total + int(command), self.count + 1
+        return [self.total] * len(commands)
+
+    def query(self, time_ms, query):
+        return self.total
+
+    def next_due(self):
+        return None
+
+    def snapshot(self):
+        return iter([b"%d %d" % (self.total, self.count)])
+
+    def restore(self, chunks):
+        self.total, self.count = map(int, b"".join(chunks).split())
+
+
+class ForgetfulCounter(Counter):
+    """Its snapshots omit the count."""
+
+    def snapshot(self):
+        return iter([b"%d 0" % self.total])
+
+
+async def count_through(cluster, fault):
+    await cluster.start()
+    leader, victim, _ = cluster.by_role()
+    acknowledged = unknown = 0
+    async with Nemesis(cluster).inject(fault, victim, random.Random(1)):
+        for _ in range(12):
+            await asyncio.sleep(0.03)
+            try:
+                await leader.write(b"1")
+                acknowledged += 1
+            except OutcomeUnknown:
+                unknown += 1
+            except Unavailable:
+                pass
+    await asyncio.sleep(7 if "bad" in fault else 1)  # these faults outlast their block
+    victim.lose_power()
+    await cluster.start()
+    assert acknowledged <= await victim.read(None) <= acknowledged + unknown
+    check_replicas(cluster.nodes)
+
+
+@pytest.mark.parametrize("fault", [name for name in FAULTS if not FAULTS[name].needs_operator])
+def test_embedded_replicas_survive_each_fault(fault) -> None:
+    with simulate(1) as simulation:
+        cluster = ReplicaCluster(*simulation, 3, Counter, snapshot_entries="4")
+        simulation.run(count_through(cluster, fault))
+
+
+def test_an_incomplete_snapshot_makes_replicas_differ() -> None:
+    with simulate(1) as simulation:
+        cluster = ReplicaCluster(*simulation, 3, ForgetfulCounter, snapshot_entries="4")
+        with pytest.raises(AssertionError, match=r"replicas differ.*\.count"):
+            simulation.run(count_through(cluster, "crash"))
+
+
+def test_a_write_to_a_replica_that_crashes_has_an_unknown_outcome() -> None:
+    with simulate(1) as simulation:
+        cluster = ReplicaCluster(*simulation, 1, Counter)
+        (node,) = cluster.nodes
+        simulation.run(cluster.start())
+        simulation.loop.call_later(0.0005, node.lose_power)
+        with pytest.raises(OutcomeUnknown):
+            simulation.run(node.write(b"1"))
+        with pytest.raises(Unavailable):
+            simulation.run(node.write(b"1"))
+
+
+def host_state():
+    loggers = logging.getLogger(), logging.getLogger("impl")
+    return (
+        (os.fsync, Path.rename, Path.unlink, mmap.mmap, apsw.vfs_names()),
+        [(logger.level, list(logger.handlers), logger.propagate) for logger in loggers],
+        (gc.isenabled(), gc.get_threshold(), random.getstate(), list(warnings.filters)),
+        (resource.getrlimit(resource.RLIMIT_FSIZE), threading.active_count()),
+        sorted(os.listdir("/proc/self/fd")),
+    )
+
+
+def test_a_simulation_restores_the_host_process_even_after_an_exception() -> None:
+    async def scenario(operator):
+        await operator.start()
+        operator.nodes[0].lose_power()
+        operator.nodes[1].disk.is_full = True
+        await operator.nodes[2].ask("SET", "k", "v")
+        await asyncio.sleep(1)
+        raise KeyError
+
+    gc.collect()
+    before = host_state()
+    with suppress(KeyError), simulate(1) as simulation:
+        simulation.run(scenario(Operator(*simulation, 3)))
+    assert host_state() == before
+    assert not simulation.disks.root.exists()
