@@ -9,8 +9,8 @@ from __future__ import annotations
 import itertools
 from typing import assert_never
 
+from spec.check_quorum import forget_leader, reset_answers
 from spec.cluster import Committed, Elected, Fact
-from spec.elections import forget_leader, reset_answers, would_be_elected
 from spec.events import ElectionTimeout, Event, Receive
 from spec.membership import is_outside
 from spec.messages import (
@@ -28,6 +28,7 @@ from spec.messages import (
     StaleTerm,
     TimeoutNow,
 )
+from spec.pre_vote import has_pre_vote_quorum
 from spec.quorum import members
 from spec.reads import can_confirm
 from spec.records import replace
@@ -159,7 +160,7 @@ def after_timeout(server: Server) -> Server:
     handing over, since the timeout would end that too.
     """
     match server.role:
-        case Follower(leader_heard=True) if is_outside(server) or not would_be_elected(
+        case Follower(leader_heard=True) if is_outside(server) or not has_pre_vote_quorum(
             forget_leader(server)
         ):
             return forget_leader(server)

@@ -34,8 +34,8 @@ from spec.clients import (
 )
 from spec.cluster import Committed, Fact, led
 from spec.events import ClientRequest, ClientRequestAccepted, Effects, Event, ReadReady, ReadRequest
+from spec.leases import holds_lease
 from spec.messages import Message, ReadIndexRequest
-from spec.reads import holds_lease
 from spec.sessions import ClientCommand
 from spec.state import ClientId, Index, Leader, RequestId, Server
 

@@ -27,11 +27,14 @@ import inspect
 import linecache
 from functools import cache, lru_cache
 from pathlib import Path
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import msgspec
 
+import spec.events
+import spec.messages
+import spec.state
 from model_check.errors import ModelError
 from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
 from model_check.raft.lost_disk import driver
@@ -42,8 +45,10 @@ from spec.progress import GOALS
 
 FILES = Path(__file__).parent.parent / "known_bugs"
 PATCHED = (
-    *("spec.log", "spec.quorum", "spec.membership", "spec.snapshot", "spec.reads"),
-    *("spec.elections", "spec.raft", "spec.disk", "spec.sessions", "spec.clients"),
+    *("spec.log", "spec.quorum", "spec.membership", "spec.parallel_writes", "spec.leader"),
+    *("spec.flow_control", "spec.snapshot", "spec.leases", "spec.reads", "spec.transfer"),
+    *("spec.check_quorum", "spec.pre_vote", "spec.reconfiguration", "spec.raft"),
+    *("spec.disk", "spec.sessions", "spec.clients"),
 )
 """The modules with rules, in the order of their imports."""
 OF_LOST_DISK = ("spec.identity", "spec.fencing", "spec.replacement")
@@ -160,7 +165,8 @@ def load_lost_disk(mutant: Mutant) -> driver.Rules:
 def modules(mutant: Mutant) -> dict[str, ModuleType]:
     """Freshly executed copies of the rules, patched; ``spec`` itself stays as it is.
 
-    Only modules with rules are copied: the types are those that everybody else knows.
+    Only modules with rules are copied: the types are those that everybody else knows. A patch
+    may use the names of all modules before its own, whatever that module imports.
     """
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
@@ -168,11 +174,16 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
         raise BadMutant(mutant.name, f"{', '.join(sorted(strange))} holds no rules")
     copies: dict[str, ModuleType] = {}
 
-    def import_(name: str, *more: Any, **named: Any) -> ModuleType:
+    def import_(name: str, *more: Any, **named: Any) -> object:
+        if name == "spec":
+            return SimpleNamespace(**vars(spec) | {n[len("spec.") :]: m for n, m in copies.items()})
         return copies.get(name) or builtins.__import__(name, *more, **named)
 
     for name in mutant.patchable:
-        copies[name] = copy = ModuleType(name)
+        copy = ModuleType(name)
+        for earlier in (spec.state, spec.messages, spec.events, *copies.values()):
+            vars(copy).update({k: v for k, v in vars(earlier).items() if not k.startswith("_")})
+        copies[name] = copy
         copy.__dict__["__builtins__"] = {**vars(builtins), "__import__": import_}
         is_patched = any(patch.module == name for patch in mutant.patches)
         file, source = f"<{name} of {mutant.name if is_patched else 'all'}>", patched(mutant, name)

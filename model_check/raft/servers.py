@@ -16,9 +16,9 @@ import spec.disk
 import spec.raft
 from model_check.model import Outcome
 from model_check.raft.setup import Membership, Setup, Snapshots
+from spec.check_quorum import forget_leader, hears_leader
 from spec.cluster import C_NEW, C_OLD_NEW, facts, initial_server, remembered
 from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, is_about_the_log
-from spec.elections import forget_leader, hears_leader
 from spec.events import (
     ChangeLearners,
     ChangeMembership,

@@ -17,7 +17,7 @@ from model_check.search.path import Path
 from model_check.search.trace import Clash
 from spec.events import Receive
 from spec.log import base_index
-from spec.snapshot import compacted, taken
+from spec.snapshot import compacted, snapshot_up_to
 from spec.state import Server, ServerId
 
 SHOWN = 200
@@ -169,7 +169,7 @@ def shortened(servers: Mapping[ServerId, Server]) -> dict[ServerId, Server]:
     least = min(servers.values(), key=lambda server: server.commit_index)
     floor = least.commit_index
     real = {base_index(server.log): server.log.snapshot for server in servers.values()}
-    snapshot = real.get(floor) or taken(least, floor, b"")
+    snapshot = real.get(floor) or snapshot_up_to(least, floor, b"")
     return {
         i: compacted(server, snapshot) if base_index(server.log) < floor else server
         for i, server in servers.items()

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from spec.log import base_index, compact, term_at
 from spec.records import replace
-from spec.snapshot import taken
+from spec.snapshot import snapshot_up_to
 from spec.state import Index, Log, Server, ServerId, Snapshot
 
 STRIDE = 16
@@ -66,7 +66,7 @@ class Views:
         server = self._servers[place[0]]
         self._drop(place)
         if upto > base_index(server.log):
-            self._floors[place] = taken(server, upto, b""), server.configuration_index
+            self._floors[place] = snapshot_up_to(server, upto, b""), server.configuration_index
 
     def forget(self, one: ServerId) -> None:
         """A server has crashed, and knows no longer what is committed."""

@@ -64,7 +64,7 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
         with executed(lines := []):
             after, effects = proof.real_step(PROFILES[profile], before, happened)
         if not is_part_of(told, effects):  # what is done to one server is done to all
-            assert "known_to_have" in functions_of(event), "only agreed_index may return another"
+            assert "match_indices" in functions_of(event), "only agreed_index may return another"
             continue
         is_whole = set(map(type, told)) == set(map(type, effects))
         if is_whole and "ends with" not in ended.path.notes:  # no rule goes on that has a contract
@@ -77,8 +77,9 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
 OUTSIDE = {
     "leases are not covered": """
         with_transfer: reads = replace(without_lease(reads), lease_runs=None)
-        on_restart: server = replace(server, role=Follower(leader_heard=True))
-        on_heartbeat_timeout: return begin_round_now(server, role)
+        after_restart: server = replace(server, role=Follower(leader_heard=True))
+        on_heartbeat_timeout: server, asked = reads.begin_round_now(server, role)
+        on_heartbeat_timeout: return server, asked + checked
         begin_round_now: begun = (ResetLeaseTimer(), *begun)
         on_lease_timeout: return replace(server, role=replace(server.role, reads=without_lease(reads))), ()
         holds_lease: return is_quorum(server.configuration, confirmed_by | {server.server_id})
@@ -97,14 +98,14 @@ OUTSIDE = {
         answer_reads: return server, ()
     """,
     "no leader is asked": """
-        would_be_elected: case Leader():
-        would_be_elected: return False
+        has_pre_vote_quorum: case Leader():
+        has_pre_vote_quorum: return False
     """,
     "only a leader is asked": """
-        refuse_all: return ()
+        refuse_reads: return ()
     """,
     "only a leader that hands over is asked": """
-        may_take_over: return False
+        is_target_up_to_date: return False
     """,
     "the assertion holds": """
         append_entries_to: "the entry before them is in the log, or the last one that its snapshot covers"

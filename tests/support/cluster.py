@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from impl.testing.properties import KINDS, SHAPES, Shape, cases
+from spec.check_quorum import hears_leader
 from spec.cluster import Fact, facts, initial_server, remembered
 from spec.disk import durable_up_to, is_about_the_log
-from spec.elections import hears_leader
 from spec.events import (
     ChangeLearners,
     ChangeMembership,

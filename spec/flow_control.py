@@ -1,0 +1,67 @@
+"""Flow control: pipelining (D10.2.2), and backtracking by whole terms (§5.3).
+
+With ``streaming`` a leader sends entries only when its driver has room for them. The driver chooses
+batches and windows; any choice is safe.
+"""
+
+from __future__ import annotations
+
+from typing import assert_never
+
+from spec.events import Effects, Replicate
+from spec.leader import send_from
+from spec.log import first_of_term, last_index, term_at
+from spec.messages import AppendEntries, AppendEntriesMismatch
+from spec.options import Options
+from spec.records import replace
+from spec.state import Candidate, Follower, Index, Leader, Server, Term
+
+
+def on_replicate(server: Server, room: Replicate) -> tuple[Server, Effects]:
+    """Send the slice of the log for which there is room, from next_index on (§5.3).
+
+    Once the follower has acknowledged an entry, next_index moves on with what is sent (D10.2.2).
+    """
+    match server.role:
+        case Leader(next_index=next_index, match_index=match_index) if (
+            room.to in next_index
+            and next_index[room.to] <= room.first_index <= last_index(server.log) + 1
+        ):
+            sent = send_from(server, room.to, room.first_index, room.count)
+            if (
+                match_index[room.to]
+                and room.first_index == next_index[room.to]
+                and isinstance(sent.message, AppendEntries)
+            ):
+                following = Index(room.first_index + len(sent.message.entries))
+                role = replace(server.role, next_index=next_index.put(room.to, following))
+                server = replace(server, role=role)
+            return server, (sent,)
+        case Follower() | Candidate() | Leader():
+            return server, ()
+        case _:
+            assert_never(server.role)
+
+
+def where_to_retry(options: Options, server: Server, request: AppendEntries) -> tuple[Index, Term]:
+    """Return the next_index that a rejecting follower proposes, and its term before that (§5.3).
+
+    With ``fast_backtracking`` it skips all entries that the follower lacks, and those of newer
+    terms than the leader has there.
+    """
+    if not options.fast_backtracking:
+        return request.prev_log_index, Term(0)
+    newer = first_of_term(server.log, Term(request.prev_log_term + 1))
+    retry_from = min(request.prev_log_index, max(newer, Index(server.commit_index + 1)))
+    return retry_from, term_at(server.log, Index(retry_from - 1)) or Term(0)
+
+
+def backtrack(server: Server, response: AppendEntriesMismatch) -> Index:
+    """Return the next_index that a leader tries after a rejection (§5.3).
+
+    If the follower has named its term there, the leader skips its own entries of newer terms: none
+    of them is in both logs.
+    """
+    if not response.retry_term:
+        return response.retry_from
+    return min(response.retry_from, first_of_term(server.log, Term(response.retry_term + 1)))
