@@ -17,8 +17,8 @@ from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
 from model_check.cli.imports import prefer_python
+from model_check.cli.settings import default_in, parse_value
 from model_check.errors import LIBRARIES
-from model_check.raft.flags import UsageError
 
 NAME = "foreign_model"
 """The last part of what a file that is named by its path is called."""
@@ -28,15 +28,8 @@ READ: dict[str, ModuleType | None] = {}
 """The module of each file of the user's; ``None`` while it is read for the first time."""
 EDITED: dict[str, int] = {}
 """When each file that came with a model had been edited last, as it was read."""
-SETTINGS: dict[str, object] = {}
+SETTINGS: dict[str, str] = {}
 """Constants that have other values than the files give them."""
-
-
-def refuse_text(name: str, given: object, former: object) -> None:
-    """A text is no number, and Python would take any for true."""
-    if isinstance(given, str) and isinstance(former, int | float):
-        wanted = "true or false" if isinstance(former, bool) else "a number"
-        raise UsageError(f"--set {name}={given}: give {wanted}")
 
 
 class _Loader(SourceFileLoader):
@@ -57,8 +50,8 @@ class _Loader(SourceFileLoader):
                     ast.Assign(targets=[ast.Name(id=name)], value=value)
                     | ast.AnnAssign(target=ast.Name(id=name), value=ast.expr() as value)
                 ) if name in SETTINGS:
-                    refuse_text(name, SETTINGS[name], getattr(value, "value", None))
-                    given = ast.parse(repr(SETTINGS[name]), mode="eval").body
+                    parsed = parse_value(name, SETTINGS[name], default_in(value))
+                    given = ast.parse(repr(parsed), mode="eval").body
                     node.value = ast.copy_location(given, value)
         return compile(tree, path, "exec", dont_inherit=True)
 
@@ -109,7 +102,7 @@ def _forget() -> None:
             READ[os.path.realpath(file)] = module
 
 
-def read(model: str, settings: Mapping[str, object]) -> ModuleType | None:
+def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
     """The module of a file, or one that is named as in an import; ``None`` if there is none."""
     _forget()
     SETTINGS.clear()

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import argparse
-import ast
 import inspect
 from collections.abc import Sequence
 from types import ModuleType
 from typing import Any
 
-from model_check.cli.modules import read, refuse_text
+from model_check.cli.modules import read
+from model_check.cli.settings import parse_value, split_settings
 from model_check.complaints import refuse_malformed
 from model_check.errors import FAULTS, in_one_line
 from model_check.model import Model
 from model_check.raft.flags import OF_RAFT, UsageError
-
-WORDS = {"true": "True", "false": "False", "null": "None"}
 
 
 def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
@@ -41,7 +39,7 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
     elif not colon or not path or not name:
         raise UsageError(f"--model {place}: give a file and a name, as in FILE.py:NAME")
     try:
-        module = read(path, values := _settings(settings))
+        module = read(path, values := split_settings(settings))
         if module is None:
             raise UsageError(f"--model {place}: there is no Python file {path}")
         models = [n for n, value in vars(module).items() if _is_own_model(value, module)]
@@ -61,41 +59,26 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
     return model
 
 
-def _settings(given: Sequence[str]) -> dict[str, Any]:
-    """What ``--set`` says, each value as Python writes it, one of ``WORDS``, or else a text."""
-    settings = {}
-    for text in given:
-        name, equals, value = text.partition("=")
-        if not equals or not name.strip().isidentifier():
-            raise UsageError(f"--set {text}: write NAME=VALUE, as in --set servers=5")
-        try:
-            settings[name.strip()] = ast.literal_eval(
-                WORDS.get(value.strip().lower(), value.strip())
-            )
-        except (ValueError, SyntaxError):
-            settings[name.strip()] = value.strip()
-    return settings
-
-
-def _made(module: ModuleType, found: Any, settings: dict[str, Any]) -> Any:
+def _made(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
     """The model with its settings: arguments of what makes it, or names of its class or file."""
     is_maker = callable(found) and not isinstance(found, Model)
     known = inspect.signature(found).parameters if is_maker else {}
-    arguments = {name: settings[name] for name in settings if name in known}
-    for name, value in settings.items():
+    parsed = {}
+    for name, text in settings.items():
         owner = next((owner for owner in (found, module) if hasattr(owner, name)), None)
         if name in known:
-            refuse_text(name, value, known[name].default)
+            parsed[name] = parse_value(name, text, known[name].default)
         elif owner is None or found is None:
             there = f"; its arguments are {', '.join(known)}" if known else ""
             wrong = f"the model has no such argument, attribute or constant{there}"
             raise UsageError(f"--set {name}: {wrong}")
         else:
-            refuse_text(name, value, getattr(owner, name))
-            setattr(owner, name, value)
+            parsed[name] = parse_value(name, text, getattr(owner, name))
+            setattr(owner, name, parsed[name])
+    arguments = {name: value for name, value in parsed.items() if name in known}
     model = found(**arguments) if is_maker else found
     if settings and isinstance(model, Model):
-        values = ", ".join(f"{name}={value!r}" for name, value in settings.items())
+        values = ", ".join(f"{name}={value!r}" for name, value in parsed.items())
         described = f"{model.description()}, {values}"
         model.description = lambda: described  # type: ignore[method-assign]
     return model

@@ -1,11 +1,13 @@
-"""Replaying what real nodes have recorded, with the same rules and the same claims.
+"""Trace validation: replay what real nodes have recorded, with the rules and properties of spec.
 
-Begin with ``cluster``: it puts the records of all nodes in an order that their messages allow and
-takes every step again. ``judging`` holds each step and state against the claims of ``spec``, unless
-``repeats`` knows that the same was right further back in the log. ``history`` has the claims about
-what happened once, and ``views`` shortens the logs that are compared. ``run`` does all to the end,
-and ``batches`` lets other processes judge meanwhile. ``model`` makes a recorded cluster one that
-can be drawn and gone on with. The records are read by ``impl.recording``, the only part of the
-server that the checker knows. ``lines`` does the same for the log of anybody's program and a model
-of it.
+Begin with ``cluster``: it merges the records of all nodes in an order that their messages allow,
+and takes every step again. ``judging`` checks the properties of each step and state, unless
+``repeats`` has seen the same step at an earlier log index. ``history`` checks the properties of
+past elections and commits, and ``views`` shortens the logs that are compared. ``run`` drives the
+replay, and ``batches`` checks in other processes meanwhile. ``model`` presents a recorded cluster
+as a model that can be drawn and continued. ``impl.recording`` reads the records; it is the only
+part of the server that the checker imports.
+
+``lines`` validates the JSON log of a user's program against a model of it; ``json_values`` compares
+the values in such a log with those of the model.
 """

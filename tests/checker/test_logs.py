@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from model_check.cli.command_line import main
+from tests.support.checker import MODELS, main
 
 LOCK = "examples/lock_server.py"
 LOG = """
@@ -26,10 +26,11 @@ LATE = '{"node": 1, "event": "write", "state": ["storage", 1]}'
 
 @pytest.fixture
 def replay(tmp_path, capsys):
-    def replay(name, *lines):
+    def replay(name, *lines, flags=()):
         log = tmp_path / "program.log"
         log.write_text("\r\n".join(lines), encoding="utf-8-sig")
-        code = main(["replay", "--model", name if ":" in name else f"{LOCK}:{name}", str(log)])
+        model = name if ":" in name else f"{LOCK}:{name}"
+        code = main(["replay", "--model", model, str(log), *flags])
         return code, "".join(capsys.readouterr())
 
     return replay
@@ -38,7 +39,7 @@ def replay(tmp_path, capsys):
 def test_a_log_that_a_run_explains_is_replayed(replay):
     code, said = replay("Fenced", *LOG.splitlines(), "")
     assert (code, "10 steps" in said) == (0, True)
-    assert "not judged: time, level" in said
+    assert "not checked: time, level" in said
 
 
 def test_the_first_line_that_no_run_explains_is_named(replay):
@@ -100,3 +101,65 @@ def test_numbers_of_the_system_are_not_taken_for_processes(replay):
     threads = "examples/filter_lock.py:Filter"
     assert replay(threads, '{"process": 4711, "thread": 1}')[0] == 0
     assert replay(threads, '{"thread": 140083}')[0] == 12
+
+
+ACKS, PETERSON = f"{MODELS}/counters.py:Acknowledges", "examples/peterson.py:Peterson"
+ACK = '"node": 0, "event": "ack"'
+
+
+@pytest.mark.parametrize(
+    ("model", "line"),
+    [
+        (ACKS, f'{{{ACK}, "acks": [2, 10]}}'),
+        (ACKS, f'{{{ACK}, "acks": [10, 2]}}'),
+        (ACKS, f'{{{ACK}, "source": null}}'),
+        (ACKS, f'{{{ACK}, "source": "main.go:41"}}'),
+        (ACKS, f'{{{ACK}, "step": 1}}'),
+        (ACKS, f'{{{ACK}, "state": {{"rounds": 1}}}}'),
+        (ACKS, '{"source": {"file": "main.go", "line": 41}, "msg": "ack", "node": 0}'),
+        (PETERSON, '{"thread": 0, "state": "write flag"}'),
+        (PETERSON, '{"thread": 0, "turn": 0, "wants": [false, false]}'),
+    ],
+)
+def test_lines_are_read_as_real_loggers_write_them(replay, model, line):
+    assert replay(model, line)[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("model", "line", "reason"),
+    [
+        (ACKS, f'{{{ACK}, "acks": [2, 2]}}', '"acks" is [2, 2], but the model allows [10, 2]'),
+        (ACKS, f'{{{ACK}, "acks": [2]}}', '"acks" is [2]'),
+        (ACKS, f'{{{ACK}, "from": 0}}', '"from" is 0, but the model allows null'),
+        (ACKS, f'{{{ACK}, "state": {{"rounds": true}}}}', '"state" is {"rounds": true}'),
+        (ACKS, '{"node": 0, "msg": "nack"}', '"msg" is "nack", but the model allows "ack"'),
+        (ACKS, '{"node": 4, "msg": "ack"}', '"node" is 4, but the model allows 0'),
+        (PETERSON, '{"thread": 0, "turn": 7}', '"turn" is 7, but the model allows 0'),
+    ],
+)
+def test_a_mismatch_names_the_key_and_shows_the_line_unchanged(replay, model, line, reason):
+    code, output = replay(model, line)
+    assert code == 12
+    assert f"line 1: {line}\n  {reason}" in output
+
+
+def test_lines_that_name_nothing_in_the_model_are_skipped_and_counted(replay):
+    code, output = replay(ACKS, '{"event": "starting up"}', '{"level": "info"}', f"{{{ACK}}}")
+    assert code == 0
+    assert "name nothing in the model: 2\n  the first is line 1" in output
+
+
+def test_a_step_of_the_model_that_is_not_enabled_is_not_skipped(replay):
+    assert replay("Fenced", '{"event": "ask"}', '{"event": "write"}')[0] == 12
+
+
+def test_other_lines_can_be_skipped_by_a_pattern(replay):
+    lines = "version 1.2", '{"node": 0, "event": "listening"}', f"{{{ACK}}}"
+    assert replay(ACKS, *lines, flags=["--skip", "^[^{]", "--skip", "listening"])[0] == 0
+    assert replay(ACKS, *lines, flags=["--skip", "("])[0] == 2
+
+
+@pytest.mark.parametrize("paid_first", ["false", "true"])
+def test_runs_that_differ_only_in_their_facts_are_both_followed(replay, paid_first):
+    lines, flags = ['{"event": "grow"}'] * 2, ["--set", f"paid_first={paid_first}"]
+    assert replay(f"{MODELS}/counters.py:Pays", *lines, flags=flags)[0] == 0

@@ -1,9 +1,13 @@
-"""The two ways in which black-box tests run the checker besides ``check()``."""
+"""What black-box tests of the checker need besides its public names."""
+
+from pathlib import Path
 
 from model_check import Reductions
 from model_check.cli.command_line import main
 from model_check.search.walks import simulate
 
-__all__ = ["UNREDUCED", "main", "simulate"]
+__all__ = ["MODELS", "UNREDUCED", "main", "simulate"]
 
+MODELS = Path(__file__).parents[1] / "checker" / "models"
+"""Model files for the command line."""
 UNREDUCED = Reductions(saturation=False, obsolete=False, symmetry=False, domination=False)

@@ -1,0 +1,91 @@
+"""``--set`` is read or refused, never misread, and output works in any encoding."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.checker import main
+from tests.support.guide import ROOT
+
+BODY = """
+    processes = (0,)
+    def initial_states(self):
+        print("value:", repr({value}))
+        return [(0,)]
+"""
+PLACES = {
+    "constant": "V = {default}\nclass M(Model):" + BODY.format(value="V"),
+    "attribute": "class M(Model):\n    V = {default}" + BODY.format(value="self.V"),
+    "argument": "class M(Model):\n    def __init__(self, V={default}): self.v = V"
+    + BODY.format(value="self.v"),
+}
+
+
+@pytest.fixture(params=PLACES)
+def run_with(request, tmp_path, capsys):
+    def run_with(default, text):
+        source = PLACES[request.param].format(default=default)
+        (tmp_path / "m.py").write_text(f"from model_check import Model\n{source}")
+        code = main(["--model", str(tmp_path / "m.py"), "--set", f"V={text}", "--workers", "1"])
+        return code, "".join(capsys.readouterr())
+
+    return run_with
+
+
+@pytest.mark.parametrize(
+    ("default", "text", "value"),
+    [
+        ("('x',)", "{b,a}", ("b", "a")),
+        ("('x',)", "[a, b]", ("a", "b")),
+        ("('x',)", "a,b", ("a", "b")),
+        ("('x',)", "{}", ()),
+        ("range(3)", "[1,true,null]", (1, True, None)),
+        ("frozenset('xy')", "{a}", frozenset("a")),
+        ("((1, 2),)", "[[3,4]]", ((3, 4),)),
+        ("{'x': 0}", "{a: 1}", {"a": 1}),
+        ("None", "[a,b]", ["a", "b"]),
+        ("'x'", "a,b", "a,b"),
+        ("'x'", "[a-z]", "[a-z]"),
+        ("'x'", "two words", "two words"),
+        ("True", "FALSE", False),
+    ],
+)
+def test_a_value_gets_the_type_of_its_default(run_with, default, text, value):
+    assert f"value: {value!r}\n" in run_with(default, text)[1]
+
+
+@pytest.mark.parametrize(
+    ("default", "text"),
+    [
+        ("('x',)", "ab"),
+        ("('x',)", "3"),
+        ("('x',)", "{a b}"),
+        ("tuple('xy')", "ab"),
+        ("{'x': 0}", "{a}"),
+        ("None", "[a"),
+    ],
+)
+def test_a_value_that_does_not_fit_is_refused(run_with, default, text):
+    code, output = run_with(default, text)
+    assert (code, output.count("\n")) == (2, 1)
+    assert output.startswith(f"model_check: --set V={text}: ")
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "cp1252"])
+def test_characters_that_the_terminal_lacks_are_replaced(tmp_path, encoding):
+    (tmp_path / "log").write_text('{"node": 2, "event": "\\u4e16"}')
+    command = "replay", "--model", "examples/lock_server.py:Fenced", tmp_path / "log"
+    done = subprocess.run(
+        [sys.executable, "-m", "model_check", *command],
+        cwd=ROOT,
+        env={**os.environ, "PYTHONIOENCODING": encoding},
+        capture_output=True,
+        check=False,
+    )
+    assert done.returncode == 12
+    assert b"P2: ask -> " in done.stdout
+    assert b"\\u4e16" in done.stdout
