@@ -11,6 +11,7 @@ import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cache, partial, wraps
+from inspect import signature
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
 from model_check.model import (
@@ -173,7 +174,7 @@ _made: list[Any] = [(), []]
 def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
     """The predicate for steps of one kind alone: ``Step``, or those of processes of this type."""
     if kind is not Step:
-        return lambda *step: predicate(*step) if isinstance(step[0], kind) else None
+        return wraps(predicate)(lambda *s: predicate(*s) if isinstance(s[0], kind) else None)
 
     def apply(*step: Any) -> bool | None:
         made = _of_a_server(step)
@@ -186,6 +187,7 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
         return [None if step is None else predicate(step) for step in made]
 
     vars(apply)["at_once"] = at_once
+    vars(apply)["__signature__"] = signature(Step)  # a counterexample names the values by it
     return apply
 
 

@@ -46,7 +46,7 @@ def test_every_mutant_ends_as_the_table_says(mutant: Mutant) -> None:
     assert row.as_expected, str(row)
 
 
-SLOWER = {
+KILLED_ALONE = {
     # Claims that others forestall when all are judged: alone, they kill too.
     "log_matching": ("X13", "--servers 2 --terms 2 --log-length 2"),
     "log_matching_received": ("B18", "--servers 3 --terms 2 --log-length 2 --profile server"),
@@ -69,9 +69,9 @@ def check_alone(claim: str, mutant: str, flags: str) -> int:
     return result.trace.length
 
 
-@pytest.mark.parametrize("claim", SLOWER)
+@pytest.mark.parametrize("claim", KILLED_ALONE)
 def test_claims_that_are_forestalled_kill_alone(claim: str) -> None:
-    assert check_alone(claim, *SLOWER[claim])
+    assert check_alone(claim, *KILLED_ALONE[claim])
 
 
 def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
@@ -82,15 +82,14 @@ def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
 
 
 def test_every_claim_kills_a_mutant() -> None:
-    killers = (
-        {mutant.noticed_by for mutant in KILLED.values()} | set(SLOWER) | {"disk_follows_server"}
-    )
+    killers = {mutant.noticed_by for mutant in KILLED.values()}
+    killers |= {*KILLED_ALONE, "disk_follows_server"}
     assert {*(claim.name for claim in PROPERTIES), *(goal.name for goal in GOALS)} <= killers
 
 
 def test_figure_8_breaks_leader_completeness_only_with_a_fourth_term() -> None:
     # A stronger claim sees the same bug with three terms, before it has done its harm: see above.
-    _, bounds = SLOWER["electable_holds_committed"]
+    _, bounds = KILLED_ALONE["electable_holds_committed"]
     assert check_alone("leader_completeness", "B31", bounds) == 0
 
 

@@ -1,0 +1,47 @@
+"""The tier of each property of the Raft model, and which of them concern a given setup."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from model_check.raft.setup import Setup
+from spec.progress import GOALS
+from spec.properties.base import Tier
+from spec.properties.catalog import PROPERTIES
+
+TIERS: dict[str, Tier] = {
+    **{each.name: each.tier for each in PROPERTIES},
+    **{goal.name: Tier.PROGRESS for goal in GOALS},
+    # The model defines these itself.
+    "snapshots_remember": Tier.SAFETY,
+    "within_bounds": Tier.SUPPORTING,
+    "refinement": Tier.SUPPORTING,
+    "only_leaders_take_requests": Tier.CONFORMANCE,
+}
+"""By name."""
+_TOPICS = {each.name: each.topic for each in PROPERTIES}
+
+
+def with_tiers_expanded(wanted: Iterable[str], available: Iterable[str]) -> list[str]:
+    """Return the wanted names, with the available members of each tier in the place of its name."""
+    names, tiers = list(available), set(map(str, Tier))
+    return [
+        name
+        for one in wanted
+        for name in ([n for n in names if TIERS.get(n) == one] if one in tiers else [one])
+    ]
+
+
+def is_switched_off(name: str, setup: Setup) -> bool:
+    """Return whether a property is about an extension that the setup does not use."""
+    options, clients = setup.options, setup.clients
+    is_on = {
+        "membership": setup.membership,
+        "snapshots": setup.snapshots,
+        "disks": setup.parallel_write,
+        "reads": setup.leases or (clients and clients.reads),
+        "check_quorum": options.check_quorum or setup.membership,
+        "pre_vote": options.pre_vote,
+        "transfer": setup.transfer or (setup.membership and options.names_successor),
+    }
+    return not is_on.get(_TOPICS.get(name, ""), True)
