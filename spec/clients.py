@@ -96,7 +96,7 @@ ClientMessage = ToServer | ToClient
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Client:
-    """A client with at most one read and one command under way, and what it has observed."""
+    """A client with at most one read and one command in progress, and what it has observed."""
 
     client_id: ClientId
     known: Index
@@ -104,39 +104,39 @@ class Client:
     reads: int = 0
     """Reads begun."""
     floor: Index | None = None
-    """What was ``known`` when the read under way began; ``None`` without one."""
+    """What was ``known`` when the read in progress began; ``None`` without one."""
     commands: int = 0
     """Commands begun; their number is the serial number of the last one."""
     waits: bool = False
-    """Is that one under way?"""
+    """Is that one in progress?"""
 
 
 def read_id(client: Client) -> RequestId:
-    """Names the client's last read."""
+    """Return the ID of the client's last read."""
     return RequestId(client_id=client.client_id, serial_number=client.reads)
 
 
 def command_id(client: Client) -> RequestId:
-    """Names the client's last command."""
+    """Return the ID of the client's last command."""
     return RequestId(client_id=client.client_id, serial_number=client.commands)
 
 
 def begin_read(client: Client) -> tuple[Client, InvokeRead]:
-    """A read must show all that the client knows of when it begins."""
+    """Start a read, which must reflect all that the client knows of by now."""
     assert client.floor is None, "one read at a time"
     client = replace(client, reads=client.reads + 1, floor=client.known)
     return client, InvokeRead(read_id=read_id(client))
 
 
 def begin_command(client: Client) -> tuple[Client, InvokeCommand]:
-    """A command has the next serial number, and keeps it when it is sent again (D6.3)."""
+    """Start a command with the next serial number, which its retries keep (D6.3)."""
     assert not client.waits, "one command at a time"
     client = replace(client, commands=client.commands + 1, waits=True)
     return client, InvokeCommand(request_id=command_id(client))
 
 
 def is_awaited(client: Client, message: ToClient) -> bool:
-    """Does the client wait for this answer, or learn something new from it?"""
+    """Return whether the client waits for this response, or learns something new from it."""
     match message:
         case ReadAnswer():
             return client.floor is not None and message.read_id == read_id(client)
@@ -147,7 +147,7 @@ def is_awaited(client: Client, message: ToClient) -> bool:
 
 
 def hear(client: Client, message: ToClient) -> Client:
-    """The client after a message; it ignores answers for which it does not wait."""
+    """Return the client after a message; it ignores responses for which it does not wait."""
     if not is_awaited(client, message):
         return client
     match message:
@@ -162,7 +162,7 @@ def hear(client: Client, message: ToClient) -> Client:
 
 
 def new_client(client_id: ClientId) -> Client:
-    """A client that has done nothing and knows of nothing."""
+    """Return a client that has done nothing and knows of nothing."""
     return Client(client_id=client_id, known=Index(0))
 
 
@@ -197,7 +197,7 @@ ClientFact = TookEffect | Answered | Failed
 
 
 def answer_to_read(server: Server, ready: ReadReady) -> ReadAnswer | None:
-    """The answer to a read, once all entries that it must see are applied (D6.4).
+    """Return the response to a read, once all entries that it must see are applied (D6.4).
 
     Entries that are known to be committed count as applied.
     """
@@ -207,7 +207,7 @@ def answer_to_read(server: Server, ready: ReadReady) -> ReadAnswer | None:
 
 
 def answer_to_command(server: Server, waiting: AwaitCommand) -> CommandAnswer | Failed | None:
-    """A client is answered when the entry that holds its command is applied (§8).
+    """Return the response to a command, once the entry that holds it is applied (§8).
 
     That entry has the same index *and term*. If another term is committed at the index, and only
     then, the entry has failed. A deposed leader does not know whether it has failed, and neither
@@ -226,7 +226,7 @@ def answer_to_command(server: Server, waiting: AwaitCommand) -> CommandAnswer | 
 
 
 def machine_at(server: Server, index: Index) -> StateMachine:
-    """The state machine after the entries up to ``index``, which is not before the snapshot."""
+    """Return the state machine as of ``index``, which is not before the snapshot."""
     snapshot = server.log.snapshot
     base = base_index(server.log)
     machine = restored(snapshot.data.rpartition(b"\n")[2]) if snapshot else StateMachine()
@@ -234,13 +234,13 @@ def machine_at(server: Server, index: Index) -> StateMachine:
 
 
 def state_at(server: Server, index: Index) -> bytes:
-    """Data for a snapshot up to ``index``: what each entry was, and the machine (§7, §8)."""
+    """Return the snapshot data up to ``index``: each entry, and the machine (§7, §8)."""
     machine = snapshot_data(machine_at(server, index))
     return b"\n".join((remembered(server.log, index), machine))
 
 
 def result_at(server: Server, index: Index) -> int | None:
-    """The result of the client's command at ``index``; ``None`` if it is not known."""
+    """Return the result of the client's command at ``index``; ``None`` if it is not known."""
     entry = entry_at(server.log, index)
     if entry is None or not isinstance(entry.payload, Command):
         return None  # the snapshot covers the entry: the client must ask again
@@ -248,7 +248,7 @@ def result_at(server: Server, index: Index) -> int | None:
 
 
 def effects_of(before: Server, after: Server) -> tuple[TookEffect, ...]:
-    """The commands of clients that have taken effect in a step."""
+    """Return the commands of clients that have taken effect in a step."""
     done = []
     for index in range(before.commit_index + 1, after.commit_index + 1):
         entry = entry_at(after.log, Index(index))

@@ -67,7 +67,7 @@ def numbers_in(configuration: Configuration) -> tuple[ServerId, ...]:
     return tuple(sorted(member_numbers(members(configuration))))
 
 
-# --- What a node stores, and what it tells its peers --------------------------------------------
+# --- What a node stores, and what it sends its peers --------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,7 +84,7 @@ class Identity:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Introduction:
-    """What a node tells each peer before any message, and again whenever it changes."""
+    """What a node sends each peer before any message, and again whenever it changes."""
 
     identity: Identity
     has_entries: bool

@@ -23,7 +23,7 @@ FREE = ("__init__", "__setattr__", "__delattr__")
 
 @cache
 def _copier(kind: type) -> Callable[[Any, dict[str, Any]], Any]:
-    """A function that copies a record of this class; fields named in ``changes`` get new values."""
+    """Return a function that copies a record of this class, with ``changes`` to its fields."""
     copied: Callable[[Any, dict[str, Any]], Any] = _written(
         kind,
         "def written(record, changes):",
@@ -38,7 +38,7 @@ def _copier(kind: type) -> Callable[[Any, dict[str, Any]], Any]:
 
 
 def maker(kind: type) -> Callable[..., Any]:
-    """A function that makes a record of this class from the values of its fields, in order."""
+    """Return a function that makes a record of this class from its field values, in order."""
     names = [field.name for field in fields(kind)]
     return _written(
         kind,
@@ -51,7 +51,7 @@ def maker(kind: type) -> Callable[..., Any]:
 
 
 def _written(kind: type, *lines: str) -> Callable[..., Any]:
-    """The function of these lines, which fill a ``_Draft`` of the class."""
+    """Return the function of these lines, which fill a ``_Draft`` of the class."""
     of_object = {name: getattr(object, name) for name in FREE}
     draft = type(kind)(kind.__name__, (kind,), {"__slots__": (), **of_object})
     names: dict[str, Any] = {"_Draft": draft, "_kind": kind, "_set": setattr}
@@ -63,5 +63,5 @@ def _written(kind: type, *lines: str) -> Callable[..., Any]:
 if not TYPE_CHECKING:
 
     def replace(record: Any, /, **changes: Any) -> Any:
-        """A copy of ``record`` in which the fields named in ``changes`` have other values."""
+        """Return a copy of ``record`` with the fields named in ``changes`` replaced."""
         return _copier(type(record))(record, changes)

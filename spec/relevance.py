@@ -1,7 +1,7 @@
 """Which messages, facts and knowledge can still matter: the checker may forget all others.
 
-Each function is a claim about ``spec.raft``. The checker verifies it on every transition, message
-and fact in each run that uses it. Servers never call these functions.
+Each function is a hypothesis about ``spec.raft``. The checker verifies it on every transition,
+message and fact in each run that uses it. Servers never call these functions.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from spec.state import Candidate, Follower, Index, Leader, Server, ServerId, Ter
 def is_obsolete(
     server: Server, source: ServerId, message: Message, *, streaming: bool = False
 ) -> bool:
-    """Will ``message`` never again change ``server`` or make it send anything?"""
+    """Return whether ``message`` will never again change ``server`` or make it send anything."""
     match message:
         case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot():
             return False  # a request of an older term is answered with the newer one
@@ -65,27 +65,27 @@ def _is_obsolete_answer(
     answer: RequestVoteResponse | AppendEntriesSuccess | AppendEntriesMismatch,
     streaming: bool,
 ) -> bool:
-    """The same for an answer of the server's own term."""
+    """Return ``is_obsolete`` for a response of the server's own term."""
     match answer, server.role:
         case RequestVoteResponse(vote_granted=granted), Candidate(votes_granted=votes):
             return not granted or source in votes
         case _, Candidate():
             return False  # it may win this term, and get the answer as leader
         case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader(answered=None) as leader:
-            return _tells_nothing_new(leader, source, answer, streaming)
+            return _is_redundant(leader, source, answer, streaming)
         case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader():
             return False  # it answers, and the leader counts who does (D6.2)
         case _:
             return True  # a follower does not stand again in this term; a leader needs no votes
 
 
-def _tells_nothing_new(
+def _is_redundant(
     leader: Leader,
     follower: ServerId,
     answer: AppendEntriesSuccess | AppendEntriesMismatch,
     streaming: bool,
 ) -> bool:
-    """Will the answer never change match_index, next_index or reads?
+    """Return whether the response will never change match_index, next_index or reads.
 
     With ``streaming`` next_index moves on with what is sent, and may yet pass what was refused.
     """
@@ -106,16 +106,17 @@ def _tells_nothing_new(
 def representative(
     server: Server, source: ServerId, message: Message, *, streaming: bool = False
 ) -> Message:
-    """One message for all messages from ``source`` to which ``server`` will always react alike.
+    """Return one message for all messages from ``source`` to which ``server`` will always react
+    alike.
 
     It refuses all requests of older terms (§5.1), and all requests for a vote that it has given to
-    another candidate (§5.2). Answers that tell a leader nothing new count only as answers (D6.2).
+    another candidate (§5.2). Redundant responses count only for check-quorum (D6.2).
     """
     match message:
         case AppendEntriesSuccess() | AppendEntriesMismatch() if (
             isinstance(server.role, Leader)
             and message.term == server.current_term
-            and _tells_nothing_new(server.role, source, message, streaming)
+            and _is_redundant(server.role, source, message, streaming)
         ):
             return AppendEntriesSuccess(term=message.term, match_index=Index(0))
         case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot() if (
@@ -134,7 +135,7 @@ def representative(
 
 
 def is_past(server: Server, fact: Fact) -> bool:
-    """Can ``server`` no longer do anything that contradicts ``fact``?
+    """Return whether ``server`` can no longer do anything that contradicts ``fact``.
 
     Only a leader of the same term can contradict an election (§5.2). A server in a later term, or
     in this one without being a candidate, will not become one.
@@ -153,7 +154,7 @@ def is_past(server: Server, fact: Fact) -> bool:
 
 
 def after_timeout(server: Server) -> Server:
-    """The server after its election timeout, which may come at any moment (D9.6, D6.2).
+    """Return the server after its election timeout, which may come at any moment (D9.6, D6.2).
 
     A follower hears no leader then, and a leader has no answers; pre-votes are asked for later. A
     follower that would be elected by the timeout alone is left as it is. So is a leader that is
@@ -171,7 +172,7 @@ def after_timeout(server: Server) -> Server:
 
 
 def possible_before_timeout(server: Server) -> tuple[Server, ...]:
-    """The servers from which the timeout may have made this one: they heard a leader or answers."""
+    """Return the servers that a timeout turns into this one, which had heard from peers."""
     match server.role:
         case Follower(leader_heard=False):
             former = [replace(server, role=Follower(leader_heard=True))]
@@ -188,7 +189,7 @@ def possible_before_timeout(server: Server) -> tuple[Server, ...]:
 
 
 def is_hindered(event: Event) -> bool:
-    """Does a server that hears a leader, or was answered, ignore or refuse this event?"""
+    """Return whether a server that hears a leader or a quorum ignores or refuses this event."""
     match event:
         case ElectionTimeout() | Receive(message=RequestVote() | PreVote() | PreVoteResponse()):
             return True
