@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
@@ -24,6 +25,12 @@ from model_check.search.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 SHOWN = 2
 """So many open paths of an event are shown."""
+EVIDENCE = {
+    "counterexample": "are refuted by a real step",
+    "unproved": "leave a proof obligation open, without such a step",
+    "unsupported": "use an expression that the executor does not support, which refutes nothing",
+    "survives": "are proved although they must not be",
+}
 
 
 def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: bool) -> int:
@@ -42,7 +49,7 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
         found.append(event)
         if not quiet:
             print(in_one_line(event), flush=True)
-        for why in event.doubts[:SHOWN]:
+        for why in [*dict.fromkeys(event.doubts)][:SHOWN]:
             print("    " + why.replace("\n", "\n      "), flush=True)
         if subject.mutant and event.refuted:
             break
@@ -58,21 +65,23 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
 
 
 def run_mutants(subject: Subject) -> int:
-    """Put each known bug into the rules that breaks what is proved; prints what refuses it."""
-    print("| mutant | the bug | refused at | no longer true | s |\n|---|---|---|---|---|")
-    bugs, survived = [mutant for mutant in every() if must_be_refused(mutant)], 0
+    """Try to prove each mutant that violates the theorem, and print why the proof fails."""
+    print("| mutant | the bug | fails at | evidence | reason | s |\n|---|---|---|---|---|---|")
+    bugs, counts = [mutant for mutant in every() if must_be_refused(mutant)], Counter[str]()
     with ProcessPoolExecutor() as pool:
         subjects = [replace(subject, mutant=bug.name) for bug in bugs]
         events = map(events_touched_by, bugs)
         for bug, found in zip(bugs, pool.map(refused, subjects, events), strict=True):
-            survived += found is None
-            told = ("**none**", "", "")
+            counts[found.evidence if found else "survives"] += 1
+            cells = ("**none**", "", "", "")
             if found is not None:
                 why = found.doubts[0].splitlines()[0].removesuffix(" is false")
-                told = found.event, why, f"{found.seconds:.1f}"
-            print(f"| {' | '.join((bug.name, bug.title, *told))} |", flush=True)
-    print(f"\n{survived} of {len(bugs)} bugs are not refused")
-    return EXIT_VIOLATED if survived else EXIT_OK
+                cells = found.event, found.evidence, why, f"{found.seconds:.1f}"
+            print(f"| {' | '.join((bug.name, bug.title, *cells))} |", flush=True)
+    print(f"\nOf {len(bugs)} mutants:")
+    for evidence, meaning in EVIDENCE.items():
+        print(f"* {counts[evidence]} {meaning}")
+    return EXIT_VIOLATED if counts["survives"] else EXIT_OK
 
 
 def refused(subject: Subject, events: list[str]) -> Found | None:

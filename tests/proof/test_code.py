@@ -11,7 +11,7 @@ import z3
 
 from model_check.cli.command_line import main
 from model_check.proof import actions
-from model_check.proof.code.check import Subject, proof_of
+from model_check.proof.code.check import Subject, first_refused, proof_of
 from model_check.proof.code.claims import client_requests
 from model_check.proof.code.events import EVENTS
 from model_check.proof.code.example import on, values
@@ -57,6 +57,27 @@ def test_a_known_bug_is_refuted_by_a_small_step(capsys, mutant, event, guard, li
     assert guard in said
     assert "before  Server(server_id=1" in said
     assert line in next(x for x in said.splitlines() if x.strip().startswith("line "))
+
+
+@pytest.mark.parametrize(
+    ("mutant", "event", "line", "instead"),
+    [
+        ("X89", "RequestVote", "zip(candidate_last", "use only these built-ins: all, "),
+        ("L04", "become_leader", "agreed = min(", "min(a, b)"),
+    ],
+)
+def test_an_unsupported_expression_is_named_and_refutes_nothing(mutant, event, line, instead):
+    found = first_refused(Subject("server", mutant), [event])
+    assert (found.status, found.evidence) == ("unknown", "unsupported")
+    _, where, advice = found.doubts[0].splitlines()
+    assert line in where
+    assert instead in advice
+
+
+def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> None:
+    code, said = proved(capsys, "--mutant", "X62", "--only", "TakeSnapshot")
+    assert code == 12
+    assert "AttributeError" not in said
 
 
 def test_bugs_that_the_bounded_refinement_refuses_are_tried() -> None:

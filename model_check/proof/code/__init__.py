@@ -16,4 +16,5 @@ Reading order:
 12. ``check``     z3 proves it of every path, in several processes
 13. ``example``   a path that is not proved, as a small real step
 14. ``scope``     which events are covered, and which functions they use
+15. ``unsupported`` an expression that the executor cannot run, and what to write instead
 """

@@ -67,7 +67,7 @@ class Requests:
 
     def __eq__(self, other: object) -> bool:
         if other != frozenset():
-            raise Unsupported("sets of requests are compared")
+            raise Unsupported("sets of requests are compared", "test whether the set is empty")
         return not self
 
     __hash__ = object.__hash__
