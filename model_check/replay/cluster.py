@@ -13,11 +13,12 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from impl.recording import RULES, Beginning, Ended, Happened, Malformed, files_in, records_in
-from model_check.errors import ModelError
+from impl.recording import RULES, Beginning, Ended, Happened
+from model_check.replay.records import NoRecords, Recording, name_of
 from spec.cluster import Fact, facts
 from spec.entries import in_common
 from spec.events import Effects, Event, Receive, Send
+from spec.identity import is_incarnation
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, InstallSnapshot
 from spec.raft import SERVER, step
@@ -32,10 +33,6 @@ REMEMBERED = 20_000
 
 class Unexplained(Exception):
     """The first event that no rule explains: which, where and when."""
-
-
-class NoRecords(ModelError):
-    """There is nothing to replay."""
 
 
 @dataclass(slots=True)
@@ -77,7 +74,6 @@ class Member:
     """One node's records, read as they are needed."""
 
     directory: Path
-    cluster: str
     server: Server
     records: Iterator[Beginning | Happened | Ended]
     began_ns: int
@@ -89,7 +85,11 @@ class Member:
     """Did the node follow other rules? Its steps may have had other effects, and its files tell
     anew what it was."""
     is_gone: bool = False
-    """Has it crashed, and not returned? Its last moments are not recorded."""
+    """Has it crashed and not returned, or was it heard after its record ended?
+
+    Then its last steps are not recorded. The survivor of a pair also takes steps in the name of its
+    lost partner (``spec.replacement``).
+    """
     waiting: Happened | None = None
     at_ns: int = 0
     """When the next event happened."""
@@ -114,10 +114,11 @@ class Member:
             if record.has_started:
                 self.gaps += 1
             elif not self.is_former and record.server != self.server:
-                raise Unexplained(f"n{record.member}: a file of {self.directory} is missing")
+                name = name_of(record.member)
+                raise Unexplained(f"{name}: a file of {self.directory} is missing")
             self.began_ns = 1_000_000 * record.at_ms
             if record.has_started or self.is_former:
-                self.is_former = record.rules < RULES
+                self.is_former = record.rules != RULES
                 self.server = record.server
                 self.idle.clear()
         self.is_gone = not has_ended
@@ -146,31 +147,20 @@ receive = maker(Receive)
 class Cluster:
     """All nodes whose records are given."""
 
-    def __init__(self, directories: Sequence[Path]) -> None:
-        """Find the rings of files in these directories. Raises ``NoRecords``."""
-        files = [file for place in directories for file in place.rglob("*.events")]
-        rings = sorted({file.parent for file in files if file.is_file()})
-        self.name = ""
+    def __init__(self, recordings: Sequence[Recording]) -> None:
+        """Read up to the time from which every server has a record. Raises ``NoRecords``."""
+        self.name = recordings[0].files[0].cluster
         self.members: dict[ServerId, Member] = {}
         begins = []
-        for ring in rings:
-            member = _opened(ring)
+        for recording in recordings:
+            member = self.members[recording.server_id] = _opened(recording)
             begins.append((member.gaps > 0, member.began_ns))
             member.advance()
-            if member.server.server_id in self.members:
-                raise NoRecords(f"{ring} has the records of n{member.server.server_id} again")
-            self.members[member.server.server_id] = member
-            if self.name not in ("", member.cluster):
-                raise NoRecords(f"{ring} is of cluster {member.cluster}, others of {self.name}")
-            self.name = member.cluster
         self._offered: set[tuple[ServerId, Term | Snapshot]] = set()
         """The snapshots that leaders sent to each node, and their terms. Who has fetched one
         takes it as if the last leader had sent it (``impl.node.snapshot_receiver``)."""
         for member in self.members.values():
             member.server = self._sharing(member.server)
-        if not self.members:
-            named = ", ".join(map(str, directories))
-            raise NoRecords(f"no records in {named}: nodes write them with --record DIR")
         late = [at_ns for has_gap, at_ns in begins if has_gap]
         self.began_ns = max(late, default=min(at_ns for _, at_ns in begins))
         """When the oldest record of each node is there: states before that do not fit together."""
@@ -243,6 +233,7 @@ class Cluster:
         while member.server.server_id not in chain:
             chain[member.server.server_id] = member
             if (source := self.members[member.awaited]).waiting is None:
+                source.is_gone = True
                 return member
             member = source
         circle = [*chain.values()][[*chain].index(member.server.server_id) :]
@@ -292,7 +283,6 @@ class Cluster:
             names = ("term", "commit_index", "last index", "effects")
             wrong = next(i for i in range(4) if found[i] != noted[i])
             told = f"{names[wrong]} {found[wrong]}, the node had {noted[wrong]}"
-            told += ", by the rules of a former version" * member.is_former
             raise Unexplained(f"{_place(member)}: the rules lead to {told}")
         for effect in effects:
             if isinstance(effect, Send):
@@ -314,33 +304,25 @@ class Cluster:
         return Taken(at_ns, before, event, after, effects, is_repeated, member.server, new)
 
 
-def _opened(ring: Path) -> Member:
-    """A node whose first event is not read yet. Raises ``NoRecords`` if a file is damaged."""
-
-    def records() -> Iterator[Beginning | Happened | Ended]:
-        for _, file in files_in(ring):
-            try:
-                yield from records_in(file)
-            except Malformed as error:
-                raise NoRecords(str(error)) from None
-
-    found = records()
-    first = next(found, None)
-    if not isinstance(first, Beginning):
-        raise NoRecords(f"{ring} has no file that begins with the state of a node")
-    began = 1_000_000 * first.at_ms
-    is_new = first.has_started and first.current_term == 0
-    is_former = first.rules < RULES
-    return Member(ring, first.cluster, first.server, found, began, int(not is_new), is_former)
+def _opened(recording: Recording) -> Member:
+    """Return a member whose first event is not read yet."""
+    records = iter(recording)
+    first = next(records)
+    assert isinstance(first, Beginning)
+    has_joined = is_incarnation(first.member) and not (first.entries or first.snapshot)
+    is_new = first.has_started and (first.current_term == 0 or has_joined)
+    directory, began = recording.files[0].path.parent, 1_000_000 * first.at_ms
+    return Member(directory, first.server, records, began, int(not is_new), first.rules != RULES)
 
 
 def _place(member: Member) -> str:
     """Which event of which node, and when."""
     assert member.waiting is not None
     event = member.waiting.event
-    source = f" from n{event.source}" if isinstance(event, Receive) else ""
+    source = f" from {name_of(event.source)}" if isinstance(event, Receive) else ""
     what = event.message if isinstance(event, Receive) else event
-    return f"n{member.server.server_id} at {clock(member.at_ns)}, {type(what).__name__}{source}"
+    name = name_of(member.server.server_id)
+    return f"{name} at {clock(member.at_ns)}, {type(what).__name__}{source}"
 
 
 def clock(at_ns: int) -> str:

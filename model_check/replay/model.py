@@ -8,6 +8,7 @@ from model_check.model import Outcome, Property
 from model_check.raft.claims import properties
 from model_check.raft.notation import Notation
 from model_check.raft.setup import Setup
+from model_check.replay.records import name_of
 from model_check.search.trace import TraceStep
 from spec.cluster import Fact, facts
 from spec.disk import durable_up_to
@@ -77,8 +78,7 @@ class RecordedCluster(Notation):
         return CLAIMS
 
     def name_of(self, process: int) -> str:
-        """n1, n2, ... as nodes are called in logs."""
-        return f"n{process}"
+        return name_of(process)
 
 
 def trace_step(model: RecordedCluster, before: Server, event: Event) -> TraceStep:

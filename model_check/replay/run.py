@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence, Set
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from operator import or_, sub
 from pathlib import Path as File
 
+from impl.recording import RULES
 from model_check.errors import ModelError
 from model_check.replay.batches import Batches, WrongAfter
 from model_check.replay.cluster import Cluster, Taken, Unexplained, clock
 from model_check.replay.judging import Judge
 from model_check.replay.model import RecordedCluster, trace_step
+from model_check.replay.observed import first_violation
+from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
 from model_check.search.path import Path
 from model_check.search.trace import Clash
 from spec.events import Receive
@@ -40,25 +44,55 @@ class Replayed:
     """The first claim that is violated, and by what."""
     path: Path | None = None
     """The last steps, if something is wrong."""
+    other_rules: tuple[int, ...] = ()
+    """The versions of the rules, other than the current one, under which records were made."""
+    diverges: str = ""
+    """Where the replay of such records had to stop. This is no finding."""
+    observed: str = ""
+    """A violation that such records show without a replay."""
+    is_since_upgrade: bool = False
+    """Were only the files replayed that follow the last one with other rules?"""
 
 
 def replay(
     directories: Sequence[File], report: Callable[[int], None] = lambda events: None
 ) -> Replayed:
-    """Take every recorded step again and judge every claim; stops at the first finding.
+    """Replay the records in these directories, up to the first finding.
 
-    This process takes the steps, others judge them. If one of these finds anything, this process
-    goes there again and says what it is.
+    If a node follows other rules, a step that the current ones do not explain is no finding. Then
+    the records are checked as they are, and those after an upgrade are replayed separately.
     """
-    cluster = Cluster(directories)
+    recordings = find_recordings(directories)
+    found, has_other_rules = _replay_all(recordings, report)
+    versions = {file.rules for recording in recordings for file in recording.files} - {RULES}
+    if has_other_rules and (found.unexplained or found.clash):
+        where = f"{found.clash.property.name} at {found.last}" if found.clash else found.unexplained
+        found = replace(found, unexplained="", clash=None)
+        if later := since_upgrade(recordings):
+            with suppress(NoRecords):  # they may have no time in common
+                rest, _ = _replay_all(later, report)
+                found = replace(rest, path=rest.path or found.path, is_since_upgrade=True)
+        found = replace(found, diverges=where, observed=first_violation(recordings))
+    return replace(found, other_rules=tuple(sorted(versions)))
+
+
+def _replay_all(
+    recordings: Sequence[Recording], report: Callable[[int], None]
+) -> tuple[Replayed, bool]:
+    """Return the result, and whether a node followed other rules when the replay ended.
+
+    This process takes the steps, and others check them. If one of them finds a violation, this
+    process replays up to that batch and checks it again.
+    """
+    cluster = Cluster(recordings)
     with Batches(Judge(cluster.servers)) as batches:
         try:
             found = _replay(cluster, batches.clashes, report)
             batches.end()
         except WrongAfter as wrong:
-            cluster = Cluster(directories)
+            cluster = Cluster(recordings)
             found = _replay(cluster, Judge(cluster.servers, wrong.steps).clashes)
-    return found
+    return found, any(member.is_former for member in cluster.members.values())
 
 
 def _replay(
@@ -112,7 +146,7 @@ def last_steps(directories: Sequence[File]) -> Path:
 
     They end where something happened last: heartbeats may have followed for hours.
     """
-    cluster = Cluster(directories)
+    cluster = Cluster(find_recordings(directories))
     window = shown = Window(cluster.name, cluster.servers)
     try:
         for step in cluster.steps():

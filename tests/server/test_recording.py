@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import tarfile
 import time
 from collections import defaultdict
 from dataclasses import replace
@@ -12,13 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from impl.recording import RECORD, Ended, Happened, Recorder, files_in, records_in
+from impl.recording import RECORD, RULES, Ended, Happened, Recorder, files_in, records_in
 from impl.storage.files import DirectoryInUse
 from model_check.cli.command_line import main
 from model_check.model import AnyStep
 from model_check.pictures.timeline import timeline_of
 from model_check.replay.cluster import Cluster as Replaying
 from model_check.replay.model import CLAIMS
+from model_check.replay.records import find_recordings
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart, Send
 from spec.log import last_index
@@ -85,6 +87,73 @@ def test_a_record_of_a_former_version_is_replayed():
     """It was made by c53e6ad, and begins while the node leads."""
     found = replay([Path(__file__).parent / "data" / "record-c53e6ad"])
     assert (found.events, found.unexplained) == (125, "")
+
+
+def unpacked(release, directory):
+    """Unpack what three real nodes recorded under reads, writes, snapshots and a leader's crash."""
+    with tarfile.open(Path(__file__).parent / "data" / f"record-{release}.tar.gz") as archive:
+        archive.extractall(directory, filter="data")
+    return directory
+
+
+@pytest.mark.parametrize(("release", "rules", "code"), [("c53e6ad", 1, 3), ("60b23bd", 4, 0)])
+def test_a_healthy_cluster_of_a_release_raises_no_alarm(tmp_path, capsys, release, rules, code):
+    page = tmp_path / "run.html"
+    assert main(["replay", str(unpacked(release, tmp_path)), "--trace", str(page)]) == code
+    output = capsys.readouterr().out
+    assert (f"under version {rules} of the rules" in output) == (rules != RULES)
+    assert "unexplained" not in output
+
+
+def with_message(change):
+    """Return a change to the last AppendEntries with entries that a node has received."""
+
+    def changed(records):
+        at = max(
+            i
+            for i, r in enumerate(records)
+            if getattr(getattr(getattr(r, "event", None), "message", None), "entries", ())
+        )
+        return [*records[: at + 1], change(records[at]), *records[at + 1 :]]
+
+    return changed
+
+
+def with_fields(happened, **fields):
+    """Return the record of a delivery with other fields in its message."""
+    event = happened.event
+    return replace(happened, event=replace(event, message=replace(event.message, **fields)))
+
+
+@pytest.mark.parametrize(
+    ("change", "violated"),
+    [
+        (lambda r: replace(r, event=replace(r.event, source=9)), "Election Safety"),
+        (lambda r: with_fields(r, prev_log_term=9, leader_commit=0), "Log Matching"),
+        (lambda r: with_fields(r, prev_log_index=1, prev_log_term=9), "State Machine Safety"),
+        (lambda r: replace(r, current_term=0), "the term of n1"),
+        (lambda r: replace(r, commit_index=0), "the commit index of n1"),
+    ],
+)
+def test_a_violation_is_found_in_records_with_other_rules(tmp_path, capsys, change, violated):
+    ring = unpacked("c53e6ad", tmp_path) / "n1"
+    _, file = files_in(ring)[-1]
+    file.write_bytes(b"".join(map(RECORD.frame, with_message(change)([*records_in(file)]))))
+    assert main(["replay", str(tmp_path)]) == 12
+    assert capsys.readouterr().out.splitlines()[-1].startswith(f"violated: {violated}")
+
+
+@pytest.mark.parametrize(("is_faulty", "code"), [(False, 3), (True, 12)])
+def test_records_after_an_upgrade_are_replayed_in_full(tmp_path, is_faulty, code):
+    def stubborn(options, server, event):
+        after, effects = step(options, server, event)
+        return replace(after, commit_index=server.commit_index), effects
+
+    live(tmp_path, rules=stubborn)
+    for name in ("n1", "n2", "n3"):
+        rewrite(tmp_path / name, lambda records: [replace(records[0], rules=1), *records[1:]])
+    live(tmp_path, rules=stubborn if is_faulty else step)
+    assert main(["replay", str(tmp_path)]) == code
 
 
 @pytest.mark.parametrize("batch", [10, 10_000])
@@ -267,7 +336,7 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
     found = replay([tmp_path])
     assert (found.unexplained, found.clash) == ("", None)
     sent = set()
-    for taken in Replaying([tmp_path]).steps():
+    for taken in Replaying(find_recordings([tmp_path])).steps():
         sent |= {effect.message for effect in taken.effects if isinstance(effect, Send)}
         if isinstance(taken.event, Receive) and taken.event.source != S2:
             assert taken.event.message in sent
