@@ -1,30 +1,30 @@
-"""The cluster's clock: the time that a leader puts into each log entry, so that keys expire by it.
+"""The cluster clock: the time that a leader stamps on each log entry, and by which keys expire.
 
-**It runs by elapsed time.** The state machine's time is the latest that an entry has told. A leader
-goes on from there by its monotonic clock, and so does the next one. No wall clock that jumps, or is
-wrong on one node, changes how long a key lives. The cluster's clock approaches the middle one of
-the members' wall clocks by at most half a millisecond a second, as ``adjtime`` does.
+**It runs by elapsed time.** Each node advances it by its monotonic clock, so no wall clock that
+jumps or is wrong changes how long a key lives. It approaches the median of the members' wall clocks
+by at most half a millisecond a second, as ``adjtime`` does.
 
-**It begins anew when all nodes were down.** A node that starts does not know what time it is in the
-cluster, and asks the others. If none of them knows, the new leader waits a moment until all have
-told their wall clocks, and takes the middle one: the time that the cluster was down counts, and one
-wrong clock of three decides nothing. The clock never goes back behind the log.
+**It is the median of the members' clocks.** A monotonic clock can run fast, or stand still while a
+virtual machine is suspended. So each node compares its time with the others' twice a second. It
+stamps no entry and expires no key until it has done so after an election, or after its wall clock
+stepped, which is the only sign of a suspension.
 
-**A single member follows its clock forward.** A virtual machine that was suspended shows it only by
-a step of its wall clock, and so does one whose clock is set. Several members report such a step,
-since to follow a wrong one would end all locks early. One alone has no second opinion, as Redis.
+**It restarts when all nodes were down.** If no node knows the time, the new leader takes the median
+of the wall clocks: the downtime counts, and one wrong clock of three decides nothing.
 
-**Times that clients name** are times on the cluster's clock: ``EXAT``, ``PXAT``, ``EXPIREAT`` and
-``EXPIRETIME`` agree with ``TIME``, on every node.
+**A single member follows its wall clock forward**, as Redis does: it has no second opinion. Several
+members only report such a step, since following a wrong one would end all locks early.
 
-A question is a ``Forward`` without commands. A node of a version that does not know it does what a
-forward without commands always did: if it leads, it puts its time into the log.
+``EXAT``, ``PXAT``, ``EXPIREAT``, ``EXPIRETIME`` and ``TIME`` all refer to the cluster clock.
+
+A time request is a ``Forward`` without commands. A version that predates it treats it as an empty
+write: if it leads, it puts its time into the log.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from math import inf
 
 from impl.clock.local import LoopClock
 from impl.conditions import Problem
@@ -33,177 +33,231 @@ from impl.transport.wire import Forward, ForwardDone, ForwardFailed, NodeMessage
 from spec.quorum import is_quorum, members
 from spec.state import Configuration, Index, ServerId
 
-QUESTION = (1 << 63) - 1
-"""The ``request_id`` of a question; those of clients' commands are smaller."""
-SLOWEST = 0.0005
-"""How much the clock may run fast or slow to approach the wall clocks, as a part of the time."""
+TIME_REQUEST = 1 << 62
+"""The ID of a time request is this plus its send time in microseconds; other IDs are smaller."""
+MAX_SLEW = 0.0005
+"""The rate at which the cluster clock approaches the wall clocks."""
+MAX_DRIFT = 0.01
+"""A monotonic clock whose rate differs by more is reported."""
 TOLERATED_MS = 1000
-"""A wall clock that differs by more is reported."""
+"""A clock that differs by more is wrong, and has not merely drifted."""
+AGREED_MS = 25
+"""Clocks that differ by less agree."""
 LONGEST_SLEEP_MS = 31 * 86_400_000
-"""A longer step is taken for a mistake."""
+"""A single member does not follow a longer step of its wall clock."""
 RETRY_S = 0.1
-"""After this time, a question that was not answered is asked again."""
-REPEAT_S = 10.0
-"""After this time, a question that was answered is asked again: clocks may be set."""
+"""An unanswered time request is repeated after this time."""
+ROUND_S = 0.5
+"""The interval between comparisons. Slow members are awaited for half of it."""
+VALID_S = 2.0
+"""How long the result of a comparison is trusted."""
 WAIT_FOR_ALL_S = 1.0
-"""How long a leader waits for all wall clocks before those of a majority are enough."""
-
-
-@dataclass(slots=True)
-class _Peer:
-    """What is known of another node's clock."""
-
-    asked_at: float
-    ask_at: float
-    wall_at_0: float | None = None
-    """Its wall clock when this node's monotonic clock was 0; ``None`` if it does not tell."""
-    has_answered: bool = False
+"""How long a leader waits for all wall clocks before those of a quorum are enough."""
 
 
 class ClusterClock:
-    """The cluster's clock as one node knows it."""
+    """The cluster clock as one node knows it.
+
+    A clock is stored as its *offset*: its reading in milliseconds when this node's monotonic clock
+    was 0.
+    """
 
     def __init__(
-        self, clock: LoopClock, me: ServerId, send: Callable[[ServerId, NodeMessage], object]
+        self, clock: LoopClock, me: ServerId, send: Callable[[ServerId, NodeMessage], bool]
     ) -> None:
         self._clock = clock
         self.me = me
         self._send = send
-        self._time_at_0 = -1000 * clock.now()
-        """The cluster's time when this node's monotonic clock was 0, in milliseconds."""
+        self._configuration = Configuration(old=frozenset())
+        self._leader: ServerId | None = None
+        self._offset = -1000 * clock.now()
         self.is_known = False
-        """Has another node told the time, or was it agreed when all had been down?"""
-        self._adjusted_at = clock.now()
-        self._last_wall_at_0 = self._wall_at_0()
+        """Whether the time was learned from another node, or restarted from the wall clocks."""
+        self._log_ms = 0
+        self._drift_ms = 0.0
+        """A moving average of how far each comparison sets the clock back."""
+        self._slewed_at = clock.now()
+        self._last_wall_offset = self._wall_offset()
         self._give_up_at: float | None = None
-        self._peers: dict[ServerId, _Peer] = {}
+        self._walls: dict[ServerId, float | None] = {}
+        """The wall clock of each peer that has responded; ``None`` for an old version."""
+        self._old_versions: set[ServerId] = set()
+        self._checked_at = self._began_at = self._retry_at = -inf
+        self._samples: dict[ServerId, tuple[float, float] | None] | None = None
+        """During a comparison: the bounds on each responder's offset, if it knows the time."""
+        self._unreachable: set[ServerId] = set()
 
     def now_ms(self) -> int:
-        """The time in the cluster, in milliseconds since 1970."""
+        """Return the cluster time, in milliseconds since 1970."""
         return int(self.exact_ms())
 
     def exact_ms(self) -> float:
-        """The same with its fraction."""
-        return 1000 * self._clock.now() + self._time_at_0
-
-    def _wall_at_0(self) -> float:
-        return self._clock.wall_ms() - 1000 * self._clock.now()
-
-    def most_walls_ms(self, configuration: Configuration) -> int:
-        """What the middle one of the members' wall clocks shows.
-
-        A node that knows fewer than a majority of them does not believe that the log is ahead.
-        """
-        walls_ms = int(1000 * self._clock.now() + self._middle_wall_at_0())
-        told = {i for i, peer in self._peers.items() if peer.wall_at_0 is not None}
-        knows_most = is_quorum(configuration, {self.me, *told})
-        return walls_ms if knows_most else max(walls_ms, self.now_ms())
+        """Return the cluster time with its fraction."""
+        return 1000 * self._clock.now() + self._offset
 
     def not_before(self, time_ms: int) -> None:
-        """An entry of the log, or another node, has told this time."""
-        self._time_at_0 = max(self._time_at_0, time_ms - 1000 * self._clock.now())
+        """Note the timestamp of an applied entry.
 
-    # --- A leader begins ----------------------------------------------------------------------
+        Keys would stop expiring while the clock is behind the log, so it follows a large lead. It
+        ignores a small one, or a leader whose clock runs fast would drag all others along.
+        """
+        self._log_ms = max(self._log_ms, time_ms)
+        lead_ms = self._log_ms - self.exact_ms()
+        if lead_ms > (TOLERATED_MS if self.is_known and not self._old_versions else 0):
+            self._offset += lead_ms
+
+    # --- Wall clocks --------------------------------------------------------------------------
+
+    def _wall_offset(self) -> float:
+        return self._clock.wall_ms() - 1000 * self._clock.now()
+
+    def _median_wall_offset(self) -> float:
+        """Return the lower median: a key that lives too long is the smaller harm."""
+        walls = sorted([self._wall_offset(), *(w for w in self._walls.values() if w is not None)])
+        return walls[(len(walls) - 1) // 2]
+
+    def most_walls_ms(self, configuration: Configuration) -> int:
+        """Return the median of the wall clocks; without a quorum, at least the cluster time."""
+        walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
+        known = {i for i, wall in self._walls.items() if wall is not None}
+        knows_most = is_quorum(configuration, {self.me, *known})
+        return walls_ms if knows_most else max(walls_ms, self.now_ms())
 
     def can_stamp(self, configuration: Configuration) -> bool:
-        """Is the time known, so that a leader can put it into an entry?"""
-        if self.is_known:
-            return True
+        """Return whether a leader may stamp an entry; restart the clock if no member knows it."""
+        self._configuration = configuration
+        if (is_checked := self.is_checked()) or self.is_known:
+            return is_checked
         now = self._clock.now()
         if self._give_up_at is None:
             self._give_up_at = now + WAIT_FOR_ALL_S
-        answered = {self.me, *(i for i, peer in self._peers.items() if peer.has_answered)}
-        is_late = now >= self._give_up_at
-        if not is_quorum(configuration, answered) or not (
-            is_late or answered.issuperset(members(configuration))
-        ):
-            return False
-        self.not_before(int(self._middle_wall_at_0() + 1000 * now))
-        self.is_known = True
-        return True
+        responded = {self.me, *self._walls}
+        has_waited = now >= self._give_up_at or responded.issuperset(members(configuration))
+        nobody_knows = not any((self._samples or {}).values())
+        if has_waited and nobody_knows and is_quorum(configuration, responded):
+            self._offset = max(self._offset, self._median_wall_offset())
+            self.is_known, self._checked_at = True, now
+        return self.is_known
 
-    def _middle_wall_at_0(self) -> float:
-        """Of an even number the earlier one: a key that lives too long is the smaller harm."""
-        told = [p.wall_at_0 for p in self._peers.values() if p.wall_at_0 is not None]
-        walls = sorted([self._wall_at_0(), *told])
-        return walls[(len(walls) - 1) // 2]
+    # --- Comparing with the other members -----------------------------------------------------
 
-    # --- Nodes ask each other -----------------------------------------------------------------
+    def is_checked(self) -> bool:
+        """Return whether the time was compared recently; if not, work on the comparison."""
+        wall = self._wall_offset()
+        step_ms, self._last_wall_offset = wall - self._last_wall_offset, wall
+        if abs(step_ms) > AGREED_MS:
+            slept_ms = min(step_ms, wall - self._offset)
+            is_alone = self.is_known and members(self._configuration) == (self.me,)
+            if is_alone and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
+                self._offset += slept_ms
+            self.distrust()
+        oldest = self._clock.now() - VALID_S
+        if self._checked_at < oldest:
+            self._compare(RETRY_S)
+        return self._checked_at >= oldest
 
-    def tend(self, configuration: Configuration) -> None:
-        """Ask the others, and approach the wall clocks; call it often."""
+    def distrust(self) -> None:
+        """Discard all earlier comparisons: the monotonic clock may have stood still since."""
+        self._checked_at = self._began_at = -inf
+        self._samples = None
+
+    def tend(self, configuration: Configuration, leader: ServerId | None = None) -> None:
+        """Compare clocks when it is due, and approach the wall clocks; call it often."""
+        self._configuration, self._leader = configuration, leader
+        self._walls = {i: self._walls[i] for i in members(configuration) if i in self._walls}
         now = self._clock.now()
-        everyone = members(configuration)
-        for peer in [i for i in self._peers if i not in everyone]:
-            del self._peers[peer]
-        for peer in everyone:
-            if peer != self.me:
-                self._ask_if_due(peer, now)
-        wall_at_0, before = self._wall_at_0(), self._last_wall_at_0
-        self._last_wall_at_0 = wall_at_0
-        if self.is_known and everyone == (self.me,):
-            slept_ms = min(wall_at_0 - before, wall_at_0 - self._time_at_0)
-            self._time_at_0 += slept_ms if TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS else 0
         if self.is_known:
-            most = 1000 * SLOWEST * (now - self._adjusted_at)
-            missing = self._middle_wall_at_0() - self._time_at_0
-            self._time_at_0 += max(-most, min(most, missing))
-        self._adjusted_at = now
+            most = 1000 * MAX_SLEW * (now - self._slewed_at)
+            self._offset += max(-most, min(most, self._median_wall_offset() - self._offset))
+        self._slewed_at = now
+        if self.is_checked():
+            self._compare(ROUND_S)
 
-    def _ask_if_due(self, peer: ServerId, now: float) -> None:
-        known = self._peers.setdefault(peer, _Peer(now, now))
-        if now >= known.ask_at:
-            known.asked_at, known.ask_at = now, now + RETRY_S
-            self._send(peer, Forward(request_id=QUESTION, commands=()))
+    def _compare(self, interval_s: float) -> None:
+        """Begin a comparison if the last one is old enough, or continue the current one."""
+        now = self._clock.now()
+        if self._samples is None:
+            if now < self._began_at + interval_s:
+                return
+            self._samples, self._began_at, self._retry_at = {}, now, now
+        if now >= self._retry_at:
+            self._retry_at, self._unreachable = now + RETRY_S, set()
+            responded = {self.me, *self._samples, *self._old_versions}
+            missing = [i for i in members(self._configuration) if i not in responded]
+            self._unreachable = {i for i in missing if not self.ask(i)}
+        self._conclude()
+
+    def _conclude(self) -> None:
+        """Move the clock to the median once enough members have responded."""
+        if self._samples is None:
+            return
+        now, own, configuration = self._clock.now(), self._offset, self._configuration
+        bounds = {i: sample for i, sample in self._samples.items() if sample is not None}
+        if self.is_known:
+            bounds[self.me] = own, own
+            agreeing = {i for i, (a, b) in bounds.items() if a - AGREED_MS <= own <= b + AGREED_MS}
+            if is_quorum(configuration, agreeing):  # the missing ones cannot move the median
+                self._checked_at = now
+        responded = {self.me, *self._samples, *self._old_versions}
+        is_complete = (responded | self._unreachable).issuperset(members(configuration))
+        is_enough = is_quorum(configuration, responded) or self._leader in self._samples
+        if is_enough and (is_complete or now >= self._began_at + ROUND_S / 2):
+            self._samples = None
+            if bounds:
+                low, high = _median([*bounds.values()])
+                self._offset = max(low, min(own, high)) if self.is_known else low
+                step_ms = max(-AGREED_MS, min(AGREED_MS, own - self._offset)) * self.is_known
+                self._drift_ms += (step_ms - self._drift_ms) / 10
+                self.is_known, self._checked_at = True, now
+                self.not_before(self._log_ms)
+
+    def ask(self, peer: ServerId) -> bool:
+        """Send a time request; return ``False`` if the peer is certainly unreachable."""
+        request_id = TIME_REQUEST + int(1e6 * self._clock.now())
+        return self._send(peer, Forward(request_id=request_id, commands=()))
 
     def connected(self, peer: ServerId) -> None:
-        """The node at the other end may be another version now, or have another clock."""
-        self._peers.pop(peer, None)
+        """Forget a peer that has reconnected: it may have another version or another clock."""
+        self._walls.pop(peer, None)
+        self._old_versions.discard(peer)
 
     def answer(self, to: ServerId, request_id: int) -> None:
-        """Tell another node what is known here."""
-        told = encode_result([self.now_ms(), self.is_known, self._clock.wall_ms()])
-        self._send(to, ForwardDone(request_id=request_id, index=Index(0), results=(told,)))
+        """Respond to a time request."""
+        clocks = encode_result([self.now_ms(), self.is_known, self._clock.wall_ms()])
+        self._send(to, ForwardDone(request_id=request_id, index=Index(0), results=(clocks,)))
 
     def on_answer(self, source: ServerId, answer: ForwardDone | ForwardFailed) -> None:
-        """Another node has answered."""
-        peer = self._peers.get(source)
-        if peer is None:
-            return
-        peer.has_answered = True
-        match answer:
-            case ForwardDone(results=(told,)):
-                self._learn(peer, decode_result(told))
-            case ForwardDone():  # a former version leads, and has put the time into the log
+        """Take the response to a time request."""
+        asked_ms, now_ms = (answer.request_id - TIME_REQUEST) / 1000, 1000 * self._clock.now()
+        if self._samples is None or not 1000 * self._began_at - 0.01 <= asked_ms <= now_ms + 0.01:
+            return  # it belongs to an earlier comparison or process
+        self._samples[source] = self._walls[source] = None
+        match [decode_result(r) for r in answer.results] if type(answer) is ForwardDone else None:
+            case [[int(time_ms), bool(is_known), int(wall_ms)]]:
+                self._walls[source] = wall_ms - (asked_ms + now_ms) / 2
+                if is_known:  # it read its clock between the request and now, to a millisecond
+                    self._samples[source] = time_ms - 1 - now_ms, time_ms + 1 - asked_ms
+            case []:  # an old version leads, and has put the time into the log
                 self.is_known = True
-                peer.ask_at = float("inf")
-            case ForwardFailed() if self.is_known:  # a former version; else it may lead later
-                peer.ask_at = float("inf")
-
-    def _learn(self, peer: _Peer, told: object) -> None:
-        match told:
-            case [int(time_ms), bool(is_known), int(wall_ms)]:
-                now = self._clock.now()
-                peer.wall_at_0 = wall_ms - 500 * (now + peer.asked_at)
-                if is_known:
-                    self.not_before(time_ms)
-                    self.is_known = True
-                peer.ask_at = now + (REPEAT_S if self.is_known else RETRY_S)
+                self._old_versions.add(source)
+            case None if self.is_known:  # otherwise ask again: the old version may lead later
+                self._old_versions.add(source)
+        self._conclude()
 
     # --- Reporting ----------------------------------------------------------------------------
 
     @property
     def ahead_ms(self) -> int | None:
-        """How far this node's wall clock is ahead; ``None`` while the cluster's is not known."""
-        return round(self._wall_at_0() - self._time_at_0) if self.is_known else None
+        """How far this node's wall clock is ahead; ``None`` while the cluster time is unknown."""
+        return round(self._wall_offset() - self._offset) if self.is_known else None
 
     @property
     def problem(self) -> Problem | None:
-        """A difference between this node's wall clock, or most wall clocks, and the cluster's."""
+        """A difference between the cluster clock and this node's wall clock, or most of them."""
         own = self.ahead_ms
         if own is None:
             return None
-        most = self._middle_wall_at_0() - self._time_at_0
+        most = self._median_wall_offset() - self._offset
         if abs(most) > TOLERATED_MS:
             remedy = (
                 "if the machines were suspended, keys expire that much later; to set it, stop all "
@@ -217,11 +271,27 @@ class ClusterClock:
             )
         elif abs(own) > TOLERATED_MS:
             text = f"this node's clock is {_apart(own)} the cluster's: check its time service (NTP)"
+        elif abs(self._drift_ms) > MAX_DRIFT * 1000 * ROUND_S:
+            rate = "fast" if self._drift_ms > 0 else "slow"
+            text = f"this node's monotonic clock runs {rate}: check its time service (NTP)"
         else:
             return None
         return Problem(kind="clock", text=text)
 
 
+def _median(bounds: list[tuple[float, float]]) -> tuple[float, float]:
+    """Return bounds on the median of clocks, given bounds on each.
+
+    Between two middle clocks no majority decides. A small gap is drift, and the earlier clock wins,
+    so that no lock ends early. Drift never adds up to a large gap: there the earlier one has stood
+    still, and the later one wins.
+    """
+    lows, highs = (sorted(each) for each in zip(*bounds, strict=True))
+    earlier, later = (len(bounds) - 1) // 2, len(bounds) // 2
+    middle = later if lows[later] - highs[earlier] > TOLERATED_MS else earlier
+    return lows[middle], highs[middle]
+
+
 def _apart(ms: float) -> str:
-    """A difference in words."""
+    """Describe a difference between clocks."""
     return f"{abs(ms) / 1000:.0f} s {'ahead of' if ms > 0 else 'behind'}"

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from impl.config.address import Address, ConfigError
-from impl.machine import Result, StateMachine, decided, time_told
+from impl.machine import Result, StateMachine, backlog_of, decided, time_told
 from impl.storage.files import disk_errors, publish
 from spec.state import ServerId
 
@@ -70,6 +70,11 @@ class WithAddresses:
     def time_ms(self) -> int:
         """The latest time that the log has told, as far as the machine keeps it."""
         return time_told(self.machine)
+
+    @property
+    def backlog(self) -> int:
+        """See ``backlog_of``."""
+        return backlog_of(self.machine)
 
     @property
     def key_count(self) -> int:

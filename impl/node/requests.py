@@ -18,6 +18,8 @@ class Done(msgspec.Struct, frozen=True):
     results: Sequence[Result]
     index: Index
     """The log up to here has been applied."""
+    offset: int = 0
+    """The position of the first command within the entry at ``index``."""
 
 
 class NotDone(msgspec.Struct, frozen=True):
@@ -67,6 +69,7 @@ class PendingRead(msgspec.Struct, eq=False):
     queries: Sequence[object]
     deadline: float
     answer: Answer
+    awaits_tick: bool = True
 
 
 @dataclass(slots=True, eq=False)

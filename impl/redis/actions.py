@@ -23,6 +23,7 @@ from impl.store.preconditions import conditional, since
 
 pack = msgspec.msgpack.Encoder().encode
 """An operation as the log has it."""
+CHEAP = {"get", "exists", "strlen", "type", "pttl", "ttl", "pexpiretime", "expiretime"}
 
 
 class Local(msgspec.Struct, frozen=True):
@@ -94,11 +95,23 @@ class Write(_Asking):
         return self.packed
 
 
+class Grow(Write):
+    """A write that builds a value which is longer than the command."""
+
+
 class Read(_Asking):
     """To be asked of the state machine; its result is the reply."""
 
     query: Operation
     """What ``KeyValueStore.query`` takes."""
+
+    @property
+    def is_cheap(self) -> bool:
+        """Whether it looks at one key and copies no value, so that every node may evaluate it."""
+        match self.query:
+            case ("in", _, (name, _)) | (name, _):
+                return name in CHEAP
+        return False
 
 
 class Told(Read):

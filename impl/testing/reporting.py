@@ -45,7 +45,7 @@ REPORTS = {
     "pause": Report(missed_by=ALL),
     "suspend": Report(missed_by=ALL),
     "clock_jump": Report("clock"),
-    "clock_drift": Report("clock", clears=False),
+    "clock_drift": Report("clock"),
     "move": Report(missed_by=ALL),
     "twin": Report(by_leader="twin"),
     "slow_disk": Report("disk-slow"),

@@ -30,7 +30,7 @@ NEWEST = 6
 Raise it with every new message, and send that only to members that understand it (see
 ``impl.transport.handshake``). Messages and fields that exist never change. Version 4 has
 ``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, version 6 the introduction and
-the evidence in offers. Raise it with every new operation of the store, too
+the evidence in offers, and ``ForwardApplied``. Raise it with every new operation of the store, too
 (``impl.store.preconditions``).
 """
 
@@ -82,6 +82,19 @@ class ForwardDone:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ForwardApplied:
+    """Forwarded commands were applied, but their results are too long to send; since version 6.
+
+    They stand in the entry at ``index`` from position ``offset`` on. The receiver computes the same
+    results when it applies that entry.
+    """
+
+    request_id: int
+    index: Index
+    offset: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ForwardFailed:
     """Forwarded commands were not carried out; or, if ``unknown``, they may have been."""
 
@@ -123,7 +136,7 @@ class Health:
     """How long ago that message arrived."""
 
 
-NodeMessage = Forward | ForwardDone | ForwardFailed | FetchSnapshot | SnapshotPiece
+NodeMessage = Forward | ForwardDone | ForwardApplied | ForwardFailed | FetchSnapshot | SnapshotPiece
 """What members send each other besides Raft's messages."""
 PeerMessage = Message | NodeMessage
 

@@ -55,8 +55,9 @@ class World:
         """Start a node, perhaps again."""
         clocks = self.clocks[number] = Clocks(self, self.now - 1.5 * number, wrong_ms)
 
-        def send(to: ServerId, message: Any) -> None:
+        def send(to: ServerId, message: Any) -> bool:
             self.deliver(ServerId(number), to, message)
+            return to in self.nodes
 
         self.nodes[number] = ClusterClock(cast(LoopClock, clocks), ServerId(number), send)
 

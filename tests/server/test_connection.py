@@ -37,6 +37,7 @@ class Node:
         self.queued_bytes = 0
         self.has_leader = True
         self.refusal = None
+        self.is_log_late = False
         self.requests = 0
 
     def write(self, commands, answer):
@@ -44,7 +45,7 @@ class Node:
         carry_out = self.server.write if self.has_leader else lambda _, answer: answer(NOBODY)
         self.clock.call_soon(lambda: carry_out(commands, answer))
 
-    def read(self, queries, answer):
+    def read(self, queries, answer, awaits_tick=True):
         self.requests += 1
         carry_out = self.server.read if self.has_leader else lambda _, answer: answer(NOBODY)
         self.clock.call_soon(lambda: carry_out(queries, answer))

@@ -397,8 +397,8 @@ class ForwardsAgain(Node):
     def disconnected(self, peer: ServerId) -> None:
         """All that was sent and not answered."""
         sent, self._forwarding._sent = self._forwarding._sent, {}
-        for _, writes in sent.values():
-            self._writes.put_back(writes)
+        for each in sent.values():
+            self._writes.put_back(each.writes)
 
 
 class LabelsSnapshotsTooHigh(Node):
@@ -908,7 +908,7 @@ def test_what_becomes_of_a_write_is_not_known_to_a_node_that_stops() -> None:
         assert [type(outcome) for outcome in told] == [Unknown]
 
 
-def test_answers_that_are_too_long_for_a_message_are_told_to_be_unknown_at_once() -> None:
+def test_answers_that_are_too_long_for_a_message_come_from_the_followers_own_store() -> None:
     world = World(limits=replace(LIMITS, answer_bytes=50))
     world.go_well(1.0)
     follower = next(i for i, node in world.nodes.items() if not node.leads)
@@ -921,8 +921,7 @@ def test_answers_that_are_too_long_for_a_message_are_told_to_be_unknown_at_once(
     short, long = outcomes
     assert isinstance(short, Done)
     assert short.results == ["OK", bytes(20)] * 2
-    assert isinstance(long, Unknown)
-    assert "too long to be sent on" in long.reason
+    assert long.results == ["OK", bytes(40)] * 2
 
 
 def test_what_no_server_sends_changes_nothing() -> None:

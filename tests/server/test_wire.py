@@ -187,7 +187,8 @@ def test_messages_of_256bd4b_are_read_and_written_as_it_does(shown: str, frame: 
 
 def test_every_message_of_version_3_was_recorded() -> None:
     names = {shown.partition("(")[0] for shown, _ in RECORDED}
-    assert names == {"Hello", *(kind.__name__ for kind in get_args(PeerMessage))}
+    later = {"ForwardApplied"}
+    assert names | later == {"Hello", *(kind.__name__ for kind in get_args(PeerMessage))}
 
 
 def test_entries_are_on_the_wire_as_they_were() -> None:

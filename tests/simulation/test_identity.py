@@ -224,7 +224,8 @@ def test_a_majority_bootstraps_and_a_late_member_joins(live) -> None:
 def test_an_empty_majority_creates_a_separate_cluster_only_if_it_may(live, bootstrap) -> None:
     async def scenario(operator: Operator, first: ServerNode, *others: ServerNode) -> None:
         assert await first.ask("SET", "k", "former") == b"OK"
-        await first.stop()
+        await asyncio.sleep(0.1)
+        first.kill()
         wipe(*others)
         for node in others:
             node.flags["bootstrap"] = bootstrap

@@ -1,0 +1,183 @@
+"""No key is read after its time and no lock ends before it, whatever one clock or the disks do."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing
+
+import pytest
+
+from impl.connection import Connection, encode
+from impl.testing import agree, check_replicas
+from tests.simulation.test_lost_data import until
+
+
+async def pipeline(node, *commands: str) -> list[object]:
+    """Send commands in one piece, and return their replies."""
+    with closing(await Connection.open(f"127.0.0.1:{node.clients}")) as connection:
+        data = b"".join(encode(command.split()) for command in commands)
+        return await asyncio.gather(*connection.request(data, len(commands)))
+
+
+async def lock_lifetime(node, seconds: int) -> float:
+    """Take a lock, and return how long it takes until another client gets it."""
+    now = asyncio.get_running_loop().time
+    began = now()
+    assert await node.ask("SET", "lock", "A", "NX", "EX", seconds) == b"OK"
+    await asyncio.sleep(0.7 * seconds)
+    while await node.ask("SET", "lock", "B", "NX", "PX", 1) != b"OK":
+        await asyncio.sleep(0.05)
+    return now() - began
+
+
+async def suspend(node, seconds: float, *, wall_clock_too: bool) -> None:
+    """Stop a virtual machine: its monotonic clock stands still."""
+    clock = node.raft.clock
+    clock.now()
+    node.machine.pause()
+    node.speed = 0
+    await asyncio.sleep(seconds)
+    clock.now()
+    node.speed = 1
+    node.machine.slept_s += seconds
+    node.wrong_ms -= int(1000 * seconds * wall_clock_too)
+    node.machine.resume()
+
+
+@pytest.mark.parametrize("wall_clock_too", [False, True])
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_lock_lasts_at_a_new_leader_that_was_suspended(live, size, wall_clock_too) -> None:
+    async def scenario(operator, *_):
+        await asyncio.sleep(1)
+        sleeper = operator.by_role()[1]
+        await suspend(sleeper, 8 if size == 3 else 0.2, wall_clock_too=wall_clock_too)
+        await operator.transfer(sleeper)
+        await until(lambda: sleeper.leads)
+        assert 2.99 < await lock_lifetime(sleeper, 3) < 3.3
+
+    live(scenario, size)
+
+
+def test_a_lock_lasts_at_a_leader_that_was_suspended_within_its_term(live) -> None:
+    async def scenario(operator, *_):
+        leader = operator.by_role()[0]
+        await asyncio.sleep(1)
+        await suspend(leader, 0.9, wall_clock_too=False)
+        assert 2.99 < await lock_lifetime(leader, 3) < 3.2
+
+    live(scenario, election_timeout_min="2s", election_timeout_max="3s")
+
+
+@pytest.mark.parametrize(
+    ("place", "speed", "one_is_down"),
+    [(1, 1.08, False), (0, 1.08, False), (0, 0.92, False), (0, 1.08, True), (1, 1.08, True)],
+)
+def test_one_clock_with_a_wrong_rate_is_outvoted(live, place, speed, one_is_down) -> None:
+    async def write(node):  # each entry carries the leader's time to the followers
+        while True:
+            await node.ask("INCR", "busy")
+            await asyncio.sleep(0.1)
+
+    async def scenario(operator, *_):
+        nodes = operator.by_role()
+        nodes[place].speed = speed
+        if one_is_down:
+            nodes[2].kill()
+        writing = asyncio.create_task(write(nodes[0]))
+        assert 9.9 < await lock_lifetime(nodes[0], 10) < 10.2
+        writing.cancel()
+
+    live(scenario)
+
+
+@pytest.mark.parametrize(
+    "read", ["GET k", "EXISTS k", "TTL k", "KEYS *", "MGET other k", "EVAL_RO SCRIPT 0"]
+)
+def test_a_key_is_not_read_after_its_time_while_nothing_commits(live, read) -> None:
+    words = ["return redis.call('GET', 'k')" if w == "SCRIPT" else w for w in read.split()]
+
+    async def scenario(operator, *_):
+        leader, *followers = operator.by_role()
+        await pipeline(leader, "SET k v PX 500", "SET other v")
+        await agree(operator.loop, operator.nodes)
+        for node in followers:
+            node.disk.hangs = True
+        await asyncio.sleep(0.5)
+        for node in operator.nodes:
+            assert "TRYAGAIN" in str(await node.ask(*words))
+        for node in followers:
+            node.disk.hangs = False
+
+    live(scenario)
+
+
+def test_other_keys_are_read_while_an_expiry_cannot_commit(live) -> None:
+    async def scenario(operator, *_):
+        leader, *followers = operator.by_role()
+        await pipeline(leader, "SET k v PX 500", "SET other v EX 100")
+        for node in followers:
+            node.disk.is_full = True
+        await asyncio.sleep(0.6)
+        assert await leader.ask("GET", "other") == b"v"
+        assert "a key is due to expire" in await leader.ask("GET", "k")
+
+    live(scenario)
+
+
+def test_a_key_is_gone_at_once_and_not_at_the_next_heartbeat(live) -> None:
+    async def scenario(operator, *nodes):
+        for node in 3 * nodes:
+            assert await node.ask("SET", "k", "v", "PX", 100) == b"OK"
+            await asyncio.sleep(0.11)
+            began = operator.loop.time()
+            assert await node.ask("GET", "k") is None
+            assert operator.loop.time() - began < 0.1
+
+    live(scenario, heartbeat="500ms", election_timeout_min="1s", election_timeout_max="2s")
+
+
+def test_reads_do_not_wait_for_a_backlog_of_expired_keys(live, monkeypatch) -> None:
+    monkeypatch.setattr("impl.store.store.EXPIRED_PER_BATCH", 2)
+
+    async def scenario(operator, *nodes):
+        await pipeline(nodes[0], *(f"SET k{n} v EX 60" for n in range(1000)), "SET stays v")
+        for node in nodes:
+            node.kill()
+        await asyncio.sleep(120)
+        for node in nodes:
+            node.start()
+        await until(lambda: any(node.leads for node in nodes))
+        for node in nodes:
+            assert await node.ask("MGET", "stays", "k999") == [b"v", None]
+        assert await nodes[0].ask("DBSIZE") > 100, "they are hidden before they are removed"
+        await asyncio.sleep(3)
+        assert await nodes[0].ask("DBSIZE") == 1
+        await agree(operator.loop, nodes)
+        check_replicas(nodes)
+
+    live(scenario, snapshot_entries="10000")
+
+
+def test_expiry_keeps_up_with_writes(live) -> None:
+    async def scenario(operator, *_):
+        leader = operator.by_role()[0]
+        for turn in range(4):
+            sets = [f"SET {turn}:{n} v PX 1" for n in range(3000)]
+            await pipeline(leader, "MULTI", *sets, "EXEC")
+        assert await leader.ask("DBSIZE") <= 6000
+
+    live(scenario, 1)
+
+
+def test_long_replies_between_writes_reach_the_client_of_a_follower(live) -> None:
+    async def scenario(operator, *_):
+        follower = operator.by_role()[1]
+        assert await follower.ask("SETRANGE", "big", 7_000_000, "x") == 7_000_001
+        other = asyncio.create_task(follower.ask("INCR", "n"))
+        first, *values, last = await pipeline(
+            follower, "SET a 1", *3 * ["GET big"], "GETDEL big", "INCR a"
+        )
+        assert (first, last, await other) == (b"OK", 2, 1)
+        assert [len(value) for value in values] == 4 * [7_000_001]
+
+    live(scenario)
