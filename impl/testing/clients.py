@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import count
 from random import Random
@@ -11,7 +12,7 @@ import hiredis
 
 from impl.client import NOT_DONE, Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
 from impl.connection import encode
-from impl.testing.linearizability import Operation, expected
+from impl.testing.linearizability import Operation, broken_keys, expected
 
 Words = tuple[bytes, ...]
 REPLY_S = 5.0
@@ -37,7 +38,8 @@ class UnknownOutcome(Exception):
 class History:
     """All operations, numbered in the order of their invocations and replies."""
 
-    def __init__(self) -> None:
+    def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
+        self._now = now
         self.operations: list[Operation] = []
         self._numbers = count(1)
 
@@ -50,17 +52,25 @@ class History:
         operations, self.operations = self.operations, []
         return operations
 
-    async def add(self, words: Words, ask: Callable[[Words], Awaitable[object]]) -> object:
+    async def add(
+        self, words: Words, ask: Callable[[Words], Awaitable[object]], where: str = ""
+    ) -> object:
         """Execute a command with ``ask``, and record its outcome. Raises what ``ask`` raises."""
-        operation = Operation(words, next(self._numbers))
+        operation = Operation(words, next(self._numbers), where=where, invoked_s=self._now())
         self.operations.append(operation)
         try:
             operation.result = await ask(words)
         except NotExecuted:
             operation.is_void = True
             raise
-        operation.returned = next(self._numbers)
+        operation.returned, operation.returned_s = next(self._numbers), self._now()
         return operation.result
+
+    def check(self) -> None:
+        """Raise ``AssertionError`` with the history of the first key that is not linearizable."""
+        for key in broken_keys(self.operations):
+            lines = [f"{o}" for o in self.operations if o.words[1] == key and not o.is_void]
+            raise AssertionError("\n".join([f"not linearizable: key {key.decode()}", *lines]))
 
 
 # --- Two kinds of clients ------------------------------------------------------------------------
@@ -129,7 +139,8 @@ class PlainClient:
         if self._streams is None:
             try:
                 port = self._random.choice(self._ports)
-                self._streams = await asyncio.open_connection("127.0.0.1", port)
+                async with asyncio.timeout(REPLY_S):
+                    self._streams = await asyncio.open_connection("127.0.0.1", port)
             except OSError:
                 raise NotExecuted from None
         reader, writer = self._streams

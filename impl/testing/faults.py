@@ -19,7 +19,7 @@ from impl.testing.network import Way
 from impl.testing.nodes import Node, ServerNode
 
 CLOCK_OFFSETS_MS = 200, -200, -3_600_000, 3_600_000
-BAD_DISK_S = 4.0
+BAD_RETURN_S = 4.0
 
 
 class Nemesis:
@@ -233,21 +233,28 @@ async def full_disk(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterat
 
 @fault("disk")
 async def bad_disk(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    _fail_fsyncs(nemesis, node, random)
-    yield f"for {BAD_DISK_S} s some fsyncs of {node} fail, and a power loss may follow each"
+    with _failing_fsyncs(nemesis, node, random):
+        yield f"some fsyncs of {node} fail, and a power loss may follow each"
 
 
-@fault("process")
+@fault("disk")
 async def bad_return(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     """Fail fsyncs while a node catches up, when it writes other files than usual."""
+    if node not in nemesis.idle("process"):
+        yield f"{node} has another fault"
+        return
     node.kill()
     yield f"{node} is killed, and returns with a disk on which some fsyncs fail"
     await asyncio.sleep(1)
-    _fail_fsyncs(nemesis, node, random)
-    nemesis.restart(node)
+    with _failing_fsyncs(nemesis, node, random):
+        nemesis.restart(node)
+        await asyncio.sleep(BAD_RETURN_S)
 
 
-def _fail_fsyncs(nemesis: Nemesis, node: Node, random: Random) -> None:
+@contextmanager
+def _failing_fsyncs(nemesis: Nemesis, node: Node, random: Random) -> Iterator[None]:
+    timers: list[asyncio.TimerHandle] = []
+
     def lose_power() -> None:
         if node in nemesis.idle("process"):
             node.lose_power(are_names_durable=random.random() < 0.5)
@@ -256,14 +263,16 @@ def _fail_fsyncs(nemesis: Nemesis, node: Node, random: Random) -> None:
     def on_failure() -> None:
         if random.random() < 0.7:
             delay_s = random.uniform(0, random.choice([0.2, 2]))
-            nemesis.loop.call_later(delay_s, lose_power, context=nemesis.loop.outside)
-
-    def heal() -> None:
-        node.disk.on_failure = None
-        node.disk.tested.clear()
+            timers.append(
+                nemesis.loop.call_later(delay_s, lose_power, context=nemesis.loop.outside)
+            )
 
     node.disk.on_failure, node.disk.bad_share = on_failure, random.choice([0.5, 0.5, 1])
-    nemesis.loop.call_later(BAD_DISK_S, heal)
+    yield
+    node.disk.on_failure = None
+    node.disk.tested.clear()
+    for timer in timers:
+        timer.cancel()
 
 
 @fault("process", loses_data=True)

@@ -32,8 +32,16 @@ class Operation:
     """The position of its reply; ``NEVER`` while the outcome is unknown."""
     is_void: bool = False
     """Whether it certainly did not happen."""
-    note: str = ""
-    """When and where it was sent, for the reader of a failure."""
+    where: str = ""
+    """The node that got it. This and the times are only for the reader of a failure."""
+    invoked_s: float = 0.0
+    returned_s: float = NEVER
+
+    def __str__(self) -> str:
+        result = self.result.decode() if isinstance(self.result, bytes) else self.result
+        reply = "no reply" if self.returned == NEVER else f"{result} at {self.returned_s:.3f} s"
+        where = f" at {self.where}" if self.where else ""
+        return f"{self.invoked_s:8.3f} s  {b' '.join(self.words).decode()}{where} -> {reply}"
 
 
 def expected(value: Value, words: Sequence[bytes]) -> tuple[Value, object]:

@@ -33,6 +33,8 @@ class Report:
     """How many peers report the node as unreachable; all of them, if there are fewer."""
     logged: str = ""
     """Text in some node's log, for a fault that heals without the operator."""
+    is_failure: bool = False
+    """Whether the process exits, so that its supervisor notices."""
     clears: bool = True
     """Whether all reports end with the fault. The cluster's clock never goes back."""
 
@@ -51,7 +53,7 @@ REPORTS = {
     "slow_disk": Report("disk-slow"),
     "hung_disk": Report("disk-hangs", is_ready=False),
     "full_disk": Report("disk-full", is_ready=False),
-    "bad_disk": Report(logged="Input/output error"),
+    "bad_disk": Report(logged="Input/output error", is_failure=True),
     "lost_disk": Report(missed_by=ALL, logged="has lost its data"),
     "removed_files": Report("lost-data", is_ready=False),
     "emptied_file": Report("lost-data", is_ready=False),
@@ -87,6 +89,7 @@ async def check_reported(
     """
     report, loop = REPORTS[name], operator.loop
     began, begin = loop.time(), stale_copy if name == "stale_copy" else FAULTS[name].begin
+    victim.reason = None
     writing = asyncio.create_task(_keep_writing(PlainClient(operator.ports, Random(1))))
     async with begin(Nemesis(operator), victim, Worst(1)) as what:
         await asyncio.sleep(lasts_s)
@@ -131,6 +134,8 @@ def _missing(operator: Operator, report: Report, victim: ServerNode, since: floa
         return "its /readyz answers 200"
     if report.own and (missing := _missing_problem(victim, report.own, since)):
         return missing
+    if report.is_failure and victim.reason is None:
+        return "its process has not exited"
     others = [node for node in operator.by_role() if node is not victim]
     if report.by_leader:
         if missing := _missing_problem(others[0], report.by_leader, since):

@@ -66,7 +66,7 @@ async def count_through(cluster, fault):
                 unknown += 1
             except Unavailable:
                 pass
-    await asyncio.sleep(7 if "bad" in fault else 1)  # these faults outlast their block
+    await asyncio.sleep(1)
     victim.lose_power()
     await cluster.start()
     assert acknowledged <= await victim.read(None) <= acknowledged + unknown
