@@ -14,10 +14,11 @@ from inspect import signature
 from typing import TYPE_CHECKING, Annotated, Any, get_origin, get_type_hints
 
 from spec.cluster import Committed, Elected, Fact, facts
+from spec.events import Receive
 from spec.identity import ClusterId
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
-from spec.raft import SERVER
+from spec.raft import SERVER, recover
 from spec.state import Configuration, Log, Server, ServerId
 
 if TYPE_CHECKING:
@@ -116,6 +117,7 @@ class Monitor:
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
         self._clusters: defaultdict[ClusterId | None, _Observed] = defaultdict(_Observed)
+        self._last_steps: dict[Node, Step] = {}
         self.voters: set[ServerId] = set()
         """The servers that have been in a committed configuration that is not joint."""
 
@@ -123,11 +125,32 @@ class Monitor:
         """Check the action properties on one step. Use it as ``Node.observe``."""
         if node.is_stale:  # it is outside Raft's model, and must be fenced instead
             return
+        last = self._last_steps.get(node)
+        if last and last.before is step.before is step.after and last.event == step.event:
+            return  # the same heartbeat again
+        self._last_steps[node] = step
         for claim in ON_STEPS:
             if claim.predicate(step) is False:
                 self._report(claim, f"{node} handles {step.event}")
         if step.after is not step.before:
-            self._record(self._clusters[node.process.admission.identity.cluster], step)
+            cluster = self._clusters[node.process.admission.identity.cluster]
+            self._record(cluster, step)
+            if isinstance(step.event, Receive) and len(step.before.configuration.old) == 2:
+                self._mirror_lost_partner(cluster, step.after, step.event.source)
+
+    def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
+        """Model a lost server as a copy of its partner, which answers for it (``spec.replacement``)."""
+        is_lost = not any(
+            node.process.admission.identity.server_id == source for node in self._last_steps
+        )
+        if is_lost and source in cluster.servers:
+            cluster.servers[source] = recover(
+                server_id=source,
+                configuration=survivor.first_configuration,
+                current_term=survivor.current_term,
+                voted_for=survivor.voted_for,
+                log=survivor.log,
+            )
 
     def _record(self, cluster: _Observed, step: Step) -> None:
         cluster.servers[step.after.server_id], cluster.is_checked = step.after, False

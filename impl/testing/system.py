@@ -10,6 +10,7 @@ from functools import partial
 from random import Random
 from typing import Any, Literal, TypeVar
 
+from impl.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing import checks, clients, reporting
 from impl.testing.clients import LibraryClient, NotExecuted, PlainClient, UnknownOutcome
 from impl.testing.clusters import PROCEDURE_S, Operator
@@ -260,6 +261,7 @@ class System:
             if empty:
                 node.wipe()
             node.start()
+        await asyncio.sleep(BOOTSTRAP_WAIT_S + 1 if empty else 1)  # until they have campaigned
 
     def _stop_removed(self) -> None:
         for node in self.operator.removed:

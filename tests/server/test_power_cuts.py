@@ -267,3 +267,38 @@ def test_a_snapshot_that_is_removed_too_early_is_missed_after_a_full_disk(
     monkeypatch.setattr(SqliteStorage, "write", removes_first)
     with pytest.raises(StorageError):
         any(not survives_a_full_disk(place, step) for step in range(1, 200))
+
+
+@pytest.mark.parametrize("batches", [20, 33])
+def test_an_older_journal_is_noticed_even_after_a_power_cut(place: Path, batches: int) -> None:
+    """The watermark is durable at least up to the last checkpoint."""
+    root = place / "disk"
+    root.mkdir()
+    power = FileSystem(root)
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 15)
+        disk.load()
+        for index in range(1, batches + 1):
+            disk.write([entries(index, entry(1, bytes(5000)))])
+            if index == 1:
+                power.cut(place / "older")
+        power.cut(place / "after")
+        disk.close()
+    finally:
+        power.close()
+    for file in (place / "older/node/store").glob("journal.db*"):
+        shutil.copy(file, place / "after/node/store")
+    with pytest.raises(StorageError, match="watermark"):
+        loaded(place / "after/node")
+
+
+def test_abandoned_snapshot_transfers_do_not_accumulate(place: Path) -> None:
+    sender, receiver = (SnapshotFiles(place / name, cluster_id="blue") for name in "ab")
+    for number in range(4):
+        writer = sender.begin()
+        writer.write(b"state %d" % number)
+        reference = writer.finish()
+        part = receiver.receive(reference)
+        part.write(0, sender.read(reference, 0, 1 + number))
+        part.close()
+        assert len(list((place / "b").iterdir())) == 1

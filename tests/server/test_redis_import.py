@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from impl.cli.redis_import import BYTES_AT_ONCE
 from tests.support.processes import PATIENCE_S, Nodes, free_port
 from tests.support.redis_commands import real_redis
 
@@ -58,6 +59,19 @@ def test_strings_move_in_as_often_as_it_takes(nodes: Nodes, tmp_path: Path) -> N
         assert new.exists("key 1", "mine", "key 2") == 1
         source += "/3"
         assert run() == {3: [0, 1, 0, 0]}
+
+
+def test_values_around_the_size_of_a_batch_all_arrive(nodes: Nodes, tmp_path: Path) -> None:
+    port = free_port()
+    sizes = [BYTES_AT_ONCE // parts + more for parts in (1, 2) for more in (-1, 0, 1)]
+    with (
+        real_redis(tmp_path, port),
+        redis.Redis(port=port) as old,
+        redis.Redis(port=nodes.leader().clients, socket_timeout=PATIENCE_S) as new,
+    ):
+        old.mset({size: bytes(size) for size in sizes})
+        assert nodes.run("import", f"redis://127.0.0.1:{port}").returncode == 0
+        assert [new.strlen(size) for size in sizes] == sizes
 
 
 def test_a_user_who_may_not_look_deletes_nothing(nodes: Nodes, tmp_path: Path) -> None:

@@ -38,12 +38,10 @@ def test_histories_are_saved_whole(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "sabotage", ["AppliesTwice", "ReadsWithoutConfirming", "SendsBeforeDurable"]
-)
-def test_sabotage_of_processes_is_found(sabotage: str) -> None:
+@pytest.mark.parametrize("mutant", ["AppliesTwice", "ReadsWithoutConfirming", "SendsBeforeDurable"])
+def test_the_soak_run_kills_a_mutant_server(mutant: str) -> None:
     command = [sys.executable, "-m", "tests.soak", "--only", "processes", "--minutes", "10"]
-    command += ["--seed", "3", "--sabotage", sabotage]
+    command += ["--seed", "3", "--mutant", mutant]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1
     assert "are not" in found.stderr, "linearizable, or as they were"

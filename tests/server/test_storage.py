@@ -23,10 +23,9 @@ from impl.storage.files import DirectoryInUse, DiskFull, StorageDamaged, Storage
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.testing.filesystem import BASE_VFS
-from spec.disk import stored
+from spec.disk import Image, stored
 from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAndVote
-from spec.state import Command, Configuration, Entry, Index, NoOp, ServerId, Snapshot, Term
-from tests.support.memory_storage import EMPTY, as_loaded
+from spec.state import Command, Configuration, Entry, Index, Log, NoOp, ServerId, Snapshot, Term
 
 FIRST = Configuration(old=frozenset(map(ServerId, (1, 2, 3))))
 """``make check-all`` flips every byte; otherwise a sample."""
@@ -135,7 +134,14 @@ def with_files(storage: SqliteStorage, batch: Sequence[Persist]) -> list[Persist
 
 def expected_after(*effects: Persist) -> Stored:
     """What a disk has after these writes, by the rules of ``spec.disk``."""
-    return as_loaded(reduce(stored, effects, EMPTY), FIRST)
+    image = reduce(stored, effects, Image(current_term=Term(0), voted_for=None, log=Log()))
+    return Stored(
+        current_term=image.current_term,
+        voted_for=image.voted_for,
+        configuration=FIRST,
+        snapshot=image.log.snapshot,
+        entries=list(image.log.entries),
+    )
 
 
 @settings(max_examples=30)

@@ -1,10 +1,11 @@
-"""The fixture that runs a scenario on simulated servers."""
+"""Fixtures that run scenarios on simulated servers."""
 
 from __future__ import annotations
 
 import pytest
 
 from impl.testing import Operator, simulate
+from tests.simulation.scripted import open_cluster
 
 
 @pytest.fixture
@@ -18,3 +19,9 @@ def live():
             simulation.run(scenario(operator, *operator.nodes))
 
     return live
+
+
+@pytest.fixture(autouse=True)
+def _close_scripted_cluster():
+    with open_cluster:
+        yield

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
+
+from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
 from impl.redis.batching import ENOUGH, Gathering
 from impl.redis.fairness import LARGE
 from spec.log import last_index
-from tests.support.simulation import World, command
+from tests.simulation.scripted import ScriptedCluster, command
 
 LONG_AGO = float("inf")
 
@@ -29,9 +32,8 @@ class Asked:
     """A leader, whose clients ask by a ``Gathering``."""
 
     def __init__(self):
-        self.world = World()
-        self.world.go_well(1.0)
-        self.leader, self.node = next((i, n) for i, n in self.world.nodes.items() if n.leads)
+        self.cluster = ScriptedCluster(limits=Limits())
+        self.leader, self.node = next((i, n) for i, n in self.cluster.nodes.items() if n.leads)
         self.writes = Gathering(self.node.write, self.node.clock)
 
     @property
@@ -39,8 +41,8 @@ class Asked:
         return last_index(self.node.server.log)
 
     def write(self, client, value, idle_s=0.0):
-        self.writes.add(client, [command(b"SET", b"a", value)], idle_s=idle_s)
-        self.world.settle(self.leader)
+        add = partial(self.writes.add, client, [command(b"SET", b"a", value)], idle_s=idle_s)
+        self.cluster.call(self.leader, add)
 
 
 def test_clients_that_are_answered_at_once_are_waited_for():
@@ -50,16 +52,16 @@ def test_clients_that_are_answered_at_once_are_waited_for():
     asked.write(first, b"1")
     asked.write(second, b"1")
     while not first.results:
-        asked.world.go_well(0.001)
+        asked.cluster.run(0.0002)
     assert asked.entries == before + 1, "the second waits while the first is served"
     asked.write(first, b"2")
     assert asked.entries == before + 2, "which asks again: one entry for both"
-    asked.world.go_well(0.01)
+    asked.cluster.run(0.01)
     assert (first.results, second.results) == (["OK", "OK"], ["OK"])
 
     asked.write(first, b"3")
     assert asked.entries == before + 2
-    asked.world.go_well(0.02)
+    asked.cluster.run(0.02)
     assert first.results == ["OK"] * 3, "nobody else asks again: it goes without"
 
 
@@ -67,7 +69,7 @@ def test_clients_that_take_their_time_are_not_waited_for():
     asked = Asked()
     client = Client()
     asked.write(client, b"1", idle_s=1.0)
-    asked.world.go_well(0.02)
+    asked.cluster.run(0.02)
     before = asked.entries
     asked.write(Client(), b"2")
     assert asked.entries == before + 1
@@ -75,13 +77,13 @@ def test_clients_that_take_their_time_are_not_waited_for():
 
 def test_a_request_without_an_answer_holds_nobody_up():
     asked = Asked()
-    others = set(asked.world.nodes) - {asked.leader}
-    asked.world.blocked = {(asked.leader, other) for other in others}
+    others = set(asked.cluster.nodes) - {asked.leader}
+    asked.cluster.lost = {(asked.leader, other) for other in others}
     asked.write(Client(), b"1")
     taken = asked.entries + asked.node.queued
     asked.write(Client(), b"2")
     assert asked.entries + asked.node.queued == taken
-    asked.world.go_well(0.02)
+    asked.cluster.run(0.02)
     assert asked.entries + asked.node.queued == taken + 1, "though the first is not answered"
 
 
@@ -109,12 +111,12 @@ def test_each_client_gets_what_it_asked_for():
     clients = [Client() for _ in range(ENOUGH)]
     for number, client in enumerate(clients):
         writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)
-    asked.world.settle(asked.leader)
+    asked.cluster.run(1e-9)
     (answer,) = requests
     answer(Done([n for n in range(ENOUGH) for _ in range(n % 3)], 1))
     assert [client.results for client in clients] == [[n] * (n % 3) for n in range(ENOUGH)]
 
     writes.add(clients[0], [b"a"], idle_s=LONG_AGO)
-    asked.world.go_well(0.02)
+    asked.cluster.run(0.02)
     requests[1](NotDone("nobody leads"))
     assert clients[0].failures == [NotDone("nobody leads")]

@@ -12,7 +12,7 @@ from impl.node.compaction import GIVING_S, Compaction, CompactionLimits
 from impl.node.limits import Limits
 from impl.node.snapshot_receiver import PAUSE_S, Fetching
 from impl.storage.files import StorageError
-from impl.storage.snapshots import Reference, SnapshotFileReceiver
+from impl.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
 from impl.store import database
 from impl.store.store import KeyValueStore
 from impl.transport.wire import FetchSnapshot, SnapshotPiece
@@ -29,9 +29,8 @@ from spec.state import (
     Snapshot,
     Term,
 )
+from tests.simulation.scripted import ScriptedCluster
 from tests.support.cluster import S1, S2, S3, follower
-from tests.support.memory_storage import MemoryReceiver, MemoryStorage
-from tests.support.simulation import World
 
 FIRST = Configuration(old=frozenset({S1}))
 KB = 1 << 10
@@ -48,21 +47,26 @@ def size(log: Log) -> int:
     return sum(len(e.payload.data) for e in log.entries if isinstance(e.payload, Command))
 
 
-def longest_log(world: World, writes: int) -> int:
+def longest_log(cluster: ScriptedCluster, writes: int) -> int:
     """Overwrite one key with values of 4 KB; the most bytes that a log had."""
-    leader = next(server for server, node in world.nodes.items() if node.leads)
+    leader = next(server for server, node in cluster.nodes.items() if node.leads)
     longest = 0
     for _ in range(writes):
-        assert world.write(leader, b"SET", b"k", bytes(4 * KB)).result is None
-        world.go_well(0.01)
-        longest = max(longest, *(size(node.server.log) for node in world.nodes.values()))
+        assert cluster.write(leader, b"SET", b"k", bytes(4 * KB)).result is None
+        cluster.run(0.01)
+        longest = max(longest, *(size(node.server.log) for node in cluster.nodes.values()))
     return longest
 
 
-def begun() -> World:
-    world = World(limits=LIMITS, machine=lambda: KeyValueStore(history_bytes=16 * KB))
-    world.go_well(1.0)
-    return world
+@pytest.fixture(autouse=True)
+def _short_history(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep snapshots small: the setting allows no less than 1 MB of history."""
+    monkeypatch.setattr("impl.server.server.KeyValueStore", lambda _: KeyValueStore(4 * KB))
+
+
+def begun() -> ScriptedCluster:
+    cluster = ScriptedCluster(limits=LIMITS)
+    return cluster
 
 
 def test_one_key_that_is_overwritten_needs_little_room() -> None:
@@ -71,79 +75,76 @@ def test_one_key_that_is_overwritten_needs_little_room() -> None:
 
 def test_a_new_member_draws_no_image_before_it_knows_the_members() -> None:
     """The rules would refuse the snapshot, and the log would be longer than is known."""
-    world = World(outside=1, limits=LIMITS)
-    world.go_well(1.0)
-    longest_log(world, 3)
-    leader, new = next(node for node in world.nodes.values() if node.leads), world.nodes[4]
-    assert not leader.change_membership(frozenset(world.nodes))
-    world.go_well(1.0)
+    cluster = ScriptedCluster(limits=LIMITS)
+    longest_log(cluster, 3)
+    new = cluster.simulation.run(cluster.operator.add()).raft
+    cluster.run(1.0)
     new._compaction.ask(Index(2))
     assert new._compaction.next_event(new.server, Index(2)) is None
     assert not new._compaction._is_saving
-    new.compact()
-    world.go_well(1.0)
+    cluster.call(4, new.compact)
+    cluster.run(1.0)
     assert base_index(new.server.log) == new.applied_index
 
 
 def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) -> None:
     """However much there is; and when most of it is gone, so is what the log has of it."""
     monkeypatch.setattr(database, "MAX_EVENTS", 10)
-    world = begun()
-    (leader, node), *_ = sorted(world.nodes.items(), key=lambda item: not item[1].leads)
+    cluster = begun()
+    (leader, node), *_ = sorted(cluster.nodes.items(), key=lambda item: not item[1].leads)
     images = set()
     for number in range(100):
-        world.write(leader, b"SET", b"k%d" % number, bytes(8 * KB))
-        world.go_well(0.01)
+        cluster.write(leader, b"SET", b"k%d" % number, bytes(8 * KB))
+        cluster.run(0.01)
         snapshot = node.server.log.snapshot
         images.add(snapshot.data if snapshot else b"")
     written = sum(Reference.of(data).size for data in images if data)
     assert len(images) > 2
     assert written < 2 * 100 * 8 * KB
-    world.write(leader, b"FLUSHALL")
-    world.go_well(1.0)
+    cluster.write(leader, b"FLUSHALL")
+    cluster.run(1.0)
     assert size(node.server.log) == 0
 
 
 def test_a_log_that_waits_for_many_entries_is_noticed() -> None:
     waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, most_bytes=1 << 40)
-    world = World(limits=Limits(compaction=waits))
-    world.go_well(1.0)
-    assert longest_log(world, 100) > 300 * KB
+    cluster = ScriptedCluster(limits=Limits(compaction=waits))
+    assert longest_log(cluster, 100) > 300 * KB
 
 
 def test_a_leader_waits_for_a_snapshot_that_takes_long(monkeypatch: pytest.MonkeyPatch) -> None:
-    world = begun()
+    cluster = begun()
     begin = Compaction._begin
     monkeypatch.setattr(Compaction, "_begin", lambda self, index: None)  # none is ever complete
-    assert longest_log(world, 100) < 270 * KB
+    assert longest_log(cluster, 100) < 270 * KB
     monkeypatch.setattr(Compaction, "_begin", begin)
-    world.go_well(1.0)
-    values = [o.result for o in world.operations]
+    cluster.run(1.0)
+    values = [o.result for o in cluster.operations]
     assert values == ["OK"] * 100, "all are answered in the end"
 
 
 def test_a_leader_without_room_for_a_snapshot_lets_another_lead() -> None:
-    world = begun()
-    leader = next(server for server, node in world.nodes.items() if node.leads)
-    node = world.nodes[leader]
-    node._compaction.files.is_full = lambda: True
-    longest_log(world, 100)
-    world.go_well(1.0)
+    cluster = begun()
+    leader = next(server for server, node in cluster.nodes.items() if node.leads)
+    node = cluster.nodes[leader]
+    node._compaction.files.save = lambda chunks, done: done(StorageError("the disk is full"))
+    longest_log(cluster, 100)
+    cluster.run(1.0)
     assert (node.leads, "full" in node.snapshot_trouble) == (False, True)
-    assert [operation.result for operation in world.operations] == ["OK"] * 100
-    node._compaction.files.is_full = lambda: False
-    world.go_well(1.0)
+    assert [operation.result for operation in cluster.operations] == ["OK"] * 100
+    del node._compaction.files.save
+    cluster.run(1.0)
     assert node.snapshot_trouble == ""
     assert size(node.server.log) < LIMITS.compaction.bytes, "the next image is complete"
 
 
 def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
-    world = begun()
-    longest_log(world, 3)
-    away, node = next((server, node) for server, node in world.nodes.items() if not node.leads)
-    world.blocked = {way for other in world.nodes for way in ((other, away), (away, other))}
-    longest_log(world, 50)
-    world.blocked.clear()
+    cluster = begun()
+    longest_log(cluster, 3)
+    away, node = next((server, node) for server, node in cluster.nodes.items() if not node.leads)
+    cluster.lost = {way for other in cluster.nodes for way in ((other, away), (away, other))}
+    longest_log(cluster, 50)
+    cluster.lost.clear()
     receive, asked = node._fetching.receive, []
 
     def refuse(data: bytes) -> SnapshotFileReceiver:
@@ -151,7 +152,7 @@ def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
         raise StorageError("the disk is full")
 
     node._fetching.receive = refuse
-    world.go_well(PAUSE_S + 1)
+    cluster.run(PAUSE_S + 1)
     assert (len(asked), "full" in node.snapshot_trouble) == (2, True)
     node._fetching.receive = receive
     finish, refused = node._fetching.finish, []
@@ -162,7 +163,7 @@ def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
         done(False)
 
     node._fetching.finish = find_damage
-    world.go_well(PAUSE_S)
+    cluster.run(PAUSE_S)
     assert refused, "and what comes damaged is asked for again"
     assert (node.applied_index, node.snapshot_trouble) == (last_index(node.server.log), "")
 
@@ -171,21 +172,19 @@ def test_a_log_waits_for_who_is_sent_a_snapshot_over_a_slow_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("impl.node.snapshot_receiver.MOST_PIECES", 1)
-    world = World(
+    cluster = ScriptedCluster(
         limits=Limits(compaction=replace(LIMITS.compaction, piece_bytes=160)),
-        machine=lambda: KeyValueStore(history_bytes=4 * KB),
     )
-    world.go_well(1.0)
-    leader, away = sorted(world.nodes, key=lambda server: not world.nodes[server].leads)[:2]
-    world.crash(away)
+    leader, away = sorted(cluster.nodes, key=lambda server: not cluster.nodes[server].leads)[:2]
+    cluster.crash(away)
     for number in range(200):
-        world.write(leader, b"SET", b"k%d" % (number % 40), bytes(KB))
-        world.go_well(0.01)
-    world.start(away)
+        cluster.write(leader, b"SET", b"k%d" % (number % 40), bytes(KB))
+        cluster.run(0.01)
+    cluster.start(away)
     written = 0
-    while world.nodes[away].applied_index == 0:
-        world.write(leader, b"SET", b"k", bytes(2 * KB))
-        world.go_well(0.01)
+    while "received a snapshot" not in cluster[away].logged():
+        cluster.write(leader, b"SET", b"k", bytes(2 * KB))
+        cluster.run(0.01)
         written += 2 * KB
         assert written < 256 * KB, "it never gets a whole one"
     assert written > 64 * KB, "a log is this long when a snapshot is due"
@@ -222,27 +221,26 @@ def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows(then: st
 
 
 def test_a_log_is_shortened_when_somebody_asks() -> None:
-    world = begun()
-    longest_log(world, 3)
-    world.go_well(0.1)
-    for node in world.nodes.values():
+    cluster = begun()
+    longest_log(cluster, 3)
+    cluster.run(0.1)
+    for member, node in cluster.nodes.items():
         assert base_index(node.server.log) == 0
-        node.compact()
-    world.go_well(0.5)
-    for server, node in world.nodes.items():
-        assert isinstance(server, int)
+        cluster.call(member, node.compact)
+    cluster.run(0.5)
+    for node in cluster.nodes.values():
         assert base_index(node.server.log) == last_index(node.server.log) > 3
-    assert world.read(ServerId(1), b"STRLEN", b"k")
-    world.go_well(0.1)
-    assert world.operations[-1].result == 4 * KB
+    assert cluster.read(ServerId(1), b"STRLEN", b"k")
+    cluster.run(0.1)
+    assert cluster.operations[-1].result == 4 * KB
 
 
-def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one() -> None:
+def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(tmp_path) -> None:
     """The newer one is not here: nothing could be restored from it."""
-    sender, receiver = MemoryStorage(FIRST), MemoryStorage(FIRST)
+    sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
     snapshots = []
     for index in (1, 2):
-        writer = sender.begin_snapshot()
+        writer = sender.begin()
         writer.write(bytes(index))
         kept = Snapshot(
             last_included_index=Index(index),
@@ -254,12 +252,12 @@ def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(
     asked: list[FetchSnapshot] = []
     installed: list[Snapshot] = []
 
-    def finish(file: MemoryReceiver, done: Callable[[bool], None]) -> None:
+    def finish(file: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
         file.finish()
         done(True)
 
     fetching = Fetching(
-        receive=receiver.receive_snapshot,
+        receive=receiver.receive,
         finish=finish,
         clock=SimpleNamespace(now=lambda: 0.0),
         lost_after_s=1.0,
@@ -271,7 +269,7 @@ def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(
         fetching.on_install(S1, message, follower(term=1))
     while asked:
         wanted = asked.pop(0)
-        data = sender.read_snapshot(wanted.reference, wanted.offset, 1)
+        data = sender.read(wanted.reference, wanted.offset, 1)
         piece = SnapshotPiece(reference=wanted.reference, offset=wanted.offset, data=data)
         fetching.on_piece(piece)
     assert installed == snapshots[:1]

@@ -1,0 +1,104 @@
+"""What one client asks for in one go costs no leader its place."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from impl.node import apply_grace_period as grace
+from impl.node.applying import Applying
+from impl.node.limits import Limits
+from spec.log import last_index
+from spec.state import Server, ServerId
+from tests.simulation.scripted import ScriptedCluster
+
+LARGE = bytes(4 << 20)
+APPLIED_S = 0.9 * len(LARGE) * grace.APPLY_S_PER_BYTE
+
+
+def with_a_large_entry() -> tuple[ScriptedCluster, ServerId]:
+    """The followers have it, and do not know yet that it is committed."""
+    cluster = ScriptedCluster(limits=Limits())
+    leader = cluster.leader
+    cluster.write(leader, b"SET", b"k", LARGE)
+    end, nodes = last_index(cluster.nodes[leader].server.log), cluster.nodes.values()
+    cluster.until(lambda: all(last_index(node.server.log) == end for node in nodes))
+    return cluster, leader
+
+
+@pytest.mark.parametrize("is_patient", [True, False])
+def test_a_leader_that_applies_a_large_entry_stays(
+    is_patient: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not is_patient:
+        monkeypatch.setattr(grace.Grace, "left_s", lambda *_: 0.0)
+    cluster, leader = with_a_large_entry()
+    cluster[leader].machine.pause()
+    cluster.run(APPLIED_S)  # it does nothing else
+    cluster[leader].machine.resume()
+    cluster.run(1.0)
+    assert (cluster.leader == leader) == is_patient
+
+
+def test_a_leader_that_has_failed_is_replaced_all_the_same() -> None:
+    cluster, leader = with_a_large_entry()
+    cluster.crash(leader)
+    cluster.run(0.9)
+    assert cluster.leader is not None
+
+
+def test_a_leader_waits_for_followers_that_apply_what_it_has_applied() -> None:
+    now = [0.0]
+    waiting = grace.Grace(SimpleNamespace(now=lambda: now[0]))
+    cluster = ScriptedCluster()
+    server = cluster.nodes[cluster.leader].server
+    assert waiting.left_s(server, 0) == 0.0
+    waiting.applied_in(1.0)
+    assert waiting.left_s(server, 0) == 4.0
+    now[0] += 3.5
+    assert waiting.left_s(server, 0) == pytest.approx(0.5)
+
+
+def test_a_leader_sends_heartbeats_while_it_waits_for_the_others() -> None:
+    cluster = ScriptedCluster()
+    leader = cluster.leader
+    cluster.nodes[leader]._grace.applied_in(0.2)
+    cluster.lost = {(other, leader) for other in cluster.nodes}
+    cluster.run(0.6)
+    assert [node.leader_id for node in cluster.nodes.values()] == [leader] * 3
+
+
+def test_a_node_that_has_much_to_apply_is_there_in_between(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = ScriptedCluster(limits=Limits())
+    late = next(server for server, node in cluster.nodes.items() if not node.leads)
+    applied_before = cluster.nodes[late].applied_index
+    cluster.crash(late)
+    for _ in range(8):
+        cluster.write(cluster.leader, b"SET", b"k", bytes(30_000))
+        cluster.run(0.01)
+    applied: list[int] = []
+    go_on = Applying.go_on
+
+    def observed(applying: Applying, server: Server) -> None:
+        before = applying.index
+        go_on(applying, server)
+        if before >= applied_before:
+            applied.append(applying.index - before)
+
+    monkeypatch.setattr(Applying, "go_on", observed)
+    cluster.start(late)
+    cluster.run(0.5)
+    assert max(applied) <= 2, "a large entry, and perhaps the blank one before it"
+    assert sum(applied) >= 7
+
+
+def test_after_a_start_nobody_is_waited_for() -> None:
+    cluster, _ = with_a_large_entry()
+    cluster.lost = cluster.ways(1) | cluster.ways(2)
+    cluster.run(0.01)  # the entry reaches the disks
+    cluster.crash(1, 2, 3)
+    cluster.lost.clear()
+    cluster.start(1, 2, 3)
+    cluster.run(0.9)
+    assert cluster.leader is not None

@@ -1,0 +1,74 @@
+"""The state machine of ``impl.testing``: the store passes it, and its failures can be read."""
+
+from __future__ import annotations
+
+import pytest
+from click.testing import CliRunner
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
+
+from impl.testing.__main__ import main
+from impl.testing.stateful import StoreMachine, check, replay
+from tests.support.mutant_server import AppliesTwice, install
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
+def test_the_store_passes_seeded_examples(seed) -> None:
+    check(examples=25, steps=12, seed=seed)
+
+
+def test_a_failure_is_a_short_test_with_the_history_of_its_key(monkeypatch) -> None:
+    with monkeypatch.context() as patch:
+        install(AppliesTwice, patch.setattr)
+        with pytest.raises(AssertionError, match="not linearizable") as failure:
+            check(steps=8, seed=1)
+        assert "APPEND" in str(failure.value)
+        program = failure.value.__notes__[-1].partition("To reproduce it:")[2]
+        assert program.count("state.") <= 3
+        exec(program, pasted := {})
+        with pytest.raises(AssertionError, match="not linearizable"):
+            pasted["test_failure"]()
+    pasted["test_failure"]()
+
+
+class Toy(RuleBasedStateMachine):
+    """Fails when it is opened and then pushed twice."""
+
+    is_open, pushes = False, 0
+
+    @rule(noise=st.integers())
+    def idle(self, noise) -> None:
+        pass
+
+    @rule()
+    def open(self) -> None:
+        self.is_open = True
+
+    @precondition(lambda self: self.is_open)
+    @rule()
+    def push(self) -> None:
+        self.pushes += 1
+
+    @invariant()
+    def holds(self) -> None:
+        assert self.pushes < 2, "pushed twice"
+
+
+def test_the_command_shrinks_a_failure_and_respects_preconditions() -> None:
+    result = CliRunner().invoke(main, ["--machine", f"{__name__}:Toy", "--seed", "1"])
+    assert result.exit_code == 1
+    steps = [line.strip() for line in result.output.splitlines() if "state." in line]
+    assert steps == ["state.open()", "state.push()", "state.push()"]
+
+
+def test_the_command_refuses_an_unknown_machine() -> None:
+    result = CliRunner().invoke(main, ["--machine", "nowhere:Nothing"])
+    assert (result.exit_code, "No module named 'nowhere'" in result.output) == (2, True)
+
+
+def test_the_survivor_of_a_pair_replaces_its_partner() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=2, seed=0)
+        state.replace_disk(node=1, wait=0.01)
+        state.write(node=2, command="SET", key="t1", wait=0.05)
+        state.replace_disk(node=2, wait=0.8)
