@@ -139,7 +139,7 @@ class Monitor:
                 self._mirror_lost_partner(cluster, step.after, step.event.source)
 
     def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
-        """Model a lost server as a copy of its partner, which answers for it (``spec.replacement``)."""
+        """Model a lost server as a copy of the partner that answers for it."""
         is_lost = not any(
             node.process.admission.identity.server_id == source for node in self._last_steps
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import io
 import logging
 import random
 import warnings
@@ -55,7 +56,7 @@ def simulate(seed: int = 0) -> Iterator[Simulation]:
         random.seed(seed)  # for RANDOMKEY, and the backoff of impl.client
         directory = stack.enter_context(TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None))
         disks = stack.enter_context(closing(Disks(Path(directory).resolve())))
-        stack.enter_context(_deferred_collection())
+        stack.enter_context(_deferred_collection(disks.root))
         loop = NetworkLoop(random.Random(seed))
         stack.enter_context(_captured(logging.getLogger("impl"), loop.log))
         stack.callback(loop.close)
@@ -63,14 +64,18 @@ def simulate(seed: int = 0) -> Iterator[Simulation]:
 
 
 @contextmanager
-def _deferred_collection() -> Iterator[None]:
+def _deferred_collection(root: Path) -> Iterator[None]:
     """Collect garbage only at the end, since finalizers must not run at arbitrary moments."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        gc.collect(0)  # all objects of the simulation are still in the youngest generation
+        # All objects of the simulation are still in the youngest generation.
+        for file in [each for each in gc.get_objects(0) if type(each) is io.FileIO]:
+            if str(getattr(file, "name", "")).startswith(str(root)):
+                file.close()  # the caller may still refer to a process that has left it open
+        gc.collect(0)
         if was_enabled:
             gc.enable()
 

@@ -48,6 +48,11 @@ class Asked:
 def test_clients_that_are_answered_at_once_are_waited_for():
     asked = Asked()
     first, second = Client(), Client()
+    ways = asked.cluster.ways(asked.leader)
+    asked.cluster.loop.slow_s = {(f"n{a}", f"n{b}"): 0.002 for a, b in ways}
+    asked.write(Client(), b"0", idle_s=LONG_AGO)  # a client waits as long as the last request took
+    asked.cluster.run(0.02)
+    asked.cluster.loop.slow_s.clear()
     before = asked.entries
     asked.write(first, b"1")
     asked.write(second, b"1")

@@ -110,6 +110,16 @@ def host_state():
     )
 
 
+def test_files_that_dead_processes_have_left_open_are_closed() -> None:
+    with simulate(1) as simulation:
+        cluster = Operator(*simulation, 1)
+        simulation.run(cluster.start())
+        writer = cluster.nodes[0].process.storage.begin_snapshot()
+        writer.write(b"unfinished")
+    open_files = [os.path.realpath(path) for path in Path("/proc/self/fd").iterdir()]
+    assert not any(str(simulation.disks.root) in path for path in open_files)
+
+
 def test_a_simulation_restores_the_host_process_even_after_an_exception() -> None:
     async def scenario(operator):
         await operator.start()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from click.testing import CliRunner
 from hypothesis import strategies as st
@@ -22,7 +24,7 @@ def test_a_failure_is_a_short_test_with_the_history_of_its_key(monkeypatch) -> N
         install(AppliesTwice, patch.setattr)
         with pytest.raises(AssertionError, match="not linearizable") as failure:
             check(steps=8, seed=1)
-        assert "APPEND" in str(failure.value)
+        assert re.search(r" s  (APPEND|INCR|SET) .* -> ", str(failure.value))
         program = failure.value.__notes__[-1].partition("To reproduce it:")[2]
         assert program.count("state.") <= 3
         exec(program, pasted := {})
