@@ -158,7 +158,7 @@ class System:
         node = self.node(who)
         pipeline = next((p for at, p in self._pipelines if at is node and p.is_open), None)
         if pipeline is None:
-            pipeline = Pipeline(node.clients, b"pipeline%d" % len(self._pipelines))
+            pipeline = Pipeline(node.clients, b"pipeline" + self.history.value())
             self._pipelines.append((node, pipeline))
         self.spawn(pipeline.send(count), wait)
 

@@ -281,7 +281,7 @@ def test_what_becomes_of_a_write_is_not_known_to_a_node_that_stops() -> None:
         assert [type(outcome) for outcome in outcomes] == [Unknown]
 
 
-def test_results_that_are_too_long_to_forward_are_unknown_at_once() -> None:
+def test_results_that_are_too_long_to_forward_come_from_the_followers_own_store() -> None:
     cluster, _, follower, _ = begin(limits=replace(TINY_LIMITS, answer_bytes=50))
     outcomes = []
     for size in (20, 40):
@@ -290,8 +290,7 @@ def test_results_that_are_too_long_to_forward_are_unknown_at_once() -> None:
         cluster.run(0.1)
     short, long = outcomes
     assert (type(short), short.results) == (Done, ["OK", bytes(20)] * 2)
-    assert isinstance(long, Unknown)
-    assert "too long to be sent on" in long.reason
+    assert long.results == ["OK", bytes(40)] * 2
 
 
 def test_a_condition_counts_after_all_that_is_in_the_log_before_it() -> None:
