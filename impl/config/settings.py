@@ -15,9 +15,10 @@ import tomllib
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
-from typing import Any, NewType
+from typing import Any, Literal, NewType
 
 from impl.config.address import Address, ConfigError, Members, parse_member, parse_members, whole
+from impl.config.memory import default_maxmemory
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.settings")
@@ -83,6 +84,10 @@ def _parse_room(text: str) -> Size:
     if size < 1 << 20:
         raise ConfigError(f"{text[:80]!r} is too little: give at least 1M")
     return size
+
+
+def _parse_quota(text: str) -> Size | Literal["auto"]:
+    return "auto" if text.lower() == "auto" else Size(0) if text == "0" else _parse_room(text)
 
 
 def _parse_count(text: str) -> int:
@@ -203,6 +208,12 @@ class Settings:
         _parse_switch, "connect to members beyond this machine without TLS", False
     )
 
+    maxmemory: Size | Literal["auto"] = setting(
+        _parse_quota,
+        "most memory for keys and values, beyond which commands that add data get OOM; 0 is no "
+        "limit, auto about a quarter of the container's or machine's memory",
+        "auto",
+    )
     max_clients: int = setting(_parse_count, "clients served at once", 10_000)
     max_client_memory: Size = setting(
         _parse_size,
@@ -242,6 +253,11 @@ class Settings:
         _check_tls(self)
         _check_membership(self)
         _check_exposure(self)
+
+    @property
+    def quota(self) -> int:
+        """``maxmemory`` in bytes; 0 is no limit."""
+        return default_maxmemory() if self.maxmemory == "auto" else self.maxmemory
 
     @property
     def peer_address(self) -> Address:

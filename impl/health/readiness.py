@@ -20,22 +20,27 @@ from impl.member import Member
 from impl.membership.address_book import Book
 from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED
 from impl.node.node import Node
-from impl.node.requests import Done, outcome_of
+from impl.node.requests import NotDone, outcome_of
+from impl.store.store import KeyValueStore
 from impl.transport.links import Heard
 from spec.identity import member_numbers, member_of, numbers_in
 from spec.quorum import members
 from spec.state import Leader, Server, ServerId
 
 TRIAL_S = 1.0
+NEARLY_FULL = 0.8
+"""The share of ``maxmemory`` from which a node warns."""
 AWAY = "start it, mend the network, or replace it, before another member is stopped"
 
 
 class Trial:
     """A read now and then, as a client would ask: one that waits shows that this node is behind."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, on_failure: Callable[[NotDone], None]) -> None:
+        """``on_failure`` is called after each read that fails: this node's state may be stale."""
         self._node = node
-        self._now = asyncio.get_running_loop().time
+        self._on_failure = on_failure
+        self._now = node.clock.now
         self._began_at = self._now()
         self._waits_since: float | None = float("-inf")
         """Since when no read was answered; a node that has just started knows nothing yet."""
@@ -45,7 +50,9 @@ class Trial:
         while True:
             if self._waits_since is None:
                 self._waits_since = self._now()
-            if isinstance(await outcome_of(partial(self._node.read, ())), Done):
+            if isinstance(outcome := await outcome_of(partial(self._node.read, ())), NotDone):
+                self._on_failure(outcome)
+            else:
                 self._waits_since = None
             await asyncio.sleep(TRIAL_S)
 
@@ -67,6 +74,7 @@ class Problems:
         self,
         member: Member,
         trial: Trial,
+        store: KeyValueStore,
         contexts: Iterable[Contexts | None] = (),
         crowd: Callable[[], tuple[int, str, int] | None] = lambda: None,
     ) -> None:
@@ -74,6 +82,7 @@ class Problems:
         self._crowd = crowd
         self._member = member
         self._trial = trial
+        self._store = store
         self._contexts = [each for each in contexts if each is not None]
         self._settings = member.settings
         self._log = ProblemLog()
@@ -86,7 +95,7 @@ class Problems:
         slow = _slow(member.peers.heard, self._settings.election_timeout_min / 2)
         clock = filter(None, [node.time.problem])
         own = of_data(member), of_addresses(member), self._quorum(), _removed(node), self._lag()
-        return tuple(chain(*own, clock, self._files(), self._clients(), slow))
+        return tuple(chain(*own, clock, _memory(self._store), self._files(), self._clients(), slow))
 
     def of_others(self) -> frozenset[ServerId]:
         """The members that report a problem."""
@@ -201,6 +210,18 @@ def _removed(node: Node) -> Iterator[Problem]:
             f"n{leader}: stop it; without its data it can be added again"
         )
         yield Problem(kind="removed", text=text, is_ready=False)
+
+
+def _memory(store: KeyValueStore) -> Iterator[Problem]:
+    """Warn before the quota is reached. The node stays ready, since reads and deletions work."""
+    if 0 < NEARLY_FULL * store.quota < store.used_bytes:
+        state = "are" if store.used_bytes > store.quota else "will soon be"
+        share = f"{NEARLY_FULL:.0%} of " * (store.used_bytes <= store.quota)
+        text = (
+            f"the data exceeds {share}maxmemory ({store.quota / 2**20:.0f} MB), and commands that "
+            f"add data {state} refused: delete keys, or raise maxmemory on all nodes"
+        )
+        yield Problem(kind="memory", text=text)
 
 
 def _slow(heard: Mapping[ServerId, Heard], slow_s: float) -> Iterator[Problem]:

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from impl.config.address import Address, ConfigError
-from impl.machine import Result, StateMachine, backlog_of, decided, time_told
+from impl.machine import Result, StateMachine, backlog_of, decided, room_of, time_told
 from impl.storage.files import disk_errors, publish
 from spec.state import ServerId
 
@@ -75,6 +75,11 @@ class WithAddresses:
     def backlog(self) -> int:
         """See ``backlog_of``."""
         return backlog_of(self.machine)
+
+    @property
+    def room(self) -> float:
+        """See ``room_of``."""
+        return room_of(self.machine)
 
     @property
     def key_count(self) -> int:

@@ -19,7 +19,7 @@ from impl.machine import Result
 from impl.redis.change_stream import Xread, found
 from impl.redis.commands.data import Operation, unchanged
 from impl.redis.replies import NO_ARRAY, OK, encode
-from impl.store.preconditions import conditional, since
+from impl.store.preconditions import conditional
 
 pack = msgspec.msgpack.Encoder().encode
 """An operation as the log has it."""
@@ -169,8 +169,7 @@ class Execute(Write):
     call: tuple[int, int, int] | None
     settle: Callable[[bool], None]
     """Is told whether the transaction was carried out."""
-    longest: int
-    """No value may become longer; 0 is no bound."""
+    max_value: int
 
     @property
     def command(self) -> bytes:
@@ -181,7 +180,7 @@ class Execute(Write):
         command = self._pack(("exec", condition, operations))
         missing = [(*key, at) for key, (revision, at) in watched if revision == 0 <= at]
         otherwise = self._pack(("echo", None))
-        return conditional(command, since(operations), self.longest, missing, otherwise)
+        return conditional(command, operations, self.max_value, missing, otherwise)
 
     def _pack(self, operation: Operation) -> bytes:
         return pack(operation if self.call is None else ("session_call", *self.call, operation))
@@ -205,7 +204,7 @@ class Execute(Write):
 
 
 class ReadChanges(Read):
-    """XREAD: the changes there are."""
+    """XREAD. With BLOCK, its query is repeated after each change until it finds one."""
 
     xread: Xread
 
@@ -226,20 +225,6 @@ class ReadChanges(Read):
     def nothing(self) -> bytes:
         """The reply when no change came."""
         return NO_ARRAY if self.protocol == 2 else b"_\r\n"
-
-
-class Wait(ReadChanges):
-    """XREAD with BLOCK: if there are no changes, to be asked again when there are.
-
-    ``take`` instead of ``render``: None means to wait for a change of what is ``xread``, at most
-    for ``timeout_ms`` (0: without end) since the beginning, and then to ``take`` what the query
-    finds; or to reply ``nothing`` when the time is over.
-    """
-
-    @property
-    def timeout_ms(self) -> int:
-        """How long to wait; 0 without end."""
-        return self.xread.block_ms or 0
 
 
 Action: TypeAlias = Write | Read | Local | Admin | Script

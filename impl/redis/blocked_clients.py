@@ -1,4 +1,4 @@
-"""Clients that wait for a change of keys: XREAD with BLOCK."""
+"""XREAD, which takes turns with other clients and may wait for a change."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from impl.machine import Result
 from impl.node.requests import NotDone, Unknown
-from impl.redis.actions import Wait
+from impl.redis.actions import ReadChanges
 
 if TYPE_CHECKING:
     from impl.redis.connection import Client
@@ -17,54 +17,50 @@ if TYPE_CHECKING:
 
 
 @dataclass(eq=False)
-class Parked:
-    """A command that waits for a change, until one comes or its time is over."""
+class StreamRead:
+    """One XREAD, until it finds a change, times out, or fails."""
 
-    source: ClientListener
-    wait: Wait
+    listener: ClientListener
+    action: ReadChanges
     client: Client
 
     def __post_init__(self) -> None:
         self.is_over = False
+        self.blocks = self.action.xread.block_ms is not None
         self._timer: asyncio.TimerHandle | None = None
-        self._forget: Callable[[], None] = lambda: None
+        self._stop_watching: Callable[[], None] = lambda: None
 
-    def answer(self, results: Sequence[Result]) -> None:
-        """The state machine may be asked from now on."""
-        if self.wait.timeout_ms and not self.is_over:
-            loop = asyncio.get_running_loop()
-            self._timer = loop.call_later(self.wait.timeout_ms / 1000, self.give_up)
-        self._ask()
+    def answer(self, results: Sequence[Result] = ()) -> None:
+        """Look for changes in a turn of its own: thousands may be confirmed or woken at once."""
+        self.listener.loop_turns.add(self._look)
 
-    def _wake(self) -> None:
-        self.source.later(self._ask)
-
-    def _ask(self) -> None:
+    def _look(self) -> None:
         if self.is_over:
             return
-        reply = self.wait.take(self.source.query(self.wait.query))
-        if reply is None:
-            self._forget = self.source.watchers.add(self.wait.xread, self._wake)
-        else:
-            self._end(reply)
+        xread = self.action.xread
+        reply = self.action.take(self.listener.query(self.action.query))
+        if reply is not None or not self.blocks:
+            self._end()
+            self.client.reply(reply or self.action.nothing())
+            return
+        self._stop_watching = self.listener.watchers.add(xread, self.answer)
+        if xread.block_ms and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(xread.block_ms / 1000, self.give_up)
 
     def give_up(self) -> None:
-        """The time is over, or the client is gone."""
-        if not self.is_over:
-            self._end(self.wait.nothing())
-
-    def _end(self, reply: bytes) -> None:
-        self._cancel()
-        self.client.reply(reply)
+        """Stop blocking, as at a timeout."""
+        if self.blocks and not self.is_over:
+            self._end()
+            self.client.reply(self.action.nothing())
 
     def fail(self, outcome: NotDone | Unknown) -> None:
-        """The node cannot say whether there was a change."""
+        """Reply with an error: the node cannot know whether there was a change."""
         if not self.is_over:
-            self._cancel()
+            self._end()
             self.client.fail(outcome)
 
-    def _cancel(self) -> None:
+    def _end(self) -> None:
         self.is_over = True
-        self._forget()
+        self._stop_watching()
         if self._timer is not None:
             self._timer.cancel()

@@ -1,79 +1,95 @@
-"""CONFIG: what programs ask, and set, by the names of Redis.
+"""CONFIG GET and CONFIG SET, by the names of Redis.
 
-The settings of a node are in its own files. What programs set here concerns memory, files and time
-limits that work differently in a node, so it is remembered and has no effect.
+``maxmemory`` takes effect on this node until it restarts. Settings that tune only Redis' internals
+are remembered, since libraries set them. Any other setting accepts only the value that describes
+this store, so that no program relies on an effect which it does not have.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 
 from impl.machine import Failure
 from impl.redis.commands.data import SYNTAX, Refused, shown
 from impl.store.glob import matches
-from impl.store.store import DATABASES
+from impl.store.store import DATABASES, KeyValueStore
 
 MAX_LENGTH = 1000
-"""Of a value that is remembered."""
-_NO_EFFECT = {
-    **dict.fromkeys(("save", "client-output-buffer-limit", "notify-keyspace-events"), ""),
-    **dict.fromkeys(
-        ("maxmemory", "maxmemory-clients", "timeout", "latency-monitor-threshold"), "0"
-    ),
+"""The longest value that is remembered."""
+_UNITS = {"": 1, "b": 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
+_REMEMBERED = {
     **dict.fromkeys(("stop-writes-on-bgsave-error", "rdbcompression", "rdbchecksum"), "yes"),
     **dict.fromkeys(("activedefrag", "lazyfree-lazy-expire", "lazyfree-lazy-user-del"), "no"),
-    "maxmemory-policy": "noeviction",
+    "save": "",
     "maxmemory-samples": "5",
-    "client-query-buffer-limit": "1073741824",
     "repl-backlog-size": "1048576",
+    "latency-monitor-threshold": "0",
     "slowlog-log-slower-than": "10000",
     "slowlog-max-len": "128",
     "tcp-keepalive": "300",
-    "lua-time-limit": "5000",
-    "busy-reply-threshold": "5000",
-    "loglevel": "notice",
     "hz": "10",
 }
 _FIXED = {
     **dict.fromkeys(("cluster-enabled", "daemonize", "replica-read-only", "slave-read-only"), "no"),
     **dict.fromkeys(("bind", "dir", "replicaof", "slaveof"), ""),
+    **dict.fromkeys(("client-output-buffer-limit", "notify-keyspace-events"), ""),
+    **dict.fromkeys(("lua-time-limit", "busy-reply-threshold"), "2000"),
     "appendonly": "yes",
     "appendfsync": "always",
     "databases": f"{DATABASES}",
+    "maxmemory-policy": "noeviction",
+    "client-query-buffer-limit": "1073741824",
+    "loglevel": "notice",
+    "timeout": "0",
 }
 
 
 class RedisConfig:
-    """Of one node; ``fixed`` are further settings that cannot be changed."""
+    """The settings of one node; ``fixed`` are further ones that cannot be changed."""
 
-    def __init__(self, **fixed: object) -> None:
+    def __init__(self, store: KeyValueStore, fixed: Mapping[str, int] = {}) -> None:
+        self._store = store
         self._fixed = _FIXED | {name: str(value) for name, value in fixed.items()}
-        self._set = dict(_NO_EFFECT)
+        self._remembered = dict(_REMEMBERED)
+
+    def _all(self) -> dict[str, str]:
+        return self._fixed | self._remembered | {"maxmemory": str(self._store.quota)}
 
     def get(self, patterns: Sequence[bytes]) -> dict[bytes, bytes]:
-        """``CONFIG GET pattern...``."""
-        known = {name.encode(): value.encode() for name, value in (self._fixed | self._set).items()}
+        """Handle ``CONFIG GET pattern...``."""
+        known = {name.encode(): value.encode() for name, value in self._all().items()}
         lowered = [pattern.lower() for pattern in patterns]
         return {name: known[name] for name in known if any(matches(p, name) for p in lowered)}
 
     def set(self, words: Sequence[bytes]) -> str:
-        """``CONFIG SET name value ...``: all or nothing."""
+        """Handle ``CONFIG SET name value ...``: all settings change, or none."""
         if len(words) % 2:
             raise Refused(SYNTAX)
         wanted: dict[str, str] = {}
         for word, value in zip(words[::2], words[1::2], strict=True):
             name, text = shown(word).lower(), value.decode(errors="replace")
-            if name not in self._fixed | self._set:
+            if name not in self._all():
                 problem = "Unknown option or number of arguments for CONFIG SET"
                 raise Refused(Failure("ERR", f"{problem} - '{shown(word)}'"))
             problem = "duplicate parameter" if name in wanted else ""
             if len(text) > MAX_LENGTH:
                 problem = "argument too long"
-            if self._fixed.get(name, text) != text:
-                problem = "can't set immutable config: see the settings of the node"
+            if self._fixed.get(name, text.lower()) != text.lower():
+                problem = f"can't set immutable config: it is '{self._fixed[name]}' in this store"
+            if name == "maxmemory" and _bytes_in(text) is None:
+                problem = "argument must be a memory value"
             if problem:
                 begin = f"CONFIG SET failed (possibly related to argument '{name}')"
                 raise Refused(Failure("ERR", f"{begin} - {problem}"))
             wanted[name] = text
-        self._set |= {name: text for name, text in wanted.items() if name in self._set}
+        self._remembered |= {name: wanted[name] for name in wanted.keys() & _REMEMBERED}
+        if "maxmemory" in wanted:
+            self._store.quota = _bytes_in(wanted["maxmemory"]) or 0
         return "OK"
+
+
+def _bytes_in(text: str) -> int | None:
+    """Parse a size as Redis writes it, such as ``100mb``."""
+    found = re.fullmatch(r"([0-9]{1,18})([kmg]?b?)", text.lower())
+    return min(int(found[1]) * _UNITS[found[2]], 1 << 62) if found else None

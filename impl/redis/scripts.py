@@ -30,7 +30,7 @@ from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_
 from impl.redis.actions import Script
 from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
-from impl.store.preconditions import conditional, since
+from impl.store.preconditions import conditional
 from spec.state import Index
 
 log = logging.getLogger(__name__)
@@ -266,13 +266,15 @@ class Scripts:
                 change: Operation = ("exec", [], [("echo", computed.reply), *computed.changes])
                 if call is not None:
                     change = ("session_call", *call, change)
-                version = since([*map(msgspec.msgpack.decode, computed.changes)])
-                command = conditional(_encode(("exec", condition, [change])), version)
+                changes = [*map(msgspec.msgpack.decode, computed.changes)]
+                command = conditional(
+                    _encode(("exec", condition, [change])), changes, job.max_value
+                )
                 written = await outcome_of(partial(self.write, [command]))
                 match written:
                     case Done(results=[[[bytes(reply), *_]]]):
                         return _reply(job, reply)
-                    case Done(results=[[failure]]):
+                    case Done(results=[[failure]] | [Failure() as failure]):
                         return _done(failure)
                     case NotDone() | Unknown():
                         return written

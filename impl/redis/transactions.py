@@ -28,8 +28,6 @@ class Transaction:
         self.is_aborted = False
         """Was one of the commands refused?"""
         self.steps: list[Step | Delayed] = []
-        self.grows = False
-        """May one of the commands make a value longer than its words?"""
         self.size = 0
         """Bytes that it keeps."""
 

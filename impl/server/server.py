@@ -71,7 +71,7 @@ class Server:
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
         self.metrics = Metrics()
-        self._store = store = KeyValueStore(settings.history_bytes)
+        self._store = store = KeyValueStore(settings.history_bytes, settings.quota)
         self.machine = WithAddresses(store)
         self.member = member = Member(
             settings,
@@ -90,8 +90,8 @@ class Server:
         )
         self.node, self.peers = member.node, member.peers
         self.peers.on_refused = self.metrics.count_refused
-        self.trial = Trial(self.node)
-        self.problems = Problems(member, self.trial, self._tls, lambda: self.listener.crowd)
+        self.trial = Trial(self.node, lambda refusal: self.listener.unblock(refusal))
+        self.problems = Problems(member, self.trial, store, self._tls, lambda: self.listener.crowd)
         self.peers.report = self._report
         self.exports = Exports(
             node=self.node,
@@ -339,7 +339,12 @@ class Server:
                 "maxclients": self.listener.limits.connections,
                 "blocked_clients": len(self.listener.watchers) + self.listener.roster.waiting,
             },
-            "Memory": {"used_memory": resident_bytes()},
+            "Memory": {
+                "used_memory": resident_bytes(),
+                "used_memory_dataset": self._store.used_bytes,
+                "maxmemory": self._store.quota,
+                "maxmemory_policy": "noeviction",
+            },
             "Stats": {
                 "total_connections_received": self.listener.admitted,
                 "total_commands_processed": sum(self.listener.commands.values()),

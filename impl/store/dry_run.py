@@ -1,99 +1,109 @@
-"""What commands would do, tried on the few keys that they name, before they enter the log.
+"""A dry run of the commands of one log entry, on a copy of the few keys that they name.
 
-``max-value`` is a setting of a node, so ``apply`` cannot look at it: all nodes must apply the same.
-Only the leader knows how long a value is when its turn to grow comes. It puts a failure into the
-log in place of an operation that would make a value too long.
+``max-value`` and ``maxmemory`` are settings of one node, so ``apply`` cannot depend on them: all
+nodes must apply an entry alike. Only the leader knows the state on which a command will run. It
+puts a failure into the log in place of an operation that would exceed a limit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 
-from impl.store.database import MAX_VALUE_BYTES
+from impl.store.database import ADDING, GROWING, MAX_VALUE_BYTES
 
 if TYPE_CHECKING:
     from impl.store.store import KeyValueStore
 
-GROWING = frozenset({"append", "setrange"})
-"""Operations that can make a value longer than any word of theirs."""
+T = TypeVar("T")
+
+OUT_OF_MEMORY = ["fail", "OOM", "command not allowed when used memory > 'maxmemory'."]
+NOT_AN_OPERATION = (msgspec.DecodeError, LookupError, TypeError, ValueError)
+"""What a command to the address book raises, or a malformed one. Neither changes a key."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder().decode
 
 
-def words_of(command: bytes) -> set[bytes]:
-    """All words of a command: any of them may be a key."""
-    words: set[bytes] = set()
-    try:
-        values = [_decode(command)]
-    except msgspec.DecodeError:
-        return words  # to the book of addresses, or made by another version: it sets no key
+def parts_of(operation: object, kind: type[T]) -> Iterator[T]:
+    """Yield the values of one type in an operation: names are ``str``, and keys ``bytes``."""
+    values = [operation]
     while values:
-        value = values.pop()
-        if isinstance(value, bytes):
-            words.add(value)
-        elif isinstance(value, list):
+        if isinstance(value := values.pop(), kind):
+            yield value
+        elif isinstance(value, list | tuple):
             values += value
-    return words
 
 
-def kept_to(
-    real: KeyValueStore, scratch: KeyValueStore, commands: Iterable[tuple[bytes, int]]
-) -> list[bytes]:
-    """The commands of one entry, of which some may make no value longer than the number says.
+class DryRun:
+    """Runs commands in order, on a store that has only the keys which they name."""
 
-    ``scratch`` is empty; 0 is no bound.
-    """
-    commands = list(commands)
-    scratch.timeline.time_ms = real.timeline.now_ms
-    scratch.timeline.revision = real.timeline.revision
-    named = set().union(*(words_of(command) for command, _ in commands))
-    for number in real.key_counts:
-        there, here = real.database(number).records, scratch.database(number).records
-        for key in named:
-            if (record := there.get(key)) is not None:
-                here.put(key, record)
-    kept = []
-    for command, longest in commands:
-        try:
+    def __init__(self, real: KeyValueStore, commands: Sequence[bytes]) -> None:
+        self.store = store = type(real)()
+        store.timeline.time_ms = real.timeline.now_ms
+        store.timeline.revision = real.timeline.revision
+        words: set[bytes] = set()
+        for command in commands:
+            with suppress(*NOT_AN_OPERATION):
+                words.update(parts_of(_decode(command), bytes))
+        self._other_bytes = {}
+        """By database, the memory of the keys that were not copied."""
+        for number in real.key_counts:
+            there, here = real.database(number), store.database(number)
+            for key in words:
+                if (record := there.records.get(key)) is not None:
+                    here.load(key, record)
+            self._other_bytes[number] = there.used_bytes - here.used_bytes
+
+    def run(self, command: bytes, longest: int = 0, quota: int = 0) -> bytes:
+        """Run a command, and return what may enter the log for it. A limit of 0 is none."""
+        with suppress(*NOT_AN_OPERATION):
             operation = _decode(command)
-            allowed = _try(scratch, operation, longest or MAX_VALUE_BYTES, 0)
-            kept.append(command if allowed == operation else _encode(allowed))
-        except (msgspec.DecodeError, LookupError, TypeError, ValueError):
-            kept.append(command)  # as ``apply`` it does nothing
-    return kept
+            used = self.store.used_bytes + sum(self._other_bytes.values())
+            if 0 < quota < used and not ADDING.isdisjoint(parts_of(operation, str)):
+                return _encode(_out_of_memory(operation))
+            allowed = self._run(operation, longest or MAX_VALUE_BYTES, 0)
+            return command if allowed == operation else _encode(allowed)
+        return command
+
+    def _run(self, operation: list[Any], longest: int, number: int) -> list[Any]:
+        """Run an operation on a database; return it, with a failure where a value gets too long."""
+        match operation:
+            case ["in", int(other), inner]:
+                return ["in", other, self._run(inner, longest, other)]
+            case ["session_call", *call, inner]:
+                return ["session_call", *call, self._run(inner, longest, number)]
+            case ["exec", watched, inner]:
+                if self.store.are_unchanged(watched):
+                    inner = [self._run(each, longest, number) for each in inner]
+                return ["exec", watched, inner]
+            case [name, key, *offset, data] if name in GROWING:
+                length = cast(int, self.store.carry_out(number, ["strlen", key]))
+                if data:
+                    length = max(length, (offset[0] if offset else length) + len(data))
+                if longest < length <= MAX_VALUE_BYTES:
+                    return ["fail", "ERR", too_long(length, longest)]
+            case ["flush"]:
+                self._other_bytes.pop(number, None)
+            case ["flush_all"]:
+                self._other_bytes.clear()
+        self.store.carry_out(number, operation)
+        return operation
 
 
-def _try(store: KeyValueStore, operation: list[Any], longest: int, number: int) -> list[Any]:
-    """Carry out an operation on a database; the same one, or a failure where it is too much."""
+def _out_of_memory(operation: list[Any]) -> list[Any]:
+    """Return the refusal of an operation. A repeated request still gets its first result."""
     match operation:
-        case ["in", int(other), inner]:
-            return ["in", other, _try(store, inner, longest, other)]
-        case ["session_call", client_id, serial, oldest, inner]:
-            inner = _try(store, inner, longest, number)
-            return ["session_call", client_id, serial, oldest, inner]
-        case ["exec", watched, inner]:
-            if store.are_unchanged(watched):
-                inner = [_try(store, each, longest, number) for each in inner]
-            return ["exec", watched, inner]
-        case [name, key, *arguments] if name in GROWING:
-            database = store.database(number)
-            before = database.records.get(key)
-            length = database.operations[name](key, *arguments)
-            if not isinstance(length, int) or length <= longest:
-                return operation
-            if before is None:
-                database.records.remove(key)
-            else:
-                database.records.put(key, before)
-            return ["fail", "ERR", too_long(length, longest)]
-    store.carry_out(number, operation)
-    return operation
+        case ["session_call", *call, _]:
+            return ["session_call", *call, OUT_OF_MEMORY]
+        case ["exec", watched, [["session_call", *_] as script]]:
+            return ["exec", watched, [_out_of_memory(script)]]
+    return OUT_OF_MEMORY
 
 
 def too_long(length: int, longest: int) -> str:
-    """What clients are told."""
+    """Return the error text for a value that exceeds ``max-value``."""
     return f"{length} bytes are too long: at most {longest}, max-value"

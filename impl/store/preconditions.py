@@ -1,109 +1,137 @@
-"""What a command means is agreed before it enters the log.
+"""Preconditions that the leader checks before a command enters the log.
 
-**Versions.** A member that does not know an operation would go on with another state than the rest.
-So an operation of a later version enters the log only if all members are known to understand it, or
-if such a one was carried out before. Otherwise the client hears whom to upgrade.
+The leader has applied all entries before the new one. It appends the command, or a substitute if a
+precondition fails. If the entry commits, all logs have the same entries before it (Log Matching),
+so the decision holds on every node.
 
-**Conditions.** WATCH has to notice that a missing key was set and removed again. The state does not
-show that. So the leader decides: it has applied all entries before the new one, and looks whether
-the last changes include the key. What enters the log is the command, or another one if the
-condition is not met. If the entry is committed, all logs have the same entries before it (Log
-Matching), so that the decision holds.
+**Versions.** A member that does not know an operation would diverge from the others. So a newer
+operation enters the log only if all members are known to support it, or if such an operation was
+applied before. Otherwise the error names the member to upgrade.
 
-A command can also be kept to a length of values; ``impl/store/dry_run.py`` does that.
+**WATCH** must notice that a missing key was set and removed again, which the state does not show.
+The leader looks for the key in the recent changes, and in a dry run of the entry so far.
+
+**Limits** on the length of a value and on memory are checked by ``impl.store.dry_run``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from impl.machine import CONDITIONAL
-from impl.store.database import FIRST, READS, WRITES
-from impl.store.dry_run import words_of
+from impl.store.database import FIRST, GROWING, MAX_VALUE_BYTES, READS, WRITES
+from impl.store.dry_run import DryRun, parts_of
 from impl.store.revisions import ALL, Timeline
 
-JUDGED_SINCE = 4
-"""The version since which leaders know conditions; former ones get the command alone."""
+if TYPE_CHECKING:
+    from impl.store.store import KeyValueStore
+
+CHECKED_SINCE = 4
+"""The first version whose leaders check preconditions; older ones get the bare command."""
+AMPLIFYING = frozenset({"setrange", "copy"})
+"""Operations that can add far more data than the command has. They always get a dry run."""
 
 Missing = tuple[int, bytes, int]
-"""A key that was not there: its database, the key, and the revision of the store at that time."""
+"""A key that did not exist: its database, the key, and the store's revision at that time."""
 
 
 class _Conditional(msgspec.Struct, array_like=True):
+    """A command with its preconditions. Older versions ignore fields at the end."""
+
     missing: list[Missing]
     command: bytes
     otherwise: bytes
     longest: int = 0
-    """No value may become longer by the command; 0 is no bound."""
+    """The ``max-value`` of the node that was asked; 0 if the command needs no dry run for it."""
     since: int = FIRST
-    """The version since which members know all of its operations."""
+    """The first version that has all of its operations."""
+    quota: int = 0
+    """The ``maxmemory`` of the node that was asked; 0 if that is far away."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_conditional = msgspec.msgpack.Decoder(_Conditional).decode
-
-
-def since(operation: object) -> int:
-    """The version since which members know an operation and those within it."""
-    if isinstance(operation, list | tuple):
-        return max(map(since, operation), default=FIRST)
-    if not isinstance(operation, str):
-        return FIRST
-    return WRITES.get(operation) or READS.get(operation, FIRST)
+_decode = msgspec.msgpack.Decoder(_Conditional).decode
 
 
 def conditional(
     command: bytes,
-    version: int,
-    longest: int = 0,
+    operation: object,
+    max_value: int,
     missing: Sequence[Missing] = (),
     otherwise: bytes = b"",
 ) -> bytes:
-    """A command as the leader gets it: ``otherwise`` takes its place if a missing key was set."""
-    if version == FIRST and not longest and not missing:
-        return command
-    return CONDITIONAL + _encode(_Conditional([*missing], command, otherwise, longest, version))
+    """Attach to a command the preconditions that its ``operation`` needs, if any.
 
-
-def decide(
-    timeline: Timeline, commands: Sequence[bytes], version: int, member: int, *, leads: bool
-) -> list[tuple[bytes, int]]:
-    """What is given to members, of whom ``member`` has the oldest ``version``.
-
-    If this node ``leads``, these are the commands of one entry after all that the timeline has
-    seen, each with ``longest``; otherwise they are for the leader.
+    ``otherwise`` takes its place if a missing key was set.
     """
-    version = max(version, timeline.version) if leads else version
-    decided: list[tuple[bytes, int]] = []
-    words: set[bytes] = set()
-    """Of the commands before the present one: any of them may be a key that is set."""
-    read = 0
+    names = set(parts_of(operation, str))
+    since = max((WRITES.get(name) or READS.get(name, FIRST) for name in names), default=FIRST)
+    is_bounded = names & AMPLIFYING or (names & GROWING and max_value < MAX_VALUE_BYTES)
+    if since == FIRST and not is_bounded and not missing:
+        return command
+    longest = max_value if is_bounded else 0
+    return CONDITIONAL + _encode(_Conditional([*missing], command, otherwise, longest, since))
+
+
+def _parsed(command: bytes, version: int, member: int) -> _Conditional:
+    """Return a command's preconditions; a failure takes its place if it is too new for a member."""
+    if command.startswith(CONDITIONAL):
+        given = _decode(command.removeprefix(CONDITIONAL))
+        if given.since <= version:
+            return given
+        text = f"n{member} is not known to understand this command: upgrade it first"
+        command = _encode(("fail", "ERR", text))
+    return _Conditional([], command, b"")
+
+
+def for_leader(
+    store: KeyValueStore, commands: Sequence[bytes], version: int, leader: int
+) -> list[bytes]:
+    """Return what a follower forwards to a leader of ``version``."""
+    is_near_quota = sum(map(len, commands)) > store.room
+    forwarded = []
     for command in commands:
-        longest = 0
-        if command.startswith(CONDITIONAL):
-            given = _decode_conditional(command.removeprefix(CONDITIONAL))
-            if given.since > version:
-                text = f"n{member} is not known to understand this command: upgrade it first"
-                command = _encode(("fail", "ERR", text))
-            elif leads:
-                if given.missing:
-                    words = words.union(*(words_of(before) for before, _ in decided[read:]))
-                    read = len(decided)
-                longest = given.longest
-                is_set = any(key[1] in words or _was_set(timeline, *key) for key in given.missing)
-                command = given.otherwise if is_set else given.command
-            elif version < JUDGED_SINCE:
-                command = given.command
-        decided.append((command, longest))
+        given = _parsed(command, version, leader)
+        if is_near_quota or given.longest:
+            given.quota = store.quota
+        is_bare = not (given.missing or given.longest or given.quota or given.since > FIRST)
+        is_bare |= version < CHECKED_SINCE
+        forwarded.append(given.command if is_bare else CONDITIONAL + _encode(given))
+    return forwarded
+
+
+def for_log(
+    store: KeyValueStore, commands: Sequence[bytes], version: int, member: int
+) -> list[bytes]:
+    """Return the commands of the leader's next entry; ``member`` has the oldest ``version``."""
+    timeline = store.timeline
+    entry = [_parsed(command, max(version, timeline.version), member) for command in commands]
+    has_limits = sum(map(len, commands)) > store.room or any(g.longest or g.quota for g in entry)
+    bare = [given.command for given in entry]
+    dry_run = DryRun(store, bare) if has_limits else None
+    decided: list[bytes] = []
+    for given in entry:
+        if dry_run is None and any(key in c for _, key, _ in given.missing for c in decided):
+            dry_run = DryRun(store, bare)
+            for command in decided:
+                dry_run.run(command)
+        is_set = any(
+            _was_set(timeline, database, key, since)
+            or (dry_run and _was_set(dry_run.store.timeline, database, key, timeline.revision))
+            for database, key, since in given.missing
+        )
+        command = given.otherwise if is_set else given.command
+        if dry_run is not None:
+            quota = min(filter(None, (given.quota, store.quota)), default=0)
+            command = dry_run.run(command, given.longest, quota)
+        decided.append(command)
     return decided
 
 
 def _was_set(timeline: Timeline, database: int, key: bytes, since: int) -> bool:
-    """Was the key set after a revision? Yes, if that is not known any more."""
-    events = timeline.events_after((since, ALL))
-    return events is None or any(
-        event.key == key and event.database == database and event.value is not None
-        for event in events
-    )
+    """Return whether a key was set after a revision, or the history no longer reaches that far."""
+    events = timeline.events_after((since, ALL), (database, key))
+    return events is None or any(event.key == key and event.value is not None for event in events)

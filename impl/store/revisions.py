@@ -6,9 +6,13 @@ are kept as events, so that a watcher can go on where it was, on any node.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import cached_property
 from itertools import chain, islice, takewhile
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
 
 import msgspec
 
@@ -41,14 +45,26 @@ class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 Position: TypeAlias = tuple[int, int]
 """(revision, number) of an event."""
+Prefix: TypeAlias = tuple[int, bytes]
+"""The number of a database, and the beginning of keys in it."""
 
 
-class _Piece(NamedTuple):
-    """Events as they stand in a snapshot: one object, for most are never looked at."""
+@dataclass
+class _Piece:
+    """Consecutive events, encoded as in a snapshot, since most are never read."""
 
     last: Position
     events: int
     data: bytes
+
+    @cached_property
+    def _sorted_keys(self) -> list[Prefix]:
+        return sorted({(event.database, event.key) for event in _decode(self.data)})
+
+    def has(self, prefix: Prefix) -> bool:
+        """Return whether a key with this prefix changes; the first call decodes the piece."""
+        at = bisect_left(keys := self._sorted_keys, prefix)
+        return at < len(keys) and keys[at][0] == prefix[0] and keys[at][1].startswith(prefix[1])
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -126,14 +142,20 @@ class Timeline:
         self._newest = _decode(piece)
         self._newest_bytes = sum(len(e.key) + len(e.value or b"") for e in self._newest)
 
-    def events_after(self, position: Position) -> list[Event] | None:
-        """The changes after an event, in order; None if they are not all kept any more."""
+    def events_after(
+        self, position: Position, prefix: Prefix | None = None
+    ) -> Iterator[Event] | None:
+        """Return the later changes in order, lazily; ``None`` if some are no longer kept."""
         if position < self.dropped:
             return None
-        later = takewhile(lambda piece: piece.last > position, reversed(self._events))
-        pieces = [self._newest, *(_decode(piece.data) for piece in later)]
-        events = chain.from_iterable(reversed(pieces))
-        return [event for event in events if (event.revision, event.number) > position]
+        later = [*takewhile(lambda piece: piece.last > position, reversed(self._events))]
+        pieces = (_decode(p.data) for p in reversed(later) if prefix is None or p.has(prefix))
+        return (
+            e
+            for e in chain(chain.from_iterable(pieces), self._newest)
+            if (prefix is None or (e.key.startswith(prefix[1]) and e.database == prefix[0]))
+            and (e.revision, e.number) > position
+        )
 
     def changes(
         self, database: int, prefix: bytes, position: Position | None, count: int
@@ -148,13 +170,12 @@ class Timeline:
             return [[self.revision, ALL], []]
         position = (position[0], position[1])
         since = self._quiet.get((database, prefix, position), position)
-        events = self.events_after(since if position[0] else self.dropped)
+        events = self.events_after(since if position[0] else self.dropped, (database, prefix))
         if events is None:
             oldest = "-".join(map(str, self.dropped))
             text = f"only changes after {oldest} are kept: read the keys again, then go on from now"
             return Failure("TRIMMED", text)
-        theirs = (e for e in events if e.database == database and e.key.startswith(prefix))
-        found = list(islice(theirs, min(count, MAX_CHANGES)))
+        found = list(islice(events, min(count, MAX_CHANGES)))
         if not found:
             self.was_quiet(database, prefix, position, self.revision)
         end = (found[-1].revision, found[-1].number) if found else position

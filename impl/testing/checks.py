@@ -23,6 +23,8 @@ LOCAL_ATTRIBUTES = {
     "clock_ms": "the time of this node's last query",
     "number": "0 before each command; a database's number is also its position",
     "gone": "memory that is still to be freed",
+    "quota": "a setting of this node",
+    "_sorted_keys": "an index for this node's watchers",
     "_quiet": "belongs to this node's watchers",
     "_image": "belongs to the snapshot that this node is writing",
 }

@@ -21,7 +21,7 @@ from impl.client import (
     WatchTrimmed,
 )
 from impl.machine import Failure
-from impl.redis.actions import Admin, Local, Read, Wait, Write
+from impl.redis.actions import Admin, Local, Read, ReadChanges, Write
 from impl.redis.change_stream import Watchers
 from impl.redis.connection import TOO_MANY
 from impl.store import revisions as timeline
@@ -102,7 +102,7 @@ class Cluster:
         match action:
             case Admin():
                 return self.leader
-            case Wait():
+            case ReadChanges() if action.xread.block_ms is not None:
                 if reply := action.take(self.server.store.query(0, action.query)):
                     return reply
                 self.watchers.add(

@@ -282,7 +282,7 @@ def test_a_client_chooses_what_it_hears(nodes: Nodes) -> None:
             assert operator.client_unpause()
         assert replies() == [b"OK"]
         assert replies("HELLO 3", "GET a", count=2)[1] == b"3", "the node has applied it"
-        assert replies("CLIENT TRACKING ON PREFIX a") == [b"OK"]
+        assert replies("CLIENT TRACKING ON BCAST PREFIX a") == [b"OK"]
         other.mset({"b": 1, "a": 4})
         assert replies() == [[b"invalidate", [b"a"]]]
         assert replies("GET a") == [b"4"]

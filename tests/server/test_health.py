@@ -22,6 +22,7 @@ from impl.health.readiness import Problems, Trial, was_removed
 from impl.membership.address_book import Place
 from impl.node.node import Node
 from impl.node.requests import Answer, Done, NotDone
+from impl.store.store import KeyValueStore
 from impl.transport.links import Heard
 from impl.transport.wire import Health
 from spec.cluster import initial_server
@@ -98,7 +99,9 @@ def problems(
     expires = datetime.now(UTC) + timedelta(days=certificate_days)
     paper = Paper("certificate c.crt", expires - timedelta(days=20), expires, True)
     tls = SimpleNamespace(papers=[paper])
-    return Problems(member, SimpleNamespace(waits=waits), (None, tls), lambda: crowd)
+    return Problems(
+        member, SimpleNamespace(waits=waits), KeyValueStore(), (None, tls), lambda: crowd
+    )
 
 
 @pytest.mark.parametrize(
@@ -198,7 +201,9 @@ def test_a_node_is_behind_while_a_read_waits(monkeypatch: pytest.MonkeyPatch) ->
 
     async def look() -> None:
         asked: asyncio.Queue[Answer] = asyncio.Queue()
-        trial = Trial(SimpleNamespace(read=lambda queries, answer: asked.put_nowait(answer)))
+        clock = SimpleNamespace(now=asyncio.get_running_loop().time)
+        node = SimpleNamespace(read=lambda queries, answer: asked.put_nowait(answer), clock=clock)
+        trial = Trial(node, lambda refusal: None)
         now = [0.0]
         trial._now = lambda: now[0]
         trying = asyncio.create_task(trial.go_on())

@@ -439,7 +439,7 @@ def test_events_rebuild_the_data(commands: list[Words], data: st.DataObject) -> 
         states.append(values_of(machine))
     assert revisions == sorted(revisions)
     start = data.draw(st.integers(0, len(commands)))
-    events = machine.timeline.events_after((revisions[start], 10**9))
+    events = [*machine.timeline.events_after((revisions[start], 10**9))]
     assert events is not None
     state = dict(states[start])
     for event in events:
@@ -467,15 +467,15 @@ def test_events_are_bounded_and_say_when_some_are_missing(
     machine = KeyValueStore(history_bytes=most_bytes)
     for number in range(6):
         carry_out(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
-    kept = machine.timeline.events_after((4, 1))
+    kept = [*machine.timeline.events_after((4, 1))]
     assert kept is not None
     assert [(e.revision, e.key) for e in kept] == [(5, b"k"), (5, b"l"), (6, b"k"), (6, b"l")]
     assert machine.timeline.events_after((4, 0)) is None
-    assert machine.timeline.events_after((6, 1)) == []
+    assert [*machine.timeline.events_after((6, 1))] == []
     restored = KeyValueStore(history_bytes=most_bytes)
     restore_at_once(restored, image_of(machine))
     assert restored.timeline.events_after((4, 0)) is None
-    assert restored.timeline.events_after((4, 1)) == kept
+    assert [*restored.timeline.events_after((4, 1))] == kept
 
 
 def test_a_snapshot_has_no_more_history_than_the_settings_allow() -> None:
@@ -513,7 +513,7 @@ def test_a_store_of_many_keys_is_emptied_at_once_and_watchers_read_again(
     assert machine.timeline.events_after((9, 10**9)) is None, (
         "what was removed is not told one by one"
     )
-    kept = machine.timeline.events_after((10, 0))
+    kept = [*machine.timeline.events_after((10, 0))]
     assert kept is not None
     assert [event.key for event in kept] == [b"new"]
     before = KeyValueStore()

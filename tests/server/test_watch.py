@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.machine import restore_at_once
-from impl.redis.actions import Wait
+from impl.redis.actions import ReadChanges
 from impl.redis.change_stream import Watchers, Xread, parse
 from impl.store import revisions as timeline
 from impl.store.store import KeyValueStore
@@ -140,8 +140,8 @@ def test_waiting_for_a_change() -> None:
     client, other = server.connect(), server.connect()
     other.call("SET", "a", "old")
     (wait,) = client.session.feed(encoded(b"XREAD", b"BLOCK", b"0", b"STREAMS", b"watch:a", b"$"))
-    assert isinstance(wait, Wait)
-    assert (wait.xread.prefixes, wait.timeout_ms) == ([(0, b"a")], 0)
+    assert isinstance(wait, ReadChanges)
+    assert (wait.xread.prefixes, wait.xread.block_ms) == ([(0, b"a")], 0)
     assert wait.take(server.store.query(0, wait.query)) is None
     assert parsed(wait.nothing()) is None
     other.call("SET", "b", "not watched")

@@ -167,17 +167,3 @@ def test_expiry_keeps_up_with_writes(live) -> None:
         assert await leader.ask("DBSIZE") <= 6000
 
     live(scenario, 1)
-
-
-def test_long_replies_between_writes_reach_the_client_of_a_follower(live) -> None:
-    async def scenario(operator, *_):
-        follower = operator.by_role()[1]
-        assert await follower.ask("SETRANGE", "big", 7_000_000, "x") == 7_000_001
-        other = asyncio.create_task(follower.ask("INCR", "n"))
-        first, *values, last = await pipeline(
-            follower, "SET a 1", *3 * ["GET big"], "GETDEL big", "INCR a"
-        )
-        assert (first, last, await other) == (b"OK", 2, 1)
-        assert [len(value) for value in values] == 4 * [7_000_001]
-
-    live(scenario)

@@ -10,7 +10,7 @@ from time import time
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
-from impl.redis.actions import Action, Admin, Local, ReadChanges, Script, Told, Wait
+from impl.redis.actions import Action, Admin, Local, ReadChanges, Script, Told
 from impl.redis.change_stream import parse
 from impl.redis.commands import command_info
 from impl.redis.commands.data import (
@@ -23,7 +23,8 @@ from impl.redis.commands.data import (
     wrong_number,
 )
 from impl.redis.replies import NIL, NO_ARRAY, OK
-from impl.store.database import integer
+from impl.redis.tracking import enabled
+from impl.store.database import KEY_BYTES, integer
 
 if TYPE_CHECKING:
     from impl.redis.session import Session
@@ -32,8 +33,6 @@ Carry: TypeAlias = Callable[["Session", list[bytes]], Action]
 """What a command asks for; raises ``Refused``."""
 Find: TypeAlias = Callable[["Session", list[bytes]], object]
 _NO_SLOTS = "This instance has cluster support disabled"
-RECORD_BYTES = 200
-"""What a key takes beside its value, about."""
 
 
 # --- How commands are answered ------------------------------------------------------------------
@@ -132,13 +131,16 @@ def _track(session: Session, words: list[bytes]) -> Action:
     if b"REDIRECT" in given and session.roster.find(number(given[b"REDIRECT"][-1])) is None:
         text = "The client ID you want redirect to does not exist"
         raise Refused(Failure("ERR", text))
-    session.tracking = None if b"OFF" in given else given
-    return Local(OK, follows=True)
+    session.tracking = None if b"OFF" in given else enabled(session.tracking, given)
+    return Local(OK)
 
 
 def _cache(session: Session, words: list[bytes]) -> Action:
     """CLIENT CACHING, which only some clients may ask."""
-    modes, text = (session.tracking or {}).keys() & {b"OPTIN", b"OPTOUT"}, ""
+    modes, text = (
+        {*(session.tracking.flags if session.tracking else ())} & {b"OPTIN", b"OPTOUT"},
+        "",
+    )
     if not modes:
         text = "can be called only when the client is in tracking mode with OPTIN or OPTOUT mode"
         text += " enabled"
@@ -151,17 +153,18 @@ def _cache(session: Session, words: list[bytes]) -> Action:
 
 def _redirection(session: Session) -> int:
     """Who hears of changes in the place of the client: nobody is -1, the client itself 0."""
-    return -1 if session.tracking is None else int(session.tracking.get(b"REDIRECT", [b"0"])[-1])
+    return -1 if session.tracking is None else session.tracking.redirect
 
 
 def _tracking_info(session: Session, words: list[bytes]) -> object:
-    given = session.tracking
-    flags = [b"off"] if given is None else [o.lower() for o in given if not given[o]]
-    return {
-        b"flags": flags,
-        b"redirect": _redirection(session),
-        b"prefixes": (given or {}).get(b"PREFIX", []),
-    }
+    tracking = session.tracking
+    if tracking is None:
+        return {b"flags": [b"off"], b"redirect": -1, b"prefixes": []}
+    flags = [b"on", *map(bytes.lower, tracking.flags)]
+    if tracking.redirect and session.roster.find(tracking.redirect) is None:
+        flags.append(b"broken_redirect")
+    prefixes = sorted(tracking.prefixes) if b"BCAST" in tracking.flags else []
+    return {b"flags": flags, b"redirect": tracking.redirect, b"prefixes": prefixes}
 
 
 # --- The node, and who leads --------------------------------------------------------------------
@@ -228,8 +231,7 @@ def _wait(session: Session, words: list[bytes]) -> object:
 
 def _xread(session: Session, words: list[bytes]) -> Action:
     xread = parse(session.database, words)
-    kind = ReadChanges if xread.block_ms is None else Wait
-    return kind(session.identity.protocol, ("exec", [], xread.operations), xread)
+    return ReadChanges(session.identity.protocol, ("exec", [], xread.operations), xread)
 
 
 def _script(session: Session, words: list[bytes]) -> Action:
@@ -341,7 +343,7 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
     ("object|freq key", _refuse("how often a key is read is not known"), "Refused"),
     (
         "memory|usage key [SAMPLES count]",
-        _look(lambda value: len(value) + RECORD_BYTES),
+        _look(lambda value: len(value) + KEY_BYTES),
         "The bytes of a key, about",
     ),
     "readonly,blocking,movablekeys,no_multi stream RO,access",

@@ -1,0 +1,127 @@
+"""Beyond ``maxmemory``, commands that add data get OOM, and everything else works."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from impl.client import Client
+from impl.config.memory import default_maxmemory
+from impl.testing import agree, check_replicas
+from tests.simulation.test_time import pipeline
+
+MB = 1 << 20
+VALUE = "x" * 100_000
+
+
+def used(node) -> int:
+    return node.state_machine.used_bytes
+
+
+def is_oom(reply: object) -> bool:
+    return str(reply).startswith("OOM command not allowed")
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+@pytest.mark.parametrize(
+    "write", [f"SET k{{}} {VALUE}", "SETRANGE k{} 99999 x", "COPY k k{}"], ids=len
+)
+def test_concurrent_pipelines_exceed_the_quota_by_one_command(live, place, write) -> None:
+    async def scenario(operator, *nodes):
+        node = operator.by_role()[place]
+        await node.ask("SET", "k", VALUE)
+        writes = [[write.format(f"{client}:{n}") for n in range(10)] for client in range(4)]
+        replies = await asyncio.gather(*(pipeline(node, *each) for each in writes))
+        assert sum(is_oom(reply) for each in replies for reply in each) == 30
+        await agree(operator.loop, nodes)
+        assert MB < used(node) < MB + 101_000
+        check_replicas(nodes)
+
+    live(scenario, maxmemory="1M")
+
+
+def test_a_full_store_warns_reads_and_deletes(live) -> None:
+    async def scenario(operator, *nodes):
+        node = operator.by_role()[1]
+        await pipeline(node, *(f"SET k{n} {VALUE}" for n in range(8)), "GET k0")
+        assert "memory" not in node.problems()
+        await pipeline(node, f"SET k8 {VALUE}", "GET k0")
+        assert "will soon be refused" in node.problems()["memory"].text
+        await pipeline(node, f"SET k9 {VALUE}", f"SET k10 {VALUE}", "GET k0")
+        assert "are refused" in node.problems()["memory"].text
+        assert node.is_ready
+
+        script = "EVAL return(redis.call('SET','a','1')) 0"
+        refused = await pipeline(node, "INCR a", "APPEND a 1", "MSET a 1", script)
+        assert all(map(is_oom, refused))
+        assert is_oom((await pipeline(node, "MULTI", "DEL k0", "SET a 1", "EXEC"))[-1])
+        async with Client([f"127.0.0.1:{node.clients}"]) as client:
+            with pytest.raises(Exception, match="OOM"):
+                await client.set("a", "1")
+        assert await pipeline(node, "EXISTS a k0", "EXPIRE k1 100", "RENAME k2 k") == [1, 1, b"OK"]
+
+        assert await pipeline(node, "DEL k0", f"SET k0 {VALUE}") == [1, b"OK"]
+        assert is_oom(await node.ask("SET", "a", "1"))
+        assert await pipeline(node, "FLUSHALL", "SET a 1", "DEL a", "DBSIZE") == [
+            b"OK",
+            b"OK",
+            1,
+            0,
+        ]
+        assert used(node) == 0
+        assert "memory" not in node.problems()
+
+    live(scenario, maxmemory="1M")
+
+
+@pytest.mark.parametrize("limited", [0, 1], ids=["leader", "follower"])
+def test_config_set_limits_the_writes_that_pass_a_node(live, limited) -> None:
+    async def scenario(operator, *_):
+        nodes = operator.by_role()
+        assert await nodes[limited].ask("CONFIG", "SET", "maxmemory", "150kb") == b"OK"
+        replies = [await nodes[1].ask("SET", n, VALUE) for n in range(3)]
+        assert [*map(is_oom, replies)] == [False, False, True]
+        assert await nodes[limited].ask("CONFIG", "SET", "maxmemory", "0") == b"OK"
+        assert await nodes[1].ask("SET", "k", VALUE) == b"OK"
+
+    live(scenario)
+
+
+def test_a_repeated_request_gets_its_first_result_from_a_full_store(live) -> None:
+    async def scenario(operator, node):
+        session = await node.ask("SESSION", "OPEN")
+        calls = [
+            f"SESSION CALL {session} 1 1 INCR a",
+            f"SESSION CALL {session} 2 1 EVAL return(redis.call('INCR','a')) 0",
+        ]
+        assert await pipeline(node, *calls, "CONFIG SET maxmemory 1", *calls) == [1, 2, b"OK", 1, 2]
+        assert is_oom(await node.ask("SESSION", "CALL", session, 3, 1, "INCR", "a"))
+
+    live(scenario, 1)
+
+
+def test_a_setting_that_would_have_no_effect_is_refused(live) -> None:
+    async def scenario(operator, node):
+        for setting in ("maxmemory-policy allkeys-lru", "notify-keyspace-events Ex", "timeout 9"):
+            assert "CONFIG SET failed" in await node.ask("CONFIG", "SET", *setting.split())
+        assert await node.ask("CONFIG", "SET", "maxmemory-policy", "noeviction") == b"OK"
+
+    live(scenario, 1)
+
+
+@pytest.mark.parametrize(
+    ("group", "files"),
+    [
+        ("0::/", {"memory.max": 640 * MB}),
+        ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": 640 * MB}),
+        ("5:cpu:/\n4:memory:/on/the/host", {"memory/memory.limit_in_bytes": 640 * MB}),
+    ],
+)
+def test_the_default_follows_the_limit_of_the_container(tmp_path, group, files) -> None:
+    assert default_maxmemory(tmp_path) > 128 * MB
+    files = {f"sys/fs/cgroup/{name}": limit for name, limit in files.items()}
+    for name, content in {"proc/self/cgroup": group, **files}.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{content}\n")
+    assert default_maxmemory(tmp_path) == 128 * MB

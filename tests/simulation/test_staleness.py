@@ -1,0 +1,193 @@
+"""Caches and watchers are never silently stale, and pipelines give Redis' results on any node."""
+
+from __future__ import annotations
+
+import asyncio
+
+import hiredis
+import pytest
+
+from impl.connection import encode
+from impl.store import revisions
+from tests.simulation.test_time import pipeline
+
+
+class Peer(asyncio.Protocol):
+    """A RESP3 connection that shows replies and pushes in the order of their arrival."""
+
+    async def open(self, node, *commands: str) -> Peer:
+        self._parser, loop = hiredis.Reader(), asyncio.get_running_loop()
+        self.transport, _ = await loop.create_connection(lambda: self, "127.0.0.1", node.clients)
+        self.id = (await self.ask("HELLO 3", "CLIENT ID", *commands))[1]
+        return self
+
+    def data_received(self, data: bytes) -> None:
+        self._parser.feed(data)
+
+    def send(self, *commands: str) -> None:
+        self.transport.write(b"".join(encode(command.split()) for command in commands))
+
+    async def ask(self, *commands: str, wait_s: float = 0.3) -> list[object]:
+        """Send commands, and return all that has arrived after a while."""
+        self.send(*commands)
+        await asyncio.sleep(wait_s)
+        return [*iter(self._parser.gets, False)]
+
+
+def invalidation(*keys: bytes) -> list[object]:
+    return [b"invalidate", [*keys]]
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ("SET a 1", "GET k", "SET b 1"),
+        ("MULTI", "GET k", "EXEC"),
+        ("SET k other NX GET",),
+        ("EVAL return{redis.call('GET','k'),redis.call('SET','a','1')} 0",),
+    ],
+    ids=["pipeline", "transaction", "write", "script"],
+)
+def test_an_old_value_is_followed_by_its_invalidation(live, place, commands) -> None:
+    async def scenario(operator, *_):
+        nodes = operator.by_role()
+        cache = await Peer().open(nodes[place], "CLIENT TRACKING ON BCAST PREFIX k")
+        other, busy, races = await Peer().open(nodes[0]), await Peer().open(nodes[0]), 0
+        for turn in range(12):
+            await other.ask("SET k old", wait_s=0.1)
+            await cache.ask(wait_s=0)
+            busy.send("SET busy 1")
+            await asyncio.sleep(0.002)
+            cache.send(*commands)
+            await asyncio.sleep(turn**2 * 0.0002)
+            other.send("SET k new")
+            _, has_old, rest = str(await cache.ask(wait_s=0.1)).partition("old")
+            assert not has_old or "invalidate" in rest
+            races += bool(has_old)
+        assert races
+
+    live(scenario)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_invalidations_surround_a_reply_as_in_redis(live, place) -> None:
+    async def scenario(operator, *_):
+        nodes = operator.by_role()
+        cache = await Peer().open(nodes[place], "CLIENT TRACKING ON")
+        await nodes[0].ask("SET", "earlier", "1")
+        assert await cache.ask("SET own 1", "GET own") == [
+            *(invalidation(b"earlier"), b"OK", invalidation(b"own"), b"1")
+        ]
+        await cache.ask("CLIENT TRACKING ON NOLOOP")
+        await nodes[0].ask("SET", "earlier", "2")
+        assert await cache.ask("SET own 2") == [invalidation(b"earlier"), b"OK"]
+        await nodes[0].ask("SET", "own", "3")
+        assert await cache.ask() == [invalidation(b"own")]
+
+    live(scenario)
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        ("MULTI", "CLIENT TRACKING ON", "EXEC"),
+        ("CLIENT TRACKING ON BCAST PREFIX a", "CLIENT TRACKING ON BCAST PREFIX b"),
+        ("CLIENT TRACKING ON", "CLIENT TRACKING ON BCAST PREFIX b"),
+        ("CLIENT TRACKING ON", "XREAD BLOCK 0 STREAMS watch:other $"),
+    ],
+)
+def test_tracking_stays_on(live, commands) -> None:
+    async def scenario(operator, node):
+        cache = await Peer().open(node, *commands)
+        await node.ask("SET", "a", "1")
+        assert await cache.ask() == [invalidation(b"a")]
+
+    live(scenario, 1)
+
+
+def test_a_client_learns_that_the_target_of_its_redirection_is_gone(live) -> None:
+    async def scenario(operator, node):
+        target = await Peer().open(node)
+        cache = await Peer().open(node, f"CLIENT TRACKING ON REDIRECT {target.id}")
+        await node.ask("SET", "a", "1")
+        assert (await target.ask(), await cache.ask()) == ([invalidation(b"a")], [])
+        target.transport.close()
+        await asyncio.sleep(0.1)
+        await node.ask("SET", "a", "2")
+        assert await cache.ask() == [[b"tracking-redir-broken", target.id]]
+
+    live(scenario, 1)
+
+
+@pytest.mark.parametrize("fault", ["leader cut off", "follower cut off", "hung disk", "no expiry"])
+def test_a_node_that_may_miss_changes_invalidates_all_and_ends_blocked_reads(live, fault) -> None:
+    async def scenario(operator, *_):
+        leader, follower, third = operator.by_role()
+        node = follower if fault in ("follower cut off", "hung disk") else leader
+        await leader.ask("SET", "k", "old", "EX", 1 if fault == "no expiry" else 100)
+        cache = await Peer().open(node, "CLIENT TRACKING ON")
+        watcher = await Peer().open(node, "XREAD BLOCK 0 STREAMS watch:k $")
+        if fault == "no expiry":
+            follower.disk.is_full = third.disk.is_full = True
+        elif fault == "hung disk":
+            node.disk.hangs = True
+        else:
+            node.server.cut_off(True)
+        await asyncio.sleep(1.5)
+        await third.ask("SET", "k", "new")
+        came = await cache.ask(wait_s=3)
+        ended = await watcher.ask(wait_s=0)
+        if fault == "hung disk":  # it may still apply what the others have committed
+            assert came
+            assert ended
+        else:
+            assert came[0] == [b"invalidate", None]
+            assert "TRYAGAIN NOLEADER" in str(ended)
+
+    live(scenario)
+
+
+def test_watchers_that_resume_decode_the_history_once(live, monkeypatch) -> None:
+    decode, decoded = revisions._decode, []
+    monkeypatch.setattr(revisions, "_decode", lambda data: decoded.append(1) or decode(data))
+
+    async def scenario(operator, node):
+        await pipeline(node, "SET a 1", *(f"SET other{n} x" for n in range(1000)), "SET w7 x")
+        reads = [pipeline(node, f"XREAD STREAMS watch:w{n} 1") for n in range(10, 40)]
+        assert await asyncio.gather(*reads) == 30 * [[None]]
+        assert "w7" in str(await node.ask("XREAD", "STREAMS", "watch:w", "1"))
+        assert len(decoded) <= 11
+
+    live(scenario, 1)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_only_setting_a_watched_key_aborts_a_transaction(live, place) -> None:
+    async def scenario(operator, *_):
+        node = operator.by_role()[place]
+        for between, is_aborted in [
+            (("INCR tries", "GET k"), False),
+            (("SET other k", "DEL k", "SET k v XX"), False),
+            (("SELECT 1", "SET k v", "SELECT 0"), False),
+            (("SET k v", "DEL k"), True),
+            (("RENAME other k", "GETDEL k"), True),
+        ]:
+            replies = await pipeline(node, "WATCH k", *between, "MULTI", "INCR n", "EXEC")
+            assert (replies[-1] is None) == is_aborted, between
+
+    live(scenario)
+
+
+def test_long_replies_between_writes_reach_the_client_of_a_follower(live) -> None:
+    async def scenario(operator, *_):
+        follower = operator.by_role()[1]
+        assert await follower.ask("SETRANGE", "big", 7_000_000, "x") == 7_000_001
+        other = asyncio.create_task(follower.ask("INCR", "n"))
+        first, *values, last = await pipeline(
+            follower, "SET a 1", *3 * ["GET big"], "GETDEL big", "INCR a"
+        )
+        assert (first, last, await other) == (b"OK", 2, 1)
+        assert [len(value) for value in values] == 4 * [7_000_001]
+
+    live(scenario)
