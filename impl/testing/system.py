@@ -59,6 +59,7 @@ class System:
         self._caches: dict[ServerNode, Cache] = {}
         self._lock = Lock()
         self._wrong_clocks: set[ServerNode] = set()
+        self._disturbances: set[str] = set()
         self._is_time_reliable = True
         self._has_checked_reports = False
 
@@ -169,7 +170,8 @@ class System:
     def cache(self, who: Who, key: str, wait: float) -> None:
         """Read a key into the cache of the client that is connected to a node."""
         node = self.node(who)
-        self.spawn(self._caches.setdefault(node, Cache(node.clients)).read(key.encode()), wait)
+        cache = self._caches.setdefault(node, Cache(node.clients))
+        self.spawn(cache.read(key.encode(), between_writes=self._random.random() < 0.5), wait)
 
     # --- Faults ---------------------------------------------------------------------------------
 
@@ -191,8 +193,7 @@ class System:
         self.is_healthy = False
         if name.startswith("clock"):
             self._wrong_clocks.add(node)
-        # Known defect: one fast monotonic clock speeds up cluster time, so locks end early.
-        self._is_time_reliable &= name != "clock_drift"
+        self._disturbances.add(name)
 
     # --- The operator ---------------------------------------------------------------------------
 
@@ -204,6 +205,7 @@ class System:
                 async with self.operator.maintenance:
                     await procedure
 
+        self._disturbances.add("procedure")
         self.spawn(in_turn(), wait)
 
     async def grow(self, as_learner: bool) -> None:
@@ -317,7 +319,6 @@ class System:
             _, pipeline = self._pipelines.pop()
             pipeline.close()
             pipeline.check(await value(pipeline.key) or b"")
-        # Known defect: a node without a quorum invalidates nothing, so this waits for healing.
         for at, cache in self._caches.items():
             values = {key: await value(key) for key in list(cache.values)}
             is_fresh = await self._until(partial(cache.agrees_with, values), checks.RECOVERY_S)
@@ -372,5 +373,7 @@ class System:
     def check_locks(self) -> None:
         """Check the lock, as long as the nodes with wrong clocks have been a minority."""
         self._is_time_reliable &= 2 * len(self._wrong_clocks) < len(self._voters())
+        if "clock_drift" in self._disturbances:  # only a majority of running nodes outvotes it
+            self._is_time_reliable &= self._disturbances == {"clock_drift"}
         if self._is_time_reliable:
             self._lock.check()

@@ -133,18 +133,18 @@ class Cache:
         """Return whether every cached value is among these."""
         return self.values.items() <= values.items()
 
-    async def read(self, key: bytes) -> None:
+    async def read(self, key: bytes, *, between_writes: bool = False) -> None:
         """Fetch a key, and keep its value until it is invalidated."""
         async with self._turn:
             try:
                 async with asyncio.timeout(REPLY_S):
                     if not self._connection.is_open:
                         self._connection = await _TrackingConnection.open(f"127.0.0.1:{self._port}")
-                        await self._connection.ask(b"HELLO", b"3")
-                        if await self._connection.ask(b"CLIENT", b"TRACKING", b"ON") != b"OK":
+                        await self._connection.ask((b"HELLO", b"3"))
+                        if await self._connection.ask((b"CLIENT", b"TRACKING", b"ON")) != b"OK":
                             raise ConnectionError("tracking was refused")
-                    # Known defect: between pipelined writes, an invalidation overtakes this reply.
-                    await self._connection.ask(b"GET", key)
+                    write = [(b"SET", b"cache", b"busy")] * between_writes
+                    await self._connection.ask(*write, (b"GET", key), *write)
             except OSError:
                 self._connection.close()
 
@@ -157,9 +157,11 @@ class _TrackingConnection(Connection):
         self.values: dict[bytes, object] = {}
         self._requests: deque[tuple[bytes, ...]] = deque()
 
-    async def ask(self, *words: bytes) -> object:
-        self._requests.append(words)
-        return await self.request(encode(words))[0]
+    async def ask(self, *commands: tuple[bytes, ...]) -> object:
+        """Send commands in one write, and return the last reply."""
+        self._requests += commands
+        replies = self.request(b"".join(map(encode, commands)), len(commands))
+        return (await asyncio.gather(*replies))[-1]
 
     def replied(self, reply: object) -> None:
         match reply:

@@ -153,7 +153,7 @@ def test_a_command_that_is_too_large_is_read_and_dropped(cuts: list[int], has_ma
         (("PSUBSCRIBE", "{}*"), ("PUNSUBSCRIBE", "{}*")),
         (("CLIENT", "SETNAME", "{}"), ("CLIENT", "SETNAME", "")),
         (("WATCH", "{}"), ("UNWATCH",)),
-        (("CLIENT", "TRACKING", "ON", "PREFIX", "{}"), ("CLIENT", "TRACKING", "OFF")),
+        (("CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "{}"), ("CLIENT", "TRACKING", "OFF")),
         (("CLIENT", "SETINFO", "LIB-VER", "{}"), ("CLIENT", "SETINFO", "LIB-VER", "")),
     ],
 )

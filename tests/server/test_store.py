@@ -753,7 +753,7 @@ def test_an_image_is_of_the_moment_it_was_made(
             found.put(key, value)
             model[key] = value
         elif key in model:
-            found.remove(key)
+            found.pop(key)
             del model[key]
 
     for number, is_put in before:

@@ -61,7 +61,7 @@ def longest_log(cluster: ScriptedCluster, writes: int) -> int:
 @pytest.fixture(autouse=True)
 def _short_history(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep snapshots small: the setting allows no less than 1 MB of history."""
-    monkeypatch.setattr("impl.server.server.KeyValueStore", lambda _: KeyValueStore(4 * KB))
+    monkeypatch.setattr("impl.server.server.KeyValueStore", lambda *_: KeyValueStore(4 * KB))
 
 
 def begun() -> ScriptedCluster:

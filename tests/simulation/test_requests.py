@@ -299,7 +299,7 @@ def test_a_condition_counts_after_all_that_is_in_the_log_before_it() -> None:
     unseen = (0, b"b", cluster[leader].state_machine.timeline.revision)
     first, late = (command(b"SET", b"b", value) for value in (b"first", b"late"))
     refused = command(b"SET", b"c", b"refused")
-    for written in (first, conditional(late, 0, missing=[unseen], otherwise=refused)):
+    for written in (first, conditional(late, (), 0, missing=[unseen], otherwise=refused)):
         cluster.call(leader, cluster.nodes[leader].write, [written], lambda outcome: None)
     cluster.run(0.1)
     assert cluster.result(cluster.read(leader, b"MGET", b"b", b"c")) == [b"first", b"refused"]
