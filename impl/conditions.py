@@ -1,17 +1,27 @@
-"""What is wrong with a node: named for machines, told to people with what to do about it."""
+"""The type of a health condition. ``impl.health.monitor`` keeps the list of them for a node."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
+SILENT = "silent"
+"""Why a peer counts as unreachable when it is connected, but has sent nothing for a while."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
-    """One thing that keeps a node from working as it should."""
+    """A condition that keeps a node from working as it should."""
 
     kind: str
     """One of a few fixed names, such as ``disk-full``: the label of the metric ``raft_problem``."""
     text: str
-    """The cause, and what to do; one line."""
+    """The cause and the remedy, in one line."""
     is_ready: bool = True
-    """Can the node serve clients in spite of it? If not, ``/readyz`` sends them elsewhere."""
+    """Whether the node can still serve clients. If not, ``/readyz`` sends them elsewhere."""
+
+
+def printable(text: str) -> str:
+    """Escape control characters, so that a text stays on its line and cannot drive a terminal."""
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

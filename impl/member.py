@@ -15,6 +15,7 @@ from impl.clock.local import LoopClock, Timing
 from impl.config import tls
 from impl.config.address import Address, ConfigError
 from impl.config.settings import Settings
+from impl.health.monitor import Monitor
 from impl.machine import StateMachine
 from impl.membership.address_book import NOTHING, Book, WithAddresses, load, save
 from impl.membership.admission import Admission
@@ -35,7 +36,7 @@ from spec.raft import SERVER
 from spec.state import Configuration, ServerId
 
 TEND_S = 0.25
-"""How often a member looks after its files, its evidence, and the configuration."""
+"""How often a member checks its health, its files, its evidence, and the configuration."""
 
 
 class Member:
@@ -111,6 +112,8 @@ class Member:
             ),
             on_failure=on_failure,
         )
+        self.health = Monitor(self)
+        self.node.explain = self.health.refusal
         self.admission.attach(self.node)
         self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
         self._saving = 0
@@ -173,6 +176,7 @@ class Member:
 
     async def _tend(self) -> None:
         while True:
+            self.health.tick()
             await asyncio.sleep(TEND_S)
             self.admission.tick()
             self.reconciler.tick()

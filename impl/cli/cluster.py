@@ -51,14 +51,57 @@ def _tell(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
 @shows_rows
 def status(form: str, access: Access) -> None:
     """Ask every node how it is; those that cannot be reached are shown with the reason."""
-    rows = asyncio.run(_status_of_all(access))
-    show(rows, form)
-    if all(row["node"] is None for row in rows):
+    answers = asyncio.run(_status_of_all(access))
+    running = {answer["member"] for answer in answers.values() if isinstance(answer, dict)}
+    show([_status_row(endpoint, answer, running) for endpoint, answer in answers.items()], form)
+    if not running:
         raise SystemExit(3)
 
 
-async def _status_of_all(access: Access) -> list[Row]:
-    """One row for each node: the endpoints, and the members that these name."""
+@click.command()
+@click.option("--endpoints-only", is_flag=True, help="Do not check the other members.")
+@click.option("--strict", is_flag=True, help="Also fail for a warning, such as a slow disk.")
+@reaches_cluster
+@shows_rows
+def health(endpoints_only: bool, strict: bool, form: str, access: Access) -> None:
+    """Check that every member is ready, as /readyz does.
+
+    Exits with 0 if all are, with 1 if only some are, and with 3 if none is. A learner does not
+    count, unless it is one of the endpoints.
+    """
+    answers = asyncio.run(_status_of_all(access, discovers=not endpoints_only))
+    statuses = [answer for answer in answers.values() if isinstance(answer, dict)]
+    known = [place for each in statuses for place in each["addresses"]]
+    others = {place["client"] for place in known if place["role"] in ("learner", "removed")}
+    others -= {place["client"] for place in known if place["role"] in ("member", "leader")}
+    others -= set(map(str, access.endpoints))
+    rows = [_health_row(at, answer) for at, answer in answers.items() if at not in others]
+    if not endpoints_only:  # a member that has never run has announced no address for clients
+        placed = {place["member"] for place in known if place["client"]}
+        seen = placed | {each["member"] for each in statuses}
+        unseen = sorted({m for each in statuses for m in each["members"]} - seen)
+        rows += [{**_health_row("-", "its address is not known"), "node": m} for m in unseen]
+    show(rows, form)
+    if not any(row["ready"] for row in rows):
+        raise SystemExit(3)
+    if any(not row["ready"] or (strict and row["problem"]) for row in rows):
+        raise SystemExit(1)
+
+
+def _health_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
+    if isinstance(answer, str):
+        return {"node": None, "endpoint": endpoint, "ready": False, "problem": answer}
+    problems = answer.get("problems", ())
+    return {
+        "node": answer["member"],
+        "endpoint": endpoint,
+        "ready": answer["leader"] is not None and all(each["is_ready"] for each in problems),
+        "problem": "; ".join(each["text"] for each in problems),
+    }
+
+
+async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, dict[str, Any] | str]:
+    """Return the status or the error of the endpoints, and of the members that these name."""
     found: dict[str, dict[str, Any] | str] = {}
     waiting = list(access.endpoints)
     while waiting:
@@ -69,7 +112,7 @@ async def _status_of_all(access: Access) -> list[Row]:
             for answer in answers
             if isinstance(answer, dict)
             for member in answer["addresses"]
-            if member["client"]
+            if member["client"] and discovers
         }
         known = {answer["client"] for answer in found.values() if isinstance(answer, dict)}
         waiting = [Address.parse(a) for a in sorted(told - known - set(found))]
@@ -80,15 +123,14 @@ async def _status_of_all(access: Access) -> list[Row]:
         for member in answer["addresses"]
         if member["role"] == "removed"
     }
-    running = {answer["member"] for answer in found.values() if isinstance(answer, dict)}
-    # An endpoint may be another name of a node that told its own address.
-    by_node: dict[object, Row] = {}
+    # An endpoint may be another name of a node that has announced its own address.
+    by_node: dict[object, str] = {}
     for endpoint, answer in found.items():
         if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
             continue  # it was stopped, as it should be
         key = answer["member"] if isinstance(answer, dict) else endpoint
-        by_node.setdefault(key, _status_row(endpoint, answer, running))
-    return [by_node[key] for key in sorted(by_node, key=str)]
+        by_node.setdefault(key, endpoint)
+    return {by_node[key]: found[by_node[key]] for key in sorted(by_node, key=str)}
 
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
@@ -96,8 +138,7 @@ def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) 
     silent = isinstance(answer, str)
     said = {} if isinstance(answer, str) else answer
     lags = {str(peer["member"]): peer["lag"] for peer in said.get("peers", ())}
-    problems = [said.get("stopped", ""), *(p["text"] for p in said.get("problems", ()))]
-    problems = [*filter(None, problems)] or [
+    problems = [problem["text"] for problem in said.get("problems", ())] or [
         f"cannot reach n{peer['member']} at {peer['address']}: {peer['problem']}"
         for peer in said.get("peers", ())
         if peer["problem"] and peer["member"] in running

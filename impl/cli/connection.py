@@ -21,6 +21,7 @@ import click
 import hiredis
 
 from impl.client import NOT_DONE
+from impl.conditions import printable
 from impl.config.address import Address, ConfigError
 from impl.config.settings import read_password
 from impl.connection import Connection, Word, cause_of, encode, tls_failure
@@ -271,7 +272,7 @@ def _cell(value: object) -> str:
         case list() | tuple():
             return ",".join(map(str, value)) or "-"
         case _:
-            return str(value)
+            return printable(str(value))
 
 
 # --- Options that commands share ----------------------------------------------------------------

@@ -14,6 +14,7 @@ import ssl
 import time
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -52,6 +53,15 @@ class Files:
     cert: Path
     key: Path
     cacert: Path | None = None
+
+    def stamp(self) -> list[tuple[int, int, int]]:
+        """Return a value that changes when a file is written or replaced, also behind a link."""
+        found = []
+        for path in filter(None, (self.cert, self.key, self.cacert)):
+            with suppress(OSError):
+                status = path.stat()
+                found.append((status.st_ino, status.st_size, status.st_ctime_ns))
+        return found
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +136,7 @@ class Contexts:
 
         If they do not fit, raises ``ConfigError`` and changes nothing.
         """
+        stamp = self.files.stamp()
         accepting = _context(ssl.PROTOCOL_TLS_SERVER, self.files)
         connecting = _context(ssl.PROTOCOL_TLS_CLIENT, self.files)
         if self._owner is not None:
@@ -135,7 +146,7 @@ class Contexts:
         self._accepting = accepting
         self.client = connecting
         """Used for each new connection to another member."""
-        self._read_at = time.time()
+        self._read_at, self.stamp = time.time(), stamp
         self.papers = papers
         """All that this node shows and trusts."""
         # A connection has these flags from the context that it begins with.

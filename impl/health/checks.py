@@ -1,54 +1,44 @@
-"""What is wrong with a member's data or with its addresses; servers and replicas both log it."""
+"""Health checks: each function reports the conditions of one part of a node, with their remedy."""
 
 from __future__ import annotations
 
-import logging
 import os
 from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
 from errno import EFBIG, EMFILE, ENOSPC
+from typing import Protocol
 
 from impl.conditions import Problem
-from impl.member import Member
-from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, show_cluster
+from impl.config.settings import Settings
+from impl.config.tls import Paper
+from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, Admission, show_cluster
 from impl.membership.compat import introduction_in
-from impl.transport.links import ONE_WAY
+from impl.node.node import Node
+from impl.storage.storage import SqliteStorage
+from impl.storage.threads import DiskThread
+from impl.transport.links import ONE_WAY, Peers
 from spec.fencing import Cause
+from spec.identity import member_of, numbers_in
+from spec.quorum import is_quorum, members
 from spec.replacement import is_voter
 from spec.state import ServerId
 
-log = logging.getLogger("impl.faults")
-
-DISK_HANGS_S = 2.0
-LASTS_S = 2.0
-"""What is over sooner, as at a start, is not logged."""
+NEARLY_FULL = 0.8
+"""The share of ``maxmemory`` from which a node warns."""
 
 
-class ProblemLog:
-    """Logs each problem once when it has lasted for a while, and once when it ends."""
+class Monitored(Protocol):
+    """The parts of an ``impl.member.Member`` that the checks read."""
 
-    def __init__(self) -> None:
-        self._since: dict[str, float] = {}
-        self._logged: dict[str, str] = {}
-
-    def note(self, now: float, errors: Iterable[Problem], warnings: Iterable[Problem] = ()) -> None:
-        """These are all there are now."""
-        found = {_name(problem): (logging.WARNING, problem.text) for problem in warnings}
-        found |= {_name(problem): (logging.ERROR, problem.text) for problem in errors}
-        self._since = {kind: self._since.get(kind, now) for kind in found}
-        for kind, (level, text) in found.items():
-            if kind not in self._logged and now - self._since[kind] >= LASTS_S:
-                self._logged[kind] = text
-                log.log(level, "%s", text)
-        for kind in sorted(self._logged.keys() - found.keys()):
-            log.info("no longer: %s", self._logged.pop(kind))
+    settings: Settings
+    node: Node
+    peers: Peers
+    admission: Admission
+    storage: SqliteStorage
+    disk: DiskThread
 
 
-def _name(problem: Problem) -> str:
-    """It stays the same while figures in the text change."""
-    return " ".join([problem.kind, *problem.text.split()[:2]])
-
-
-def of_data(member: Member) -> Iterator[Problem]:
+def of_data(member: Monitored) -> Iterator[Problem]:
     """Yield what keeps the node from storing, who has lost data, and who is of no cluster."""
     yield from _of_disk(member)
     for peer, why in sorted(member.admission.exclusions.items()):
@@ -61,7 +51,7 @@ def of_data(member: Member) -> Iterator[Problem]:
     yield from _strangers(member)
 
 
-def _loss_of_peer(member: Member, peer: ServerId, why: str) -> str:
+def _loss_of_peer(member: Monitored, peer: ServerId, why: str) -> str:
     if why not in (LOST, REPLACED):
         return ""
     offer = member.peers.offers().get(peer)
@@ -76,7 +66,7 @@ def _loss_of_peer(member: Member, peer: ServerId, why: str) -> str:
     )
 
 
-def _why_no_cluster(member: Member) -> str:
+def _why_no_cluster(member: Monitored) -> str:
     """Return why an empty node stays outside of any cluster, once it had time to join one."""
     admission, where = member.admission, member.settings.data_dir
     own, others = admission.introduction, admission.introductions
@@ -104,7 +94,7 @@ def _why_no_cluster(member: Member) -> str:
     return ""
 
 
-def _strangers(member: Member) -> Iterator[Problem]:
+def _strangers(member: Monitored) -> Iterator[Problem]:
     """Yield the nodes that were refused, whichever side has opened the connection."""
     admission, peers = member.admission, member.peers
     met = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
@@ -125,11 +115,11 @@ def _strangers(member: Member) -> Iterator[Problem]:
         yield Problem(kind="foreign-cluster", text=found[peer])
 
 
-def _own_loss(member: Member) -> str:
+def _own_loss(member: Monitored) -> str:
     where, admission, fence = member.settings.data_dir, member.admission, member.node.fence
     if member.storage.gone is not None and member.disk.barred:
         cause = f"was touched, and cannot be opened again ({member.disk.barred})"
-        return f"{member.storage.gone} {cause}, so this node writes nothing: mend its disk"
+        return f"{member.storage.gone} {cause}, so this node writes nothing: repair its disk"
     if member.storage.gone is not None:
         return (
             f"{member.storage.gone} was removed or changed, so this node writes nothing: put it "
@@ -167,7 +157,7 @@ def _own_loss(member: Member) -> str:
     )
 
 
-def _of_disk(member: Member) -> Iterator[Problem]:
+def _of_disk(member: Monitored) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
@@ -178,7 +168,7 @@ def _of_disk(member: Member) -> Iterator[Problem]:
     elif member.disk.refusal:
         text = f"the disk of {where} is full: make room, or let another node take its place"
         yield Problem(kind="disk-full", text=text, is_ready=False)
-    elif node.disk_busy_s > max(DISK_HANGS_S, 2 * member.disk.usual_s):
+    elif node.disk_busy_s > node.disk_timeout_s:
         late = f"has not finished a write for {node.disk_busy_s:.0f} s"
         text = f"the disk of {where} {late}: check it"
         yield Problem(kind="disk-hangs", text=text, is_ready=False)
@@ -199,8 +189,8 @@ def _of_disk(member: Member) -> Iterator[Problem]:
         yield Problem(kind="disk-slow", text=text)
 
 
-def of_addresses(member: Member) -> Iterator[Problem]:
-    """Two processes have one number, or the others look for this one elsewhere."""
+def of_addresses(member: Monitored) -> Iterator[Problem]:
+    """Report two processes with one number, and a node that its peers look for elsewhere."""
     peers, settings = member.peers, member.settings
     twins = {
         each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
@@ -225,3 +215,103 @@ def of_addresses(member: Member) -> Iterator[Problem]:
             "--listen-peers, and what lies between"
         )
         yield Problem(kind="unreachable", text=text, is_ready=member.node.leader_id is not None)
+
+
+def unreachable(member: Monitored, servers: Iterable[ServerId]) -> dict[ServerId, str]:
+    """Return those of the servers that cannot be reached, each with its name and the reason."""
+    troubles, servers = member.admission.troubles(), sorted(servers, key=member_of)
+    return {i: f"n{member_of(i)} {troubles[i]}" for i in servers if i in troubles}
+
+
+def show_reach(member: Monitored) -> str:
+    """Describe how many members the node reaches, and why it does not reach the others."""
+    everyone = members(member.node.server.configuration)
+    missing = unreachable(member, everyone)
+    causes = f" ({', '.join(missing.values())})" if missing else ""
+    return f"reached {len(everyone) - len(missing)} of {len(everyone)}{causes}"
+
+
+def reaches_quorum(member: Monitored) -> bool:
+    """Return whether enough members can be reached to elect a leader and to commit."""
+    configuration = member.node.server.configuration
+    return is_quorum(
+        configuration, set(members(configuration)) - member.admission.troubles().keys()
+    )
+
+
+def of_membership(member: Monitored) -> Problem | None:
+    """Report a node that is outside of its cluster, or reaches too few of the members."""
+    node, name = member.node, f"n{member.settings.member}"
+    if not members(node.server.configuration):
+        text = f"{name} waits to be added to the cluster: ask another node"
+        missing = unreachable(member, member.peers.addresses)
+        if missing and len(missing) == len(member.peers.addresses):
+            text += f"; no member can be reached: {', '.join(missing.values())}"
+            return Problem(kind="no-quorum", text=text, is_ready=False)
+        if not member.settings.join:
+            text += "; a new member needs --join, and member add"
+        return Problem(kind="not-voter", text=text, is_ready=False)
+    if (leader := node.removed_by) is not None:
+        text = (
+            f"{name} was removed from the cluster, says its leader n{leader}: stop it; without its "
+            "data it can be added again"
+        )
+        return Problem(kind="removed", text=text, is_ready=False)
+    if not reaches_quorum(member):
+        return Problem(kind="no-quorum", text=f"no quorum: {show_reach(member)}", is_ready=False)
+    return None
+
+
+def absent_peers(member: Monitored) -> Iterator[Problem]:
+    """Report members that cannot be reached. This is only logged: the node itself is well."""
+    everyone = numbers_in(member.node.server.configuration)
+    remedy = "start it, repair the network, or replace it, before another member is stopped"
+    for peer, reason in member.peers.troubles().items():
+        if peer in everyone and reason not in (FOREIGN, LOST, OUTDATED, REPLACED):
+            yield Problem(kind="away", text=f"n{peer} cannot be reached ({reason}): {remedy}")
+
+
+def of_links(member: Monitored) -> Iterator[Problem]:
+    """Report slow links: elections fail if votes take longer than the next timeout."""
+    slow_s = member.settings.election_timeout_min / 2
+    times = {peer: heard.round_trip_s for peer, heard in sorted(member.peers.heard.items())}
+    slow = [f"n{peer} in {s:.2f} s" for peer, s in times.items() if s is not None and s > slow_s]
+    if slow:
+        text = (
+            f"messages go to and come back from {', '.join(slow)}: the link is slow, or a machine "
+            "is busy; if it stays so, set election-timeout-min to ten times as long on all nodes"
+        )
+        yield Problem(kind="slow-link", text=text)
+
+
+def of_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
+    """Warn before the quota is reached. The node stays ready, since reads and deletions work."""
+    if 0 < NEARLY_FULL * quota < used_bytes:
+        state = "are" if used_bytes > quota else "will soon be"
+        share = f"{NEARLY_FULL:.0%} of " * (used_bytes <= quota)
+        text = (
+            f"the data exceeds {share}maxmemory ({quota / 2**20:.0f} MB), and commands that "
+            f"add data {state} refused: delete keys, or raise maxmemory on all nodes"
+        )
+        yield Problem(kind="memory", text=text)
+
+
+def of_certificates(papers: Iterable[Paper], wall_ms: int) -> Iterator[Problem]:
+    """Report certificates near their end. Connections outlive them, so nobody else would notice."""
+    now = datetime.fromtimestamp(wall_ms / 1000, UTC)
+    for paper in papers:
+        if now > paper.replace_by:
+            text = f"{paper.what} is valid until {paper.ends:%Y-%m-%d %H:%M} UTC"
+            is_ready = now <= paper.ends or not paper.is_needed_by_clients
+            yield Problem(kind="certificate", text=f"{text}: replace it", is_ready=is_ready)
+
+
+def of_clients(crowd: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
+    """Report that new clients are refused; see ``ClientListener.crowd``."""
+    if crowd is not None:
+        count, host, theirs = crowd
+        is_limited = count < max_clients
+        remedy = "allow it more open files (ulimit -n)" if is_limited else "raise max-clients"
+        text = f"it has {count} clients ({theirs} from {host}) and takes no more"
+        text = f"{text}: let some close their connections, or {remedy}"
+        yield Problem(kind="max-clients", text=text, is_ready=False)

@@ -20,6 +20,7 @@ from queue import Full, Queue
 from threading import Thread
 from typing import Any, TextIO
 
+from impl.conditions import printable
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.logs")
@@ -86,7 +87,7 @@ class Formatter(logging.Formatter):
         line = f"{_time(record)} {record.levelname.lower():<7} {' '.join(where)} {_message(record)}"
         if "held_back" in fields:
             line += f" ({fields['held_back']} more like this were held back)"
-        return line
+        return printable(line)
 
 
 def _fields(record: logging.LogRecord) -> dict[str, object]:

@@ -1,9 +1,8 @@
 """The HTTP port: ``/metrics``, ``/livez``, ``/readyz``, ``/status``, and a page at ``/``.
 
-``/livez`` answers while the process runs its loop. ``/readyz`` answers 200 only if the node had
-contact with a quorum within the last election timeout and has no problem that keeps it from
-serving, so that clients go elsewhere otherwise. ``/readyz?serial`` asks only whether the node can
-answer reads that may be old.
+``/livez`` answers while the process runs its loop. ``/readyz`` answers 503 while a health condition
+keeps the node from serving, so that clients go elsewhere. ``/readyz?serial`` asks only whether the
+node can answer reads that may be stale.
 
 All requests are read-only. Web pages cannot read the answers through a browser: requests with an
 ``Origin`` are refused, and on loopback those with a foreign ``Host``.
@@ -16,15 +15,23 @@ import dataclasses
 import time
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Counter, Histogram, generate_latest
+from prometheus_client import (
+    CollectorRegistry,
+    Counter,
+    Histogram,
+    ProcessCollector,
+    generate_latest,
+)
 from prometheus_client.core import CounterMetricFamily, Metric
 from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
+from impl.conditions import printable
 from impl.config.address import Address
 from impl.health.readiness import why_not_ready
 from impl.health.status import PeerStatus, Status
@@ -77,10 +84,13 @@ class Metrics(Collector):
         """The last leaders that this node has heard of, the latest first."""
         self._leads: tuple[ServerId, Term] | None = None
         self._commands: Mapping[str, int] = {}
+        ProcessCollector(registry=self.registry)
 
-    def observe(self, node: Observed, commands: Mapping[str, int]) -> None:
-        """Include the node's status, and the number of commands of each kind."""
-        self._node, self._commands = node, commands
+    def observe(
+        self, node: Observed, commands: Mapping[str, int], errors: Mapping[str, int]
+    ) -> None:
+        """Include the node's status, its commands by kind, and its error replies by code."""
+        self._node, self._commands, self._errors = node, commands, errors
         self.registry.register(self)
 
     def count_refused(self, why: str) -> None:
@@ -120,7 +130,11 @@ class Metrics(Collector):
             "raft_snapshot_index", "Last entry in the snapshot", value=status.snapshot_index
         )
         yield Gauge("raft_members", "Members of the cluster", value=len(status.members))
-        yield Gauge("raft_log_bytes", "Size of the data directory", value=status.log_bytes)
+        yield Gauge("raft_log_bytes", "Size of the journal's files", value=status.log_bytes)
+        yield Gauge("raft_snapshot_bytes", "Size of the snapshot", value=status.snapshot_bytes)
+        yield Gauge("raft_keys", "Keys in all databases", value=status.keys)
+        yield Gauge("raft_data_bytes", "What counts against maxmemory", value=status.data_bytes)
+        yield Gauge("raft_maxmemory_bytes", "The quota; 0 if none", value=status.maxmemory)
         yield Gauge("raft_clients", "Connected clients", value=status.clients)
         yield Gauge("raft_queued_commands", "Commands without an answer", value=status.queued)
         yield Gauge("raft_uptime_seconds", "Time since the start", value=status.uptime_s)
@@ -130,12 +144,15 @@ class Metrics(Collector):
         kinds = sorted({problem.kind for problem in status.problems})
         text = "1 for each kind of problem that the node has now"
         yield _gauges("raft_problem", text, "kind", dict.fromkeys(kinds, 1))
-        commands = CounterMetricFamily(
-            "raft_commands", "Commands that clients have sent to this node", labels=["kind"]
-        )
-        for kind, count in self._commands.items():
-            commands.add_metric([kind], count)
-        yield commands
+        is_ready = all(problem.is_ready for problem in status.problems)
+        yield Gauge("raft_ready", "1 while /readyz answers 200", value=is_ready)
+        yield _gauges("raft_build_info", "Version of the program", "version", {status.version: 1})
+        name, text = "raft_certificate_expiry_timestamp_seconds", "When a certificate expires"
+        yield _gauges(name, text, "certificate", status.certificates)
+        text = "Commands that clients have sent to this node"
+        yield _family(CounterMetricFamily, "raft_commands", text, "kind", self._commands)
+        text = "Error replies to clients"
+        yield _family(CounterMetricFamily, "raft_errors", text, "code", self._errors)
         connected = {peer.member: peer.connected for peer in status.peers}
         yield _gauges("raft_peer_connected", "Can it be reached?", "member", connected)
         text, lags = "Entries that it lacks, as its leader knows", _known(status.peers, "lag")
@@ -144,12 +161,21 @@ class Metrics(Collector):
         yield _gauges("raft_peer_round_trip_seconds", text, "member", times)
 
 
-def _gauges(name: str, text: str, label: str, values: Mapping[Any, float]) -> Gauge:
-    """One for each value of a label."""
-    family = Gauge(name, text, labels=[label])
+def _family(
+    kind: type[Gauge | CounterMetricFamily],
+    name: str,
+    text: str,
+    label: str,
+    values: Mapping[Any, float],
+) -> Metric:
+    """Return a metric with one sample for each value of a label."""
+    family = kind(name, text, labels=[label])
     for key, value in values.items():
         family.add_metric([str(key)], value)
     return family
+
+
+_gauges = partial(_family, Gauge)
 
 
 def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
@@ -166,7 +192,7 @@ def application(
 
     def readyz(request: web.Request) -> web.Response:
         reason = why_not_ready(node.status(), contact_within_s, "serial" in request.query)
-        return web.Response(status=503 if reason else 200, text=f"{reason or 'ok'}\n")
+        return web.Response(status=503 if reason else 200, text=f"{printable(reason) or 'ok'}\n")
 
     def overview(_: web.Request) -> web.Response:
         found = dataclasses.asdict(node.status())

@@ -20,7 +20,8 @@ import msgspec
 from impl.config.address import Address, ConfigError
 from impl.machine import Result, StateMachine, backlog_of, decided, room_of, time_told
 from impl.storage.files import disk_errors, publish
-from spec.state import ServerId
+from spec.identity import member_numbers, numbers_in
+from spec.state import Leader, Server, ServerId
 
 PREFIX = b"\x00member-address\x00"
 """Every command to the book begins with this, and no command of the key-value store does."""
@@ -187,3 +188,14 @@ def load(directory: Path) -> dict[ServerId, Place]:
         raise ConfigError(
             f"{path} cannot be read ({error}): remove it, and give --members with all addresses"
         ) from None
+
+
+def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
+    """Return whether a peer was removed. If it is not in the book, only a leader knows."""
+    everyone = numbers_in(server.configuration)
+    place, role = book.get(peer), server.role
+    if peer in everyone or (place is not None and place.is_coming):
+        return False
+    if isinstance(role, Leader):
+        return peer not in member_numbers((role.target or frozenset()) | role.learners)
+    return bool(everyone) and place is not None  # a node that waits to be added knows no members

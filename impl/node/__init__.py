@@ -12,6 +12,7 @@ Begin with ``node``, the loop that all else hangs on. Each of the others is one 
 - ``compaction``   when a snapshot is taken, and what others get of it
 - ``snapshot_receiver``  receives the snapshots of other nodes
 - ``apply_grace_period``  how long others may be silent because they apply much
+- ``ports``        what the node needs from its network and its disk
 - ``limits``       bounds of queues and messages
 
 Disks, networks and clocks are given to it from outside; tests give it fakes.

@@ -28,6 +28,11 @@ Of such codes of Redis it is the one that go-redis, rueidis and redis-rs retry b
 that this project's own client has always retried. The code that gives the cause, as NOLEADER,
 follows it: programs find it in the text, and redis-py gives the text without the first code.
 """
+CODES = (
+    *("ERR", "NOLEADER", "SHUTDOWN", "UNKNOWN", "DISKFULL", "OOM", "NOAUTH", "WRONGPASS"),
+    *("EXECABORT", "NOSCRIPT", "TRIMMED", "SESSIONEXPIRED", "REFUSED", "other"),
+)
+"""The labels of the metric of errors. Scripts can invent codes, so the list is closed."""
 _HEADS = [b"$%d\r\n" % size for size in range(1 << 12)]
 
 
@@ -35,6 +40,12 @@ def error(code: str, text: str = "") -> bytes:
     """An error reply, of one line whatever ``text`` is."""
     line = " ".join((f"{code} {text}" if text else code).split("\r"))
     return b"-%b\r\n" % " ".join(line.split("\n")).encode()
+
+
+def code_of(reply: bytes) -> str:
+    """Return the entry of ``CODES`` under which an error reply is counted."""
+    words = reply[1:40].decode("latin-1").removeprefix(f"{RETRIED} ").split()
+    return words[0] if words and words[0] in CODES else "other"
 
 
 def encode(value: object, protocol: int = 2) -> bytes:

@@ -40,6 +40,13 @@ class Members:
     leader: Address | None
     """Whom clients should connect to; ``None`` if this node cannot tell."""
     everyone: tuple[Address, ...]
+    down: frozenset[Address] = frozenset()
+    """The members that cannot be reached, or have not been ready for a while."""
+    has_quorum: bool = True
+
+    def flags(self, address: Address, role: str) -> str:
+        """Return the flags by which clients choose an instance."""
+        return f"s_down,{role},disconnected" if address in self.down else role
 
 
 class Sentinel:
@@ -68,11 +75,17 @@ class Sentinel:
             case [b"SENTINELS", name]:
                 self._must_know(name)
                 members = self.members()
-                others = [_instance(a, "sentinel") for a in members.everyone if a != members.own]
-                return [{**other, b"voted-leader": b"?"} for other in others]
+                others = [a for a in members.everyone if a != members.own]
+                flagged = [_instance(a, members.flags(a, "sentinel")) for a in others]
+                return [{**other, b"voted-leader": b"?"} for other in flagged]
             case [b"CKQUORUM", name]:
                 self._must_know(name)
-                return f"OK {len(self.members().everyone)} usable Sentinels."
+                members = self.members()
+                usable = len(members.everyone) - len(members.down)
+                text = f"{usable} usable Sentinels."
+                if not members.has_quorum or 2 * usable <= len(members.everyone):
+                    raise Refused(Failure("NOQUORUM", f"{text} They are no majority."))
+                return f"OK {text}"
         return _number(self.members().own)  # MYID
 
     def role(self) -> list[object]:
@@ -83,7 +96,7 @@ class Sentinel:
             if members.leader is None:
                 state = b"connect"
             return [b"slave", _place(master)[0], master.port, state, 0]
-        others = [a for a in members.everyone if a != members.own]
+        others = [a for a in members.everyone if a != members.own and a not in members.down]
         return [b"master", 0, [[*_place(address), b"0"] for address in others]]
 
     def replication(self) -> dict[str, object]:
@@ -131,9 +144,9 @@ class Sentinel:
         host, port = _place(members.leader or members.own)
         return [
             {
-                **_instance(address, "slave"),
+                **_instance(address, members.flags(address, "slave")),
                 b"role-reported": b"slave",
-                b"master-link-status": b"ok",
+                b"master-link-status": b"err" if address in members.down else b"ok",
                 b"master-host": host,
                 b"master-port": port,
                 b"slave-priority": b"100",

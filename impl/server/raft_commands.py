@@ -7,7 +7,7 @@
     RAFT SNAPSHOT TAKE [SERIAL] | READ sha256 offset
     RAFT COMPACT
 
-Answers are JSON. A change takes an optional last word ``DRYRUN``; see ``changes``.
+Answers are JSON. A change takes an optional last word ``DRYRUN``; see ``reconfiguration``.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ import msgspec
 
 from impl.backup.snapshot_download import Exports
 from impl.config.address import ConfigError, parse_member, whole
-from impl.health.readiness import Problems
+from impl.health.checks import reaches_quorum
 from impl.health.status import Status
 from impl.member import Member
 from impl.membership.address_book import Place, WithAddresses, note
@@ -61,7 +61,6 @@ class Administration:
     own: Callable[[], Place]
     status: Callable[[], Status]
     exports: Exports
-    problems: Problems
 
     def __post_init__(self) -> None:
         self.node, self.network = self.member.node, self.member.peers
@@ -72,7 +71,7 @@ class Administration:
     # --- The book -------------------------------------------------------------------------------
 
     async def tend(self) -> None:
-        """Keep this node's addresses in the book, and log problems, until cancelled.
+        """Keep this node's addresses in the book, until cancelled.
 
         Each process announces them at least once. So every run of a node acknowledges an entry,
         by which peers recognise a copy of its directory from before that run.
@@ -91,7 +90,6 @@ class Administration:
                 outcome = await self._changes.do(note(me, own))
                 announced_at = outcome.index if isinstance(outcome, Done) else announced_at
             self.exports.close_idle()
-            self.problems.log_changes()
 
     # --- Commands -------------------------------------------------------------------------------
 
@@ -153,7 +151,7 @@ class Administration:
     async def _member(self, what: str, words: list[str]) -> Any:
         if what == "LIST" and not words:
             await self._must_belong()
-            if self.node.reaches_quorum:
+            if reaches_quorum(self.member):
                 await self._confirm()  # or else a follower may lack the last change
             # A new cluster has a leader a moment before its log has the addresses of its members.
             await soon(lambda: self.machine.book, TRANSFER_S)
@@ -243,13 +241,13 @@ class Administration:
         if node.leader != member:
             trouble = self.network.troubles().get(member)
             why = f"cannot be reached ({trouble})" if trouble else "did not take over in time"
-            cause = self.problems.of_one(member) or "look at status"
+            cause = self.member.health.reports().get(member, "look at status")
             raise Refusal("REFUSED", f"n{member} {why}: {cause}")
         return {"leader": member}
 
     async def hand_over(self) -> None:
         """Let the best successor lead before this node stops: without problems, if there is one."""
-        ill = set(filter(None, map(self.member.admission.server_at, self.problems.of_others())))
+        ill = set(filter(None, map(self.member.admission.server_at, self.member.health.reports())))
         heir = self.node.heir(ill=ill)
         if heir is None:
             return

@@ -15,6 +15,7 @@ from functools import partial
 from typing import Any
 
 from impl.config.address import Address, ConfigError, parse_member, parse_members
+from impl.health.checks import unreachable
 from impl.member import Member
 from impl.membership.address_book import Place, WithAddresses, note
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
@@ -91,7 +92,7 @@ class MembershipChanges:
         if not self.node.leads:
             if address := self.leader_address():
                 raise Refusal("NOTLEADER", address.decode())
-            raise Refusal("NOLEADER", self.node.why_no_leader())
+            raise Refusal("NOLEADER", self.member.health.refusal().reason)
 
     def leader_address(self) -> bytes | None:
         """Where clients reach the leader, as far as it is known."""
@@ -183,7 +184,8 @@ class MembershipChanges:
         return frozenset(filter(None, map(server_at, change.new)))
 
     def _must_be_wise(self, after: frozenset[ServerId]) -> None:
-        reached, causes = self.node.reach(after)
+        missing = unreachable(self.member, after)
+        reached, causes = after - missing.keys(), ", ".join(missing.values())
         if not is_quorum(Configuration(old=after), reached):
             raise Refusal(
                 "REFUSED",
@@ -218,7 +220,7 @@ class MembershipChanges:
                     refusal, asked_at = node.change_membership(after), now()
                     if refusal and server.role.target is None:
                         raise Refusal("REFUSED", f"{refusal}; nothing was changed")
-                if not (unreached := node.reach(new)[1]):
+                if not (unreached := ", ".join(unreachable(self.member, new).values())):
                     reached_at = now()
                 elif now() - reached_at > CONNECT_S and not node.change_membership(current.old):
                     raise Refusal("REFUSED", f"{unreached}; nothing was changed")

@@ -6,6 +6,7 @@ import asyncio
 import errno
 import logging
 import os
+import re
 import secrets
 import signal
 import socket
@@ -13,21 +14,23 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
+from itertools import count
 from typing import Any
 
 from aiohttp.web import AppRunner
 
 from impl.backup.snapshot_download import Exports
 from impl.clock.local import LoopClock
+from impl.conditions import Problem, printable
 from impl.config import tls
 from impl.config.address import Address, ConfigError
 from impl.config.settings import Settings, read_password
+from impl.health.checks import of_certificates, of_clients, of_memory, reaches_quorum
 from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
-from impl.health.readiness import Problems, Trial, was_removed
 from impl.health.status import PeerStatus, Status, resident_bytes, version
 from impl.member import Member, limits_of, open_directory
-from impl.membership.address_book import Place, WithAddresses
+from impl.membership.address_book import Place, WithAddresses, was_removed
 from impl.membership.admission import show_cluster
 from impl.node.node import Observer, Probes
 from impl.redis.auth import VERSION
@@ -37,16 +40,18 @@ from impl.redis.scripts import Lanes
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import About
 from impl.server.raft_commands import Administration
+from impl.storage.snapshots import Reference
 from impl.storage.storage import SqliteStorage
 from impl.store.store import KeyValueStore
-from spec.fencing import Cause
 from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, last_index
-from spec.quorum import is_quorum, members
+from spec.quorum import members
 from spec.replacement import is_voter
 from spec.state import Leader, ServerId
 
 log = logging.getLogger("impl.admin.server")
+CERTIFICATES_S = 1.0
+"""How often the certificate files are checked for changes."""
 _RUN = secrets.token_hex(20)
 """By this clients know that a node was restarted, and has forgotten their scripts."""
 
@@ -70,6 +75,8 @@ class Server:
         self._started_at = self._loop.time()
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
+        self._unusable: dict[str, str] = {}
+        """What could not be reloaded, with the error."""
         self.metrics = Metrics()
         self._store = store = KeyValueStore(settings.history_bytes, settings.quota)
         self.machine = WithAddresses(store)
@@ -90,8 +97,9 @@ class Server:
         )
         self.node, self.peers = member.node, member.peers
         self.peers.on_refused = self.metrics.count_refused
-        self.trial = Trial(self.node, lambda refusal: self.listener.unblock(refusal))
-        self.problems = Problems(member, self.trial, store, self._tls, lambda: self.listener.crowd)
+        self.health = member.health
+        self.health.sources.append(self._problems)
+        self.health.on_stale = lambda refusal: self.listener.unblock(refusal)
         self.peers.report = self._report
         self.exports = Exports(
             node=self.node,
@@ -107,7 +115,6 @@ class Server:
             own=self._own_place,
             status=self.status,
             exports=self.exports,
-            problems=self.problems,
         )
         self._sentinel = Sentinel(settings.cluster, self._where_clients_go)
         self.listener = ClientListener(
@@ -126,7 +133,7 @@ class Server:
             sentinel=self._sentinel,
             interpreter=interpreter or Lanes(),
         )
-        self.metrics.observe(self, self.listener.commands)
+        self.metrics.observe(self, self.listener.commands, self.listener.errors)
 
     def _own_place(self) -> Place:
         """Return where others reach this node. If it listens on all addresses, the book knows."""
@@ -138,7 +145,20 @@ class Server:
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """See ``Peers.report``."""
         is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
-        return tuple(problem.text for problem in self.problems.now()), is_removed
+        return self.health.lasting(), is_removed
+
+    @property
+    def _papers(self) -> list[tls.Paper]:
+        return [paper for contexts in self._tls if contexts for paper in contexts.papers]
+
+    def _problems(self) -> Iterator[Problem]:
+        """Yield the health conditions that only a server has."""
+        yield from of_memory(self._store.used_bytes, self._store.quota)
+        yield from of_certificates(self._papers, self.node.clock.wall_ms())
+        for error in self._unusable.values():
+            text = f"the next start would fail: {error}; correct it, and send SIGHUP"
+            yield Problem(kind="settings", text=text)
+        yield from of_clients(self.listener.crowd, self._settings.max_clients)
 
     async def run(self, stop: asyncio.Event) -> str | None:
         """Serve until ``stop`` is set, or something breaks: then the reason."""
@@ -155,7 +175,8 @@ class Server:
         log.info("serves %s://%s", scheme, self._settings.listen_clients)
         tell_systemd("READY=1")
         self.member.keep_doing(self.administration.tend())
-        self.member.keep_doing(self.trial.go_on())
+        if any(self._tls):
+            self.member.keep_doing(self._watch_certificates())
         stopping = self._loop.create_task(stop.wait())
         ends: list[asyncio.Future[Any]] = [stopping, self._failure]
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
@@ -188,13 +209,8 @@ class Server:
         log.warning("%s the other members", "cut off from" if is_cut_off else "reaches")
 
     def reload(self) -> None:
-        """Read again what new connections need; the rest needs a restart, and is told."""
-        self.problems.unusable = ""
-        if used := [contexts for contexts in self._tls if contexts is not None]:
-            with self._or_former("certificates stay"):
-                for contexts in used:
-                    contexts.reload()
-                log.info("certificates were read again")
+        """Reload certificates, password and log level; log the settings that need a restart."""
+        self._reload_certificates()
         if (file := self._settings.password_file) is not None:
             with self._or_former("password stays"):
                 self.listener.password = read_password(file)
@@ -202,13 +218,36 @@ class Server:
         with self._or_former("settings stay"):
             self._use(self._read_again())
 
+    def _reload_certificates(self) -> None:
+        if any(self._tls):
+            with self._or_former("certificates stay"):
+                for contexts in filter(None, self._tls):
+                    contexts.reload()
+                log.info("certificates were read again")
+
+    async def _watch_certificates(self) -> None:
+        """Reload certificates whose files have changed and then stayed the same for a moment.
+
+        Files that could not be used are tried again, since a certificate may not be valid yet.
+        """
+        used = [*filter(None, self._tls)]
+        seen = tried = [each.stamp for each in used]
+        for turn in count():
+            await asyncio.sleep(CERTIFICATES_S)
+            before, seen = seen, await asyncio.to_thread(lambda: [c.files.stamp() for c in used])
+            is_changed = seen == before and seen != [each.stamp for each in used]
+            if is_changed and (seen != tried or turn % 30 == 0):
+                tried = seen
+                self._reload_certificates()
+
     @contextmanager
     def _or_former(self, what: str) -> Iterator[None]:
+        self._unusable.pop(what, None)
         try:
             yield
         except ConfigError as error:
             log.error("the former %s in use: %s", what, error)
-            self.problems.unusable = str(error)
+            self._unusable[what] = str(error)
 
     def _use(self, settings: Settings) -> None:
         before = self._settings
@@ -233,9 +272,9 @@ class Server:
         node, server = self.node, self.node.server
         target = server.role.target if isinstance(server.role, Leader) else None
         everyone = numbers_in(server.configuration)
-        identity, fence = self.member.admission.identity, node.fence
-        is_final = fence is not None and fence.cause is not Cause.NO_CLUSTER
-        problems = self.problems.now()
+        identity, problems = self.member.admission.identity, self.health.problems()
+        unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
+        papers = sorted(self._papers, key=lambda paper: paper.ends)
         return Status(
             member=self._settings.member,
             cluster=self._settings.cluster,
@@ -252,14 +291,21 @@ class Server:
             last_index=last_index(server.log),
             snapshot_index=base_index(server.log),
             log_bytes=self.member.storage.journal_bytes,
+            snapshot_bytes=Reference.of(server.log.snapshot.data).size
+            if server.log.snapshot
+            else 0,
+            keys=self.machine.key_count,
+            data_bytes=self._store.used_bytes,
+            maxmemory=self._store.quota,
+            certificates={paper.what: paper.ends.timestamp() for paper in reversed(papers)},
             clients=len(self.listener.clients),
             queued=node.queued,
-            quorum_contact_s=self._quorum_contact_s(),
+            quorum_contact_s=self.health.quorum_contact_s(),
             clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
-            voter=fence is None and is_voter(server),
+            voter=node.fence is None and is_voter(server),
             cluster_id=show_cluster(identity.cluster),
             server_id=f"{identity.server_id:x}" if identity.server_id else "",
-            stopped="; ".join(p.text for p in problems if not p.is_ready) if is_final else "",
+            stopped=unready if self.health.is_stopped else "",
             problems=problems,
             peers=tuple(
                 self._peer_status(peer, address)
@@ -290,20 +336,6 @@ class Server:
             speaks=self.peers.versions().get(peer),
         )
 
-    def _quorum_contact_s(self) -> float | None:
-        """Since when has this node heard of a quorum, by itself or by its leader?"""
-        node, server = self.node, self.node.server
-        heard = self.peers.heard_s()
-        if not node.leads:
-            return heard.get(node.leader) if node.leader is not None else None
-        server_at = self.member.admission.server_at
-        heard = {i: age for peer, age in heard.items() if (i := server_at(peer))}
-        heard[server.server_id] = 0.0
-        for age in sorted(heard.values()):
-            if is_quorum(server.configuration, {i for i, h in heard.items() if h <= age}):
-                return age
-        return None
-
     def _where_clients_go(self) -> Members:
         """The members' addresses for clients; this node's is the leader's during an election."""
         book, leader = self.machine.book, self.node.leader
@@ -314,16 +346,24 @@ class Server:
             if m in book and book[m].clients
         }
         found[self._settings.member] = own
-        if leader in self.peers.troubles():
-            leader = None
-        where = found.get(leader, own) if leader else own
-        if leader is None and self.problems.is_lost:
-            return Members(own, None, tuple(found.values()))
-        return Members(own, where, tuple(found.values()))
+        offers, troubles = self.peers.offers(), self.peers.troubles()
+        down = {m for m in found if m in troubles or (m in offers and offers[m].is_down)}
+        if self.health.is_down:
+            down.add(self._settings.member)
+        is_lost = False
+        if leader is None or leader in troubles:  # it forwards as soon as there is a leader
+            leader, is_lost = self._settings.member, self.health.is_down
+        return Members(
+            own=own,
+            leader=None if is_lost else found.get(leader, own),
+            everyone=tuple(found.values()),
+            down=frozenset(found[m] for m in down),
+            has_quorum=reaches_quorum(self.member),
+        )
 
     def about(self) -> About:
         """What INFO tells; the names that Redis has too mean the same there."""
-        node, server = self.node, self.node.server
+        node, server, problems = self.node, self.node.server, self.health.problems()
         return {
             "Server": {
                 "redis_version": VERSION,
@@ -348,6 +388,7 @@ class Server:
             "Stats": {
                 "total_connections_received": self.listener.admitted,
                 "total_commands_processed": sum(self.listener.commands.values()),
+                "total_error_replies": self.listener.errors.total(),
             },
             "Persistence": {"loading": 0, "aof_enabled": 1},
             "Replication": self._sentinel.replication(),
@@ -364,7 +405,8 @@ class Server:
                 "commit_index": server.commit_index,
                 "applied_index": node.applied_index,
                 "last_index": last_index(server.log),
-                **{f"problem_{p.kind}": p.text.replace(",", ";") for p in self.problems.now()},
+                "ready": int(all(problem.is_ready for problem in problems)),
+                **{f"problem_{p.kind}": printable(p.text).replace(",", ";") for p in problems},
             },
         }
 
@@ -391,7 +433,7 @@ def tell_systemd(state: str) -> None:
     """Say how far this process is, if systemd has started it (``Type=notify``)."""
     if place := os.environ.get("NOTIFY_SOCKET"):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as speaker, suppress(OSError):
-            speaker.sendto(state.encode(), place.replace("@", "\0", 1))
+            speaker.sendto(state.encode(), re.sub("^@", "\0", place))
 
 
 @contextmanager

@@ -74,6 +74,8 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """Where the sender connects to the receiver."""
     is_twin: bool = False
     """Does another process answer there with the receiver's number?"""
+    is_down: bool = False
+    """Has the sender been unready for a while? Then Sentinel's answers flag it."""
 
     # Version 5 detects lost data by these; see ``impl.membership.compat``.
     own: tuple[int, int, int, int, int] | None = None

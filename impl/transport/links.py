@@ -19,6 +19,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from impl.conditions import SILENT
 from impl.config.address import Address, ConfigError
 from impl.transport.connections import Incoming, Outgoing
 from impl.transport.handshake import Handshake, Offer, Why
@@ -40,8 +41,6 @@ NO_HANDSHAKE = {
     True: "did not answer the handshake: does it accept this node's certificate?",
 }
 """The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
-SILENT = "silent"
-"""The trouble with a peer that is connected, and has sent nothing for a while."""
 ONE_WAY = "does not connect to this node"
 """The trouble with a peer that answers offers, and opens no connection of its own."""
 TWIN_S = 1.0
@@ -352,6 +351,8 @@ class Peers:
         self.on_refused: Callable[[Why], None] = lambda _why: None
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """For a peer: what is wrong with this node, and was the peer removed?"""
+        self.is_down = False
+        """Whether peers should keep clients away from this node."""
         self.heard: dict[ServerId, Heard] = {}
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
@@ -504,6 +505,7 @@ class Peers:
             newest=self.newest,
             run=self._run,
             is_twin=is_twin,
+            is_down=self.is_down,
             listens_at=str(self._listen),
             looks_at=str(self.links[peer].address),
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import sys
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
@@ -111,8 +112,6 @@ def test_a_node_that_is_cut_off_is_alive_but_not_ready() -> None:
 @pytest.mark.parametrize(
     ("status", "reason"),
     [
-        (replace(STATUS, quorum_contact_s=None), "no contact with a quorum yet"),
-        (replace(STATUS, leader=None), "no leader is known"),
         (replace(STATUS, stopped="the disk failed"), "the disk failed"),
         (replace(STATUS, problems=(FULL, SLOW)), "the disk is full"),
         (replace(STATUS, problems=(SLOW,)), ""),
@@ -137,10 +136,12 @@ def test_metrics_are_prometheus_text() -> None:
     metrics = Metrics()
     third = PeerStatus(member=ServerId(3), address="", connected=True, lag=0, round_trip_s=0.5)
     status = replace(STATUS, role="follower", leader=TWO, clients=11, queued=12, clock_ahead_s=0.2)
+    status = replace(status, data_bytes=16, maxmemory=17)
+    status = replace(status, keys=13, snapshot_bytes=14, certificates={"certificate c": 15.0})
     node = FakeNode(
         replace(status, problems=(FULL, SLOW, FULL), peers=(*STATUS.peers, third)),
     )
-    metrics.observe(node, {"read": 7})
+    metrics.observe(node, {"read": 7}, {"NOLEADER": 2})
     metrics.sync_seconds.observe(0.001)
     metrics.rejected_frames.labels(reason="too long").inc()
     _, text = fetch(node, "/metrics", metrics=metrics)
@@ -159,6 +160,14 @@ def test_metrics_are_prometheus_text() -> None:
         ("raft_snapshot_index",): 5,
         ("raft_members",): 2,
         ("raft_log_bytes",): 100,
+        ("raft_keys",): 13,
+        ("raft_data_bytes",): 16,
+        ("raft_maxmemory_bytes",): 17,
+        ("raft_snapshot_bytes",): 14,
+        ("raft_certificate_expiry_timestamp_seconds", "certificate c"): 15,
+        ("raft_errors_total", "NOLEADER"): 2,
+        ("raft_build_info", "0"): 1,
+        ("raft_ready",): 0,
         ("raft_clients",): 11,
         ("raft_queued_commands",): 12,
         ("raft_uptime_seconds",): 1,
@@ -173,6 +182,8 @@ def test_metrics_are_prometheus_text() -> None:
         ("raft_peer_round_trip_seconds", "3"): 0.5,
     }
     counted = ("raft_sync_", "raft_commit_seconds", "raft_leader_changes", "raft_rejected_frames")
+    counted += ("process_",)
+    assert sys.platform != "linux" or values["process_resident_memory_bytes",] > 1 << 20
     assert {name: v for name, v in values.items() if not name[0].startswith(counted)} == figures
     assert values["raft_sync_seconds_count",] == 1
     assert values["raft_rejected_frames_total", "too long"] == 1

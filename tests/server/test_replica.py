@@ -16,6 +16,7 @@ from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
 from impl.replica import LONGEST, Replica, _Guarded
+from spec.replacement import is_voter
 from tests.support.processes import PATIENCE_S, free_port
 
 NUMBERS = (1, 2, 3)
@@ -63,7 +64,7 @@ def test_a_replica_that_has_lost_its_disk_returns_as_a_new_member(
                 total = await retried(third, b"5")
             shutil.rmtree(tmp_path / "3")
             async with replica(3) as third:
-                while not third.node.applied_index or 3 not in third.node.server.configuration.old:
+                while not third.node.applied_index or not is_voter(third.node.server):
                     await asyncio.sleep(0.05)
                 assert third.machine.value == total
 

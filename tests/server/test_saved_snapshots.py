@@ -26,7 +26,6 @@ from impl.backup.saved_snapshots import About, head, new_file, verify
 from impl.backup.snapshot_download import PIECE_BYTES, Exports, describe
 from impl.clock.local import LoopClock
 from impl.config.address import Address
-from impl.health.readiness import Problems
 from impl.health.status import Status
 from impl.machine import Failure, StateMachine
 from impl.membership.address_book import Place, WithAddresses
@@ -490,7 +489,6 @@ def test_a_node_that_has_just_started_saves_no_part_of_what_it_has(tmp_path: Pat
         own=lambda: Place(MEMBERS[ONE]),
         status=cast(Callable[[], Status], None),
         exports=exports,
-        problems=cast(Problems, None),
     )
 
     def take() -> bytes:

@@ -370,7 +370,7 @@ def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
         first.start()
         await asyncio.sleep(2)
         assert not leaders([first])
-        assert "has lost data" in await first.ask("GET", "k")
+        assert "is an older copy" in await first.ask("GET", "k")
 
     live(scenario, 1)
 

@@ -183,7 +183,7 @@ def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) ->
         first.start()
         await asyncio.sleep(3)
         assert "leads without acknowledged writes" in lost_data(first)
-        assert "leads without writes that were acknowledged" in await first.ask("GET", "k")
+        assert "leads without acknowledged writes" in await first.ask("GET", "k")
         assert b"new" in first.server.node.server.log.entries[-1].payload.data
 
     live(scenario)
