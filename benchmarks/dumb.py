@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations, starmap
 from typing import Any
 
-from model_check.claims import Now
+from model_check.channels.network import arrivals, losses, with_sent
+from model_check.core.properties import Now
 from model_check.model import (
     AllMessages,
     AllStates,
@@ -20,7 +21,6 @@ from model_check.model import (
     Quantifier,
     Sent,
 )
-from model_check.search.network import arrivals, losses, with_sent
 
 State = tuple[tuple[Any, ...], tuple[tuple[tuple[int, int], tuple[int, ...]], ...], frozenset[Any]]
 """The processes, each line that has messages, and the facts."""

@@ -31,7 +31,7 @@ from examples.stabilising_ring import KState
 from examples.token_ring import TokenRing
 from examples.two_phase_commit import TwoPhaseCommit
 from model_check import Eventually, check
-from model_check.engine.reductions import NONE
+from model_check.core.reductions import NONE
 from model_check.model import AnyModel
 
 BEGIN, END = "<!-- begin: python -m benchmarks.models -->", "<!-- end: models -->"

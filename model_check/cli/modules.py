@@ -18,7 +18,7 @@ from typing import Any, NoReturn
 
 from model_check.cli.imports import prefer_python
 from model_check.cli.settings import default_in, parse_value
-from model_check.errors import LIBRARIES
+from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"
 """The last part of what a file that is named by its path is called."""

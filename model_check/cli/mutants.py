@@ -6,13 +6,13 @@ import sys
 import textwrap
 from dataclasses import dataclass
 
+from model_check.core.result import EXIT_MUTANTS, EXIT_OK
 from model_check.explorer.onwards import explored
 from model_check.model import AnyModel
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, every, load, load_lost_disk
 from model_check.raft.setup import Setup
-from model_check.search.result import EXIT_MUTANTS, EXIT_OK
 
 HEADER = (
     "| mutant | the bug | ends | by | servers / terms / log | steps | states | s |\n"

@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from model_check.engine.reductions import Reductions
+from model_check.core.reductions import Reductions
 from model_check.raft.flags import UsageError, several, switch, whole
 
 

@@ -10,8 +10,8 @@ from typing import Any
 
 from model_check.cli.modules import read
 from model_check.cli.settings import parse_value, split_settings
-from model_check.complaints import refuse_malformed
-from model_check.errors import FAULTS, in_one_line
+from model_check.core.errors import FAULTS, in_one_line
+from model_check.diagnostics.validation import refuse_malformed
 from model_check.model import Model
 from model_check.raft.flags import OF_RAFT, UsageError
 

@@ -15,6 +15,7 @@ from model_check.cli.options import refuse_unwritable, seconds
 from model_check.cli.prove_states import run_states
 from model_check.cli.report import Line
 from model_check.cli.subject import mutant_of
+from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof import (
     counterexample,
     lemmas,
@@ -38,7 +39,6 @@ from model_check.proof.prover import (
 )
 from model_check.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
 from model_check.raft.flags import Parser, UsageError, several, switch, whole
-from model_check.search.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 OF_ANYTHING: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets share a server", quorums.obligations),

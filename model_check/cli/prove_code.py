@@ -10,6 +10,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
+from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof.code.check import Found, Subject, first_refused, prove
 from model_check.proof.code.scope import (
     ALL,
@@ -21,7 +22,6 @@ from model_check.proof.code.scope import (
 from model_check.proof.prover import solver_version
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
-from model_check.search.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 SHOWN = 2
 """So many open paths of an event are shown."""

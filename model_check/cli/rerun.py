@@ -8,13 +8,13 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
+from model_check.channels.stepper import Path
 from model_check.cli.options import add_refinement, add_subject
 from model_check.cli.subject import plain_model
+from model_check.core.trace import Trace
+from model_check.core.trace_text import title_of
 from model_check.explorer.traces import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
-from model_check.search.path import Path
-from model_check.search.trace import Trace
-from model_check.search.trace_text import title_of
 
 TEST = '''\
 """A run that violated a claim. This test passes when it cannot happen, or does no harm."""

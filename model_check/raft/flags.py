@@ -6,7 +6,7 @@ import argparse
 from functools import cache
 from typing import Any, NoReturn
 
-from model_check.errors import ModelError
+from model_check.core.errors import ModelError
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
 from model_check.raft.setup import (
     FEATURES,

@@ -35,7 +35,7 @@ import msgspec
 import spec.events
 import spec.messages
 import spec.state
-from model_check.errors import ModelError
+from model_check.core.errors import ModelError
 from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
 from model_check.raft.lost_disk import driver
 from model_check.raft.lost_disk.scenarios import Scenario

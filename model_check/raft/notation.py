@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import MISSING, fields, is_dataclass
 from typing import Any
 
-from model_check.content import show
+from model_check.core.values import show
 from model_check.model import Look, Model
 from model_check.raft import looks
 from model_check.raft.claims import server_in

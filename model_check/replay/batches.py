@@ -12,9 +12,9 @@ from multiprocessing import get_context
 from multiprocessing.process import BaseProcess
 from types import TracebackType
 
+from model_check.core.trace import Violation
 from model_check.replay.cluster import Taken
 from model_check.replay.judging import Judge
-from model_check.search.trace import Clash
 
 BATCH = 8000
 """Steps that a process judges."""
@@ -57,7 +57,7 @@ class Batches:
             process.kill()
             process.join()
 
-    def clashes(self, taken: Taken) -> Sequence[Clash]:
+    def clashes(self, taken: Taken) -> Sequence[Violation]:
         """Have one more step judged; tells at once only of the first ones.
 
         Raises ``WrongAfter``.

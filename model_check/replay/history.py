@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
+from model_check.core.trace import Violation, violation_of
 from model_check.model import AllWhere, AnyFact, AnyState, Property
-from model_check.search.trace import Clash, clash_of_values
 from spec.cluster import Committed, Elected, Fact
 from spec.log import agreement, base_index, last_index
 from spec.properties.commitment import has_committed_entry
@@ -56,7 +56,7 @@ class History:
                 id(commit): commit for commit in commits if not has_committed_entry(commit, server)
             }
 
-    def clashes(self, before: Server, after: Server, new: Iterable[Fact]) -> Iterator[Clash]:
+    def clashes(self, before: Server, after: Server, new: Iterable[Fact]) -> Iterator[Violation]:
         """The claims about history that a step violates by what it changed or added."""
         has_other_log, is_longer = after.log is not before.log, False
         if has_other_log or after.commit_index != before.commit_index:
@@ -69,7 +69,7 @@ class History:
             for server in self._servers.values():
                 yield from self._clashes_of_candidate(server)
 
-    def _add(self, fact: Fact) -> Iterator[Clash]:
+    def _add(self, fact: Fact) -> Iterator[Violation]:
         """A new fact clashes with another one. Commits at different places never do."""
         if isinstance(fact, Elected):
             if fact in self._elections:
@@ -101,7 +101,7 @@ class History:
         for index in {*range(same + 1, end + 1), *range(known[0] + 1, known[1] + 1)}:
             yield from self._commits.get(Index(index), ())
 
-    def _clashes_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Clash]:
+    def _clashes_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
         """The claims about a commit and these servers, or all that have the entry."""
         for server in changed:
             yield from self._false_of((Committed, AnyState), commit, server)
@@ -112,7 +112,7 @@ class History:
         for claim in self._shapes[Committed, AllWhere]:
             yield from false_of([claim], commit, self._related(claim, commit))
 
-    def _clashes_of_candidate(self, server: Server) -> Iterator[Clash]:
+    def _clashes_of_candidate(self, server: Server) -> Iterator[Violation]:
         """The claims about a server and what others think of it.
 
         They ask it to have each commit, so one that it lacks stands for all.
@@ -127,12 +127,12 @@ class History:
         assert isinstance(where, AllWhere)
         return frozenset(i for i, s in self._servers.items() if where.relation(value, s))
 
-    def _false_of(self, shape: tuple[Any, ...], *values: object) -> Iterator[Clash]:
+    def _false_of(self, shape: tuple[Any, ...], *values: object) -> Iterator[Violation]:
         return false_of(self._shapes[shape], *values)
 
 
-def false_of(claims: Iterable[Property], *values: object) -> Iterator[Clash]:
+def false_of(claims: Iterable[Property], *values: object) -> Iterator[Violation]:
     """The claims that are false of these values."""
     for claim in claims:
         if claim.verdict(*values) is False:
-            yield clash_of_values(claim, values)
+            yield violation_of(claim, values)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence, Set
 from enum import Enum
 from typing import Any
 
-from model_check.content import names_in
+from model_check.core.values import names_in
 
 
 def matches(logged: Any, value: Any) -> bool:

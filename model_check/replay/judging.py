@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from model_check.errors import FAULTS
+from model_check.core.errors import FAULTS
+from model_check.core.trace import Violation
 from model_check.model import AnyState, AnyStep, Property
 from model_check.raft.claims import make_step
 from model_check.replay.cluster import Taken, joined
@@ -17,7 +18,6 @@ from model_check.replay.history import History, false_of
 from model_check.replay.model import CLAIMS
 from model_check.replay.repeats import Repeats
 from model_check.replay.views import Views
-from model_check.search.trace import Clash
 from spec.cluster import Fact
 from spec.properties.catalog import PROPERTIES
 from spec.state import Server, ServerId
@@ -33,7 +33,7 @@ class Judge:
         self._steps, self._states, self._repeats = Steps(), States(servers), Repeats(servers)
         self._right = right
 
-    def clashes(self, taken: Taken) -> list[Clash]:
+    def clashes(self, taken: Taken) -> list[Violation]:
         """The claims that a step violates, or the state after it."""
         if self._right:
             self._right -= 1
@@ -63,7 +63,7 @@ class Steps:
         names = {claim.name for claim in self._claims}
         self._predicates = [c.predicate for c in PROPERTIES if c.name in names]
 
-    def clashes(self, taken: Taken) -> list[Clash]:
+    def clashes(self, taken: Taken) -> list[Violation]:
         step = taken.before, taken.event, taken.after, taken.effects
         if taken.is_repeated or all_hold(self._predicates, make_step(*step)):
             return []
@@ -88,8 +88,8 @@ class States:
         self._servers[taken.then.server_id] = taken.then
         self._is_new = self._goes_on = False
 
-    def clashes(self, taken: Taken) -> list[Clash]:
-        found: list[Clash] = []
+    def clashes(self, taken: Taken) -> list[Violation]:
+        found: list[Violation] = []
         if not self._goes_on:
             self._goes_on = True
             self._history.go_on()
@@ -105,7 +105,7 @@ class States:
             found += self._clashes_after(after, taken.then, ())
         return found
 
-    def _clashes_after(self, before: Server, after: Server, new: Iterable[Fact]) -> list[Clash]:
+    def _clashes_after(self, before: Server, after: Server, new: Iterable[Fact]) -> list[Violation]:
         """The claims that are false since one server has changed, and history with it.
 
         A server that is the same as before was not judged yet.
@@ -119,7 +119,7 @@ class States:
             self._views.raise_floors(after.server_id)
         return found
 
-    def _clashes_of(self, server_id: ServerId) -> Iterator[Clash]:
+    def _clashes_of(self, server_id: ServerId) -> Iterator[Violation]:
         """The claims that are false of a server, alone or beside another one."""
         view = self._views.of
         yield from clashes_of(self._alone, view(server_id, server_id))
@@ -130,7 +130,7 @@ class States:
                 yield from clashes_of(self._pairs, another, one)
 
 
-def clashes_of(claims: Sequence[Property], *values: Any) -> Iterable[Clash]:
+def clashes_of(claims: Sequence[Property], *values: Any) -> Iterable[Violation]:
     if all_hold([claim.predicate for claim in claims], *values):
         return ()
     return false_of(claims, *values)

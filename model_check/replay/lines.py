@@ -21,13 +21,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from model_check.content import Content, names_in
-from model_check.errors import ModelError
+from model_check.channels.shared_memory import Threads, Turn
+from model_check.channels.stepper import Path
+from model_check.core.errors import ModelError
+from model_check.core.trace import TraceStep
+from model_check.core.values import Content, names_in
 from model_check.model import Model
 from model_check.replay.json_values import matches, to_json
-from model_check.search.path import Path
-from model_check.search.trace import TraceStep
-from model_check.threads import Threads, Turn
 
 AnyModel = Model[Any, Any, Any, Any]
 

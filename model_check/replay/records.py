@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from impl.recording import RULES, Beginning, Ended, Happened, Malformed, files_in, records_in
-from model_check.errors import ModelError
+from model_check.core.errors import ModelError
 from spec.events import Restart
 from spec.identity import MEMBER_BITS, is_incarnation, member_of
 from spec.state import ServerId

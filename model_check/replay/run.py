@@ -10,15 +10,15 @@ from operator import or_, sub
 from pathlib import Path as File
 
 from impl.recording import RULES
-from model_check.errors import ModelError
+from model_check.channels.stepper import Path
+from model_check.core.errors import ModelError
+from model_check.core.trace import Violation
 from model_check.replay.batches import Batches, WrongAfter
 from model_check.replay.cluster import Cluster, Taken, Unexplained, clock
 from model_check.replay.judging import Judge
 from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.observed import first_violation
 from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
-from model_check.search.path import Path
-from model_check.search.trace import Clash
 from spec.events import Receive
 from spec.log import base_index
 from spec.snapshot import compacted, snapshot_up_to
@@ -40,7 +40,7 @@ class Replayed:
     last: str
     unexplained: str = ""
     """The first event that no rule explains."""
-    clash: Clash | None = None
+    clash: Violation | None = None
     """The first claim that is violated, and by what."""
     path: Path | None = None
     """The last steps, if something is wrong."""
@@ -97,7 +97,7 @@ def _replay_all(
 
 def _replay(
     cluster: Cluster,
-    clashes: Callable[[Taken], Sequence[Clash]],
+    clashes: Callable[[Taken], Sequence[Violation]],
     report: Callable[[int], None] = lambda events: None,
 ) -> Replayed:
     """Take all steps, until one is found to violate a claim."""
@@ -105,7 +105,7 @@ def _replay(
     window = Window(cluster.name, servers)
     first = last = cluster.began_ns
     events, states, unexplained = 0, 0, ""
-    found: Sequence[Clash] = ()
+    found: Sequence[Violation] = ()
     try:
         for step in cluster.steps():
             events, last = events + 1, step.at_ns
@@ -129,7 +129,7 @@ def _replay(
     )
 
 
-def _is_about(clash: Clash, gone: Set[ServerId]) -> bool:
+def _is_about(clash: Violation, gone: Set[ServerId]) -> bool:
     """Does it blame a server for what it lacks, though it may have had it in the end?"""
     values = [*clash.values.values()]
     if any(isinstance(value, Server) and value.server_id in gone for value in values):

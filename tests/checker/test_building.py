@@ -14,39 +14,39 @@ import pytest
 
 from tests.support.guide import ROOT
 
-KERNEL = ROOT / "model_check" / "engine" / "kernel"
+KERNEL = ROOT / "model_check" / "core" / "kernel"
+FLAGS = ["-O0", "-fPIC", "-shared"]
 
 
 def copy_of(folder: Path) -> ModuleType:
     """What builds the kernel, beside its own copy of the sources; quick, not optimised."""
     shutil.copytree(KERNEL, folder, ignore=shutil.ignore_patterns("built", "__pycache__"))
-    spec = importlib.util.spec_from_file_location("building", folder / "building.py")
+    spec = importlib.util.spec_from_file_location("compiler", folder / "compiler.py")
     assert spec is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
-    module.FLAGS = ["-O0"]
+    module.FLAGS = FLAGS
+    module.FOLDER, module.BUILT = folder, folder / "built"
     return module
 
 
 def test_an_edited_source_is_compiled_again(tmp_path: Path) -> None:
     building = copy_of(tmp_path / "kernel")
-    building.build()
-    first = building.built()
+    first = building.build(building.FOLDER)
     assert all(path.exists() for path in first)
-    with (building.FOLDER / "maps.c").open("a") as source:
+    with (building.FOLDER / "visited.c").open("a") as source:
         source.write("/* edited */\n")
-    assert building.built() != first
-    building.build()
-    assert sorted(building.BUILT.iterdir()) == sorted(building.built())
+    assert building.build(building.FOLDER) != first
+    assert sorted(building.BUILT.iterdir()) == sorted(building.build(building.FOLDER))
 
 
 def test_several_may_build_at_once(tmp_path: Path) -> None:
     building = copy_of(tmp_path / "kernel")
-    program = "import building; building.FLAGS = ['-O0']; building.build()"
+    program = f"import compiler as c; c.FLAGS = {FLAGS}; c.build(c.Path.cwd())"
     command = [sys.executable, "-c", program]
     both = [subprocess.Popen(command, cwd=building.FOLDER) for _ in range(2)]
     assert [process.wait(timeout=120) for process in both] == [0, 0]
-    assert sorted(building.BUILT.iterdir()) == sorted(building.built())
+    assert sorted(building.BUILT.iterdir()) == sorted(building.build(building.FOLDER))
 
 
 def test_without_a_compiler_it_says_what_to_install(
@@ -57,15 +57,15 @@ def test_without_a_compiler_it_says_what_to_install(
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(importlib.util, "find_spec", lambda _: None)
     with pytest.raises(ImportError, match="install a C compiler, or the package ziglang"):
-        building.build()
+        building.build(building.FOLDER)
 
 
 def test_an_error_in_the_source_is_told(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     building = copy_of(tmp_path / "kernel")
-    with (building.FOLDER / "maps.c").open("a") as source:
+    with (building.FOLDER / "visited.c").open("a") as source:
         source.write("nonsense\n")
     with pytest.raises(ImportError, match="cannot be compiled"):
-        building.build()
+        building.build(building.FOLDER)
     assert "nonsense" in capfd.readouterr().err
     assert not list(building.BUILT.iterdir())
 

@@ -29,8 +29,8 @@ from model_check import (
     Sent,
     check,
 )
-from model_check.content import Numbering
-from model_check.search.path import Path
+from model_check.channels.stepper import Path
+from model_check.core.values import Numbering
 from tests.support.checker import UNREDUCED, main, simulate
 from tests.support.guide import ROOT
 

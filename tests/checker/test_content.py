@@ -23,9 +23,9 @@ from model_check import (
     Witness,
     check,
 )
-from model_check.content import Content, among, numbered, same
-from model_check.search.checkpoint import Checkpoints
-from model_check.search.network import Network
+from model_check.channels.network import Network
+from model_check.core.values import Content, among, numbered, same
+from model_check.scale.checkpoint import Checkpoints
 from spec.entries import Entries
 from tests.support.checker import simulate
 from tests.support.reduction_evidence import PLAIN

@@ -7,17 +7,16 @@ import itertools
 import pytest
 
 from model_check import check
-from model_check.engine.reductions import Reductions
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
 from model_check.raft.servers import RULES, Rules
 from model_check.raft.setup import Membership, Setup
-from model_check.search.explore import Search
 from spec.events import Effects, Event, Receive
 from spec.messages import AppendEntries
 from spec.raft import Options, step
 from spec.relevance import after_timeout, possible_before_timeout
 from spec.state import Follower, Server
+from tests.support.reduction_evidence import searched
 
 pytestmark = pytest.mark.slow
 
@@ -47,19 +46,19 @@ def model(
 
 def doubting_tuples(raft: RaftModel) -> tuple[int, set[tuple[str, ...]]]:
     """How many states there are; all tuples of servers as they doubt, up to renaming."""
-    search = Search(raft, reductions=Reductions())
-    assert search.run().result == "exhausted"
+    search = searched(raft)
+    assert search.finding is None
     ids = raft.processes
     renamings = [dict(zip(ids, image, strict=True)) for image in itertools.permutations(ids)]
     names: dict[int, list[str]] = {}
     found = set()
-    for row in search.tuples().tolist():
+    for row in search.space.tuples.all().tolist():
         for state in row:
             if state not in names:
-                server = after_timeout(search.tables.state(state))
+                server = after_timeout(search.transitions.state(state))
                 names[state] = [raft.show(raft.rename_state(r, server)) for r in renamings]
         found.add(min(tuple(sorted(names[s][i] for s in row)) for i in range(len(renamings))))
-    return search.progress.states, found
+    return search.space.counters.states, found
 
 
 @pytest.mark.parametrize(
@@ -87,9 +86,8 @@ def test_the_same_servers_are_met_but_for_what_they_have_heard(
 
 
 def test_a_server_that_doubts_may_have_trusted_before() -> None:
-    search = Search(model((3, 1, 1), "server", early_timeouts=True), reductions=Reductions())
-    search.run()
-    servers = [search.tables.state(number) for number in range(len(search.tables.states))]
+    search = searched(model((3, 1, 1), "server", early_timeouts=True))
+    servers = [search.transitions.state(number) for number in range(len(search.transitions.states))]
     assert all(after_timeout(server) == server for server in servers)
     assert any(possible_before_timeout(server) for server in servers)
     for server in servers:
@@ -123,8 +121,8 @@ DEAF = Rules(step=deaf)
 @pytest.mark.parametrize(("rules", "ends"), [(RULES, "exhausted"), (DEAF, "violated")])
 def test_that_hearing_only_hinders_is_judged(rules: Rules, ends: str) -> None:
     raft = model((2, 1, 1), "paper", early_timeouts=True, rules=rules)
-    found = Search(raft, reductions=Reductions(), only=["hearing_only_hinders"]).run()
-    assert found.result == ends
+    found = searched(raft, only=["hearing_only_hinders"]).finding
+    assert ("violated" if found else "exhausted") == ends
 
 
 def test_rules_by_which_hearing_does_more_are_explored_without_the_reduction() -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
-from model_check.search.explore import Exploration
-from model_check.search.findings import Findings
-from model_check.search.goals import NOTHING, Judged
-from model_check.search.limits import LimitReached
-from model_check.search.trace import CheckerFault
+from model_check.core.kernel import lib
+from model_check.core.limits import LimitReached
+from model_check.core.search import Search
+from model_check.core.state_space import StateSpace
+from model_check.core.trace import CheckerFault
 
 
 class Stairs(Model):
@@ -40,20 +40,13 @@ class Landing(Stairs):
         return states == (3,)
 
 
-class Steep(Stairs):
-    """The fourth one is too high."""
-
-    def actions(self, process, state):
-        return ["up"] if state < 4 else []
-
-
 @pytest.mark.parametrize("error", [MemoryError(), KeyboardInterrupt(), LimitReached()], ids=repr)
 @pytest.mark.parametrize(
     ("model", "where"),
     [
-        (Stairs(), "findings.RelevanceCheck"),
-        (Stairs(), "run.judge"),
-        (Landing(), "one_by_one.clash_of_end"),
+        (Stairs(), "soundness.side_conditions.RelevanceCheck"),
+        (Stairs(), "checker.GoalChecker.check"),
+        (Landing(), "channels.unreduced.deadlock_in"),
     ],
     ids=["exploring", "judging progress", "one by one"],
 )
@@ -62,7 +55,7 @@ def test_a_search_that_was_ended_is_not_called_exhausted(model, where, error, mo
         raise error
 
     assert check(model).result == "exhausted"
-    monkeypatch.setattr(f"model_check.search.{where}", end)
+    monkeypatch.setattr(f"model_check.{where}", end)
     is_stopped = not isinstance(error, KeyboardInterrupt)
     assert check(model).result == ("stopped" if is_stopped else "interrupted")
 
@@ -75,8 +68,14 @@ def test_a_goal_is_not_called_impossible_before_all_was_searched(monkeypatch):
             return [Goal(name="elsewhere", asked=lambda _: 1, reached=lambda _: None)]
 
     assert check(Endless()).result == "dead end"
-    stopped = Exploration(result="stopped", reason="enough")
-    monkeypatch.setattr(Judged, "_search", lambda *_: (NOTHING, stopped))
+    call = StateSpace.call
+
+    def stop_in_goal_search(space, function, *arguments):
+        if function == lib.search_from:
+            raise LimitReached
+        return call(space, function, *arguments)
+
+    monkeypatch.setattr(StateSpace, "call", stop_in_goal_search)
     assert check(Endless()).result == "stopped"
 
 
@@ -158,7 +157,11 @@ def test_not_all_holds_if_a_claim_never_applied():
 
 
 def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
-    assert check(Steep()).result == "violated"
-    monkeypatch.setattr(Findings, "locate", lambda *_: None)
+    class Broken(Stairs):
+        def act(self, process, state, action):
+            return 1 / 0
+
+    assert check(Broken()).result == "violated"
+    monkeypatch.setattr(Search, "_locate_steps", lambda _: [])
     with pytest.raises(CheckerFault, match="no state shows a violation"):
-        check(Steep())
+        check(Broken())

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 import spec.raft
-from model_check.claims import NO_EXCEPTION
 from model_check.cli.command_line import main
+from model_check.core.properties import NO_EXCEPTION
 from model_check.raft import mutants
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import (

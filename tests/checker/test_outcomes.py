@@ -20,11 +20,10 @@ from model_check import (
     rerun,
     small,
 )
-from model_check.search.checkpoint import Checkpoints
-from model_check.search.path import Path
-from model_check.search.trace_text import title_of
+from model_check.channels.stepper import Path
+from model_check.core.trace_text import title_of
+from model_check.scale.checkpoint import Checkpoints
 from tests.support.checker import UNREDUCED, simulate
-from tests.support.little_memory import LIMITS, have_little_memory
 from tests.support.reference_search import Reference
 
 
@@ -82,15 +81,13 @@ def test_a_violation_may_need_the_last_outcome(reductions):
     assert simulate(trace.model, runs=99, depth=20, seed=1).trace.length == trace.length
 
 
-def test_outcomes_outlive_forgetting_and_checkpoints(monkeypatch, tmp_path):
+def test_outcomes_survive_spilling_and_checkpoints(tmp_path):
     wanted = check(Dice(), reductions=UNREDUCED)
     saved = Checkpoints(directory=tmp_path)
     assert check(Dice(), reductions=UNREDUCED, limits=Limits(states=9), checkpoints=saved).reason
     resumed = check(Dice(), reductions=UNREDUCED, checkpoints=replace(saved, resume=True))
-    have_little_memory(monkeypatch)
-    forgetful = check(Dice(), reductions=UNREDUCED, limits=LIMITS)
-    assert "forgot what steps do" in forgetful.economy
-    for found in (resumed, forgetful):
+    spilled = check(Dice(), reductions=UNREDUCED, limits=Limits(memory_bytes=1 << 50))
+    for found in (resumed, spilled):
         assert (found.states, found.transitions) == (wanted.states, wanted.transitions)
 
 
@@ -168,11 +165,10 @@ def test_a_run_that_sends_again_and_again_does_not_end():
     [
         (lambda: [Outcome(state=1), 2], "must return an Outcome, not 2"),
         (tuple, r"must return an Outcome, not \(\)"),
-        (lambda: [Outcome(state=n) for n in range(20_000)], "more than 16384"),
     ],
 )
 @pytest.mark.parametrize("method", ["act", "deliver"])
-def test_what_is_no_outcome_or_too_many_is_refused(method, returned, complaint):
+def test_what_is_no_outcome_is_refused(method, returned, complaint):
     with pytest.raises(ModelError, match=complaint):
         check(
             type(

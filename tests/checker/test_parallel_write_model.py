@@ -7,13 +7,12 @@ from typing import Any
 
 import pytest
 
-from model_check.engine.reductions import Reductions
+from model_check.core.search import Search
 from model_check.raft.model import RaftModel
 from model_check.raft.setup import ParallelWrite, Setup
-from model_check.search.explore import Search
 from spec.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
-from tests.support.reduction_evidence import ALL_REDUCTIONS, Seen
+from tests.support.reduction_evidence import ALL_REDUCTIONS, Seen, searched
 
 pytestmark = pytest.mark.slow
 
@@ -25,8 +24,8 @@ def search_of(size: tuple[int, int, int], *, settled: bool) -> Search:
     servers, terms, log_length = size
     disks = ParallelWrite(settled=settled)
     setup = Setup(servers=servers, terms=terms, log_length=log_length, parallel_write=disks)
-    search = Search(RaftModel(setup), reductions=Reductions())
-    assert search.run().result == "exhausted"
+    search = searched(RaftModel(setup))
+    assert search.finding is None
     return search
 
 
@@ -59,7 +58,7 @@ def test_nothing_is_missed_when_writes_complete_at_once_where_nobody_is_led(
     size: tuple[int, int, int],
 ) -> None:
     settled, free = (search_of(size, settled=settled) for settled in (True, False))
-    assert settled.progress.states <= free.progress.states
+    assert settled.space.counters.states <= free.space.counters.states
     for view in InMemory, OnDisk:
         assert view(settled).server_tuples == view(free).server_tuples
 
@@ -74,8 +73,8 @@ def test_every_combination_of_reductions_sees_the_same(size: tuple[int, int, int
     model = RaftModel(setup)
     seen: list[Any] = []
     for reductions in ALL_REDUCTIONS:
-        search = Search(model, reductions=reductions)
-        assert search.run().result == "exhausted"
+        search = searched(model, reductions)
+        assert search.finding is None
         found = Seen(search)
         seen.append((found.server_tuples, found.with_fact, found.fact_pairs, found.deliveries))
     assert all(found == seen[0] for found in seen)

@@ -6,22 +6,30 @@ import random
 from collections.abc import Callable
 from functools import partial
 
-import numpy as np
 import pytest
 
 from model_check import small
-from model_check.engine.reductions import Reductions
-from model_check.engine.visited import Words
-from model_check.model import Model, Outcome, Property
+from model_check.core.calls import Evaluator
+from model_check.core.reductions import Reductions
+from model_check.core.search import Search
+from model_check.core.state_space import StateSpace
+from model_check.core.transitions import Transitions
+from model_check.model import Model, Property
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.servers import Action
 from model_check.raft.setup import ClientBounds, Membership, ParallelWrite, Setup, Snapshots
-from model_check.search.explore import Search
 from spec.cluster import Committed, Fact
 from spec.messages import Message
 from spec.state import Server
-from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN, Seen, explored, successors
+from tests.support.reduction_evidence import (
+    ALL_REDUCTIONS,
+    PLAIN,
+    Seen,
+    explored,
+    stored_states,
+    successors,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -120,7 +128,7 @@ def test_every_combination_sees_the_same_features_of_clients_and_disks(
 @pytest.fixture(autouse=True)
 def _ranks_from_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let searches by rank be so from their first level on."""
-    monkeypatch.setattr("model_check.search.explore.NEARBY", 0)
+    monkeypatch.setattr("model_check.core.search.NEARBY", 0)
 
 
 def see_the_same(explore: Callable[..., Search]) -> None:
@@ -131,7 +139,7 @@ def see_the_same(explore: Callable[..., Search]) -> None:
     orders += [(Reductions(), True), (Reductions(symmetry=False), True)]
     for reductions, by_rank in orders:
         search = explore(reductions=reductions, by_rank=by_rank)
-        assert search.frontier.by_rank == by_rank
+        assert search.space.counters.by_rank == by_rank
         seen = Seen(search)
         assert seen.server_tuples == plain.server_tuples, str(reductions)
         assert seen.with_fact == plain.with_fact, str(reductions)
@@ -145,7 +153,7 @@ def test_full_reduction_sees_the_same_where_millions_of_unsaturated_states_exist
         3, 1, 2, "paper", Reductions(saturation=False, obsolete=False, domination=False)
     )
     reduced = Seen(explored(3, 1, 2, "paper", Reductions()))
-    assert plain.progress.states > 500 * reduced.search.progress.states
+    assert plain.space.counters.states > 500 * reduced.search.space.counters.states
     assert Seen(plain).server_tuples == reduced.server_tuples
 
 
@@ -178,7 +186,11 @@ def test_plain_counts_are_those_of_the_small_checker(bounds: tuple[int, int, int
     states, _, _ = small.explore(model)
     taken = [(now[0], after[0]) for now in states for _, after in small.steps(model, now)]
     moves = sum(before != after for before, after in taken)
-    counts = (search.progress.states, search.progress.transitions, search.expansion.moves)
+    counts = (
+        search.space.counters.states,
+        search.space.counters.transitions,
+        search.space.counters.moves,
+    )
     assert counts == (len(states), len(taken), moves)
 
 
@@ -191,10 +203,8 @@ class Walk:
     def __init__(self, model: RaftModel, rng: random.Random) -> None:
         self.model: Model[Server, Message, Action, Fact] = model
         self.rng = rng
-        # Not renamed, so that plain and reduced states can be compared process by process ...
-        self.followed = Search(model, reductions=Reductions(symmetry=False))
-        # ... and renamed, to see that the search itself makes the followed step.
-        self.canonical = Search(model, reductions=Reductions())
+        self.tables = Transitions(Evaluator(model), Reductions())
+        self.space = StateSpace(self.tables, subsumes=True)
         self.moves = self.steps = 0
 
     def run(self, length: int) -> None:
@@ -203,19 +213,11 @@ class Walk:
         self.servers: list[Server] = list(initial)
         self.sent: dict[tuple[int, int, Message], None] = {}
         self.facts: set[Fact] = set()
-        n = len(self.servers)
-        vector = np.zeros(self.followed.tables.width, np.int64)
-        vector[:n] = [self.followed.tables.state_id(p, s) for p, s in enumerate(self.servers)]
-        self.reduced = self._settled(vector)
+        start = StateSpace(self.tables, subsumes=True)
+        start.add_initial(initial)
+        self._follow(stored_states(start))
         for _ in range(length):
             self._step()
-
-    def _settled(
-        self, vector: np.ndarray[tuple[int], np.dtype[np.int64]], before: int = 0
-    ) -> np.ndarray[tuple[int], np.dtype[np.int64]]:
-        key = self.followed.expansion.key_of(vector, before=before)
-        settled: Words = self.followed.expansion.vectors(np.array([key], np.int64))[0]
-        return settled
 
     def _step(self) -> None:
         model, rng = self.model, self.rng
@@ -234,64 +236,38 @@ class Walk:
             ]
             outcome = model.act(p, server, rng.choice(offered))
         self.steps += 1
+        before = self._states()
         self.servers[p - 1] = outcome.state
         self.sent.update({(p, q, m): None for q, m in outcome.sends})
         self.facts.update(outcome.facts)
         if outcome.state != server:
             self.moves += 1
-            self._follow(p, outcome)
-        self._check(p)
+            self._follow(successors(self.space, before, self.tokens))
+        else:
+            assert self._needed() <= self.tokens
 
-    def _follow(self, p: int, outcome: Outcome[Server, Message, Fact]) -> None:
-        tables = self.followed.tables
-        n = len(self.servers)
-        vector = self.reduced.copy()
-        facts = [f for f in tables.tokens_of(int(vector[-1])) if self._matters(vector[:n], f)]
-        vector[p - 1] = tables.state_id(p - 1, outcome.state)
-        for q, message in outcome.sends:
-            channel = n + tables.channels.index((p - 1, q - 1))
-            token = tables.message_id(p - 1, q - 1, message)
-            vector[channel] = tables.set_id([*tables.tokens_of(int(vector[channel])), token])
-        vector[-1] = tables.set_id([*facts, *map(tables.fact_id, outcome.facts)])
-        before, self.reduced = self.reduced, self._settled(vector, tables.set_id(facts))
-        if self.moves % 20 == 0:
-            assert self._key(self.reduced) in successors(self.canonical, self._key(before))
+    def _states(self) -> list[int]:
+        return [self.tables.state_id(p, server) for p, server in enumerate(self.servers)]
 
-    def _matters(self, states: Words, fact: int) -> bool:
-        """Can some process still clash with the fact?"""
-        return not all(self.followed.tables.is_past(int(state), fact) for state in states)
+    def _needed(self) -> set[int]:
+        """Return the tokens of the plain state that still matter."""
+        tables, states = self.tables, self._states()
+        facts = map(tables.token_id, self.facts)
+        needed = {f for f in facts if not all(tables.is_past(state, f) for state in states)}
+        for q, p, message in self.sent:
+            needed.add(tables.kept_for(states[p - 1], tables.token_id(message, q - 1, p - 1)))
+        return needed - {-1}
 
-    def _key(self, vector: Words) -> int:
-        """The same state as the search with symmetry names it."""
-        here, there = self.followed.tables, self.canonical.tables
-        n = len(self.servers)
-        image = np.zeros(there.width, np.int64)
-        image[:n] = [there.state_id(p, here.state(int(s))) for p, s in enumerate(vector[:n])]
-        for i, (q, p) in enumerate(here.channels):
-            messages = [here.message(t)[1] for t in here.tokens_of(int(vector[n + i]))]
-            image[n + i] = there.set_id([there.message_id(q, p, m) for m in messages])
-        facts = here.values_of(here.tokens_of(int(vector[-1])))
-        image[-1] = there.set_id([*map(there.fact_id, facts)])
-        return self.canonical.expansion.key_of(image)
-
-    def _check(self, p: int) -> None:
-        """The reduced state dominates the plain one."""
-        tables = self.followed.tables
-        n = len(self.servers)
-        assert [tables.state(int(s)) for s in self.reduced[:n]] == self.servers
-        held = set(tables.tokens_of(int(self.reduced[-1])))
-        facts = {f for f in map(tables.fact_id, self.facts) if self._matters(self.reduced[:n], f)}
-        assert facts <= held
-        channels = {
-            c: set(tables.tokens_of(int(self.reduced[n + i])))
-            for i, c in enumerate(tables.channels)
-        }
-        for q, to, message in self.sent:
-            if p not in (q, to):
-                continue  # nothing about this channel has changed
-            token = tables.message_id(q - 1, to - 1, message)
-            kept = tables.kept_for(int(self.reduced[to - 1]), token)
-            assert kept == -1 or kept in channels[q - 1, to - 1]
+    def _follow(self, reduced) -> None:
+        """Continue from a renaming of one of these reduced states that covers the plain one."""
+        states, needed, images = sorted(self._states()), self._needed(), self.tables.images
+        for others, tokens in reduced:
+            for r, renamed in enumerate(zip(*(images(state, 0) for state in others), strict=True)):
+                if sorted(state for state, _ in renamed) == states:
+                    self.tokens = {[*images(0, token)][r][1] for token in tokens}
+                    if needed <= self.tokens:
+                        return
+        raise AssertionError("no successor of the reduced state covers the plain one")
 
 
 WIDE = [

@@ -10,13 +10,13 @@ from copy import copy
 from dataclasses import fields, is_dataclass, replace
 from random import Random
 
-from model_check.claims import Now
+from model_check.core.properties import Now
+from model_check.core.trace import violation_in_state
 from model_check.model import AllWhere, AnyState, AnyStep
 from model_check.replay.cluster import Taken, joined
 from model_check.replay.judging import States, Steps
 from model_check.replay.model import CLAIMS, RecordedCluster
 from model_check.replay.repeats import Repeats
-from model_check.search.trace import clash_of_state
 from spec.cluster import Committed, Elected, facts, initial_server
 from spec.entries import Entries
 from spec.events import (
@@ -210,7 +210,7 @@ def test_what_is_seen_as_a_repetition_violates_nothing(monkeypatch):
                     values = wrong.before, wrong.event, after, wrong.effects
                     assert not [c.name for c in OF_STEPS if c.verdict(*values) is False]
                     assert not any(
-                        clash_of_state(
+                        violation_in_state(
                             run.model,
                             c,
                             Now(dict(zip(run.model.processes, servers, strict=True)), known),
@@ -250,7 +250,7 @@ def verdicts(seed):
     false = {
         c.name
         for c in OF_STATES
-        if clash_of_state(
+        if violation_in_state(
             run.model, c, Now(dict(zip(run.model.processes, servers, strict=True)), [*history])
         )
     }

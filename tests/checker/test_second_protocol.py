@@ -30,10 +30,10 @@ from model_check import (
     Witness,
     check,
 )
-from model_check.claims import NO_EXCEPTION
+from model_check.channels.deadlock import NO_DEADLOCK
 from model_check.cli.report import simulation_summary, summary
-from model_check.search.deadlock import NO_DEADLOCK
-from model_check.search.result import EXIT_WITNESS
+from model_check.core.properties import NO_EXCEPTION
+from model_check.core.result import EXIT_WITNESS
 from tests.support.checker import simulate
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 
@@ -165,7 +165,7 @@ def test_an_exception_in_a_step_is_a_violation_with_a_trace() -> None:
 
 
 def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("model_check.search.timeouts.PATIENCE_S", 1.0)
+    monkeypatch.setattr("model_check.diagnostics.watchdog.PATIENCE_S", 1.0)
 
     class Endless(TwoPhaseCommit):
         def deliver(self, process: int, state: State, source: int, message: str) -> Step:
@@ -180,7 +180,7 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
 
 
 def test_an_endless_loop_in_a_goal_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("model_check.search.timeouts.PATIENCE_S", 1.0)
+    monkeypatch.setattr("model_check.diagnostics.watchdog.PATIENCE_S", 1.0)
 
     def endless(_states: object) -> None:
         while True:

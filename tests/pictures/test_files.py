@@ -14,15 +14,15 @@ import itf_py
 import pytest
 
 from model_check import AnyState, Model, Outcome, Property
+from model_check.channels.stepper import Path
 from model_check.cli.explore import begin_run
+from model_check.core.trace_text import as_text
+from model_check.diagrams.files import write
+from model_check.diagrams.svg import svg_of, told_apart
+from model_check.diagrams.timeline import Fate, timeline_of
 from model_check.explorer.stories import play
 from model_check.explorer.stories import stories as list_of_stories
 from model_check.explorer.traces import follow, read
-from model_check.pictures.files import write
-from model_check.pictures.svg import svg_of, told_apart
-from model_check.pictures.timeline import Fate, timeline_of
-from model_check.search.path import Path
-from model_check.search.trace_text import as_text
 
 HOSTILE = "</script><script>alert(1)</script> & \x07 ]]> #; " + "long " * 40
 

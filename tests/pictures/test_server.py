@@ -11,7 +11,7 @@ import pytest
 
 from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.modules import is_edited
-from model_check.errors import ModelError
+from model_check.core.errors import ModelError
 from model_check.explorer.server import Explorer, Reloaded, Server
 from tests.server.test_recording import live
 from tests.support.guide import ROOT

@@ -7,11 +7,11 @@ from pathlib import Path as File
 import pytest
 
 from model_check.cli.explore import begin_run
+from model_check.diagrams.files import write
+from model_check.diagrams.svg import svg_of
+from model_check.diagrams.timeline import timeline_of
 from model_check.explorer.stories import BadStory, find, parse, play, stories
 from model_check.explorer.traces import BadTrace, follow, read
-from model_check.pictures.files import write
-from model_check.pictures.svg import svg_of
-from model_check.pictures.timeline import timeline_of
 from spec.state import Follower, Leader
 
 PICTURES = File(__file__).parent.parent.parent / "docs" / "pictures"

@@ -10,13 +10,13 @@ import pytest
 import z3
 
 from model_check.cli import prove_code
+from model_check.core.result import EXIT_STOPPED
 from model_check.proof.code import check
 from model_check.proof.code.check import Subject, explore, proof_of, prove
 from model_check.proof.code.claims import OF_EFFECTS, OF_PROGRESS, Claim
 from model_check.proof.code.events import EVENTS
 from model_check.proof.code.paths import BROKEN, Cut, Ended, Explorer, Path, Unsupported, path
 from model_check.proof.code.scope import ALL
-from model_check.search.result import EXIT_STOPPED
 
 SERVER = Subject("server")
 A, B = z3.Ints("a b")

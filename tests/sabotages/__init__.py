@@ -73,7 +73,11 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
         # Without the path, tests that run elsewhere import what is installed.
         environment = {**os.environ, "PYTHONPATH": str(root), "COLUMNS": "200"}
         if any(patch.file.endswith(".c") for patch in patches):  # else any test fails
-            build = [sys.executable, "-c", "import model_check.engine.kernel"]
+            build = [
+                sys.executable,
+                "-c",
+                "import model_check.liveness.graph_goals",
+            ]
             subprocess.run(build, cwd=root, env=environment, check=True)
         command = [sys.executable, "-m", "pytest", "-m", "", "-rfE", "--tb=no", test]
         try:

@@ -16,8 +16,8 @@ import pytest
 from impl.recording import RECORD, RULES, Ended, Happened, Recorder, files_in, records_in
 from impl.storage.files import DirectoryInUse
 from model_check.cli.command_line import main
+from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
-from model_check.pictures.timeline import timeline_of
 from model_check.replay.cluster import Cluster as Replaying
 from model_check.replay.model import CLAIMS
 from model_check.replay.records import find_recordings

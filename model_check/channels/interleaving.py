@@ -1,0 +1,102 @@
+"""The graph of threads that share memory, each thread in a position of its own.
+
+The memory stands in the last place. So what a thread does is looked up by its own state and the
+memory, whatever the others do.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from itertools import repeat
+from typing import Any
+
+import numpy as np
+
+from model_check.channels.graph import FLAGS, GOES_ON, MOVES_ONE, Graph
+from model_check.channels.shared_memory import Shared, Threads, Turn
+from model_check.core.arrays import Words
+from model_check.core.errors import FAULTS, ModelError, beginning_of
+from model_check.core.model import AnyOutcome, Outcome
+from model_check.core.values import PLAIN
+from model_check.soundness.purity import repeats
+
+NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
+"""The outcome that properties of steps see for a thread's step."""
+
+
+class Interleaving(Graph):
+    """All states of a model of threads; each is also the state of its one process."""
+
+    model: Threads
+    _places = 0
+
+    def first_leaves(self, states: Sequence[Any]) -> list[int]:
+        """Return the threads, and the memory."""
+        (shared,) = states
+        if not isinstance(shared, Shared) or self._places not in (0, len(shared.threads) + 1):
+            wrong = ModelError("begin() must list values of Shared, all with as many threads")
+            raise wrong.at(beginning_of(self.model.begin))
+        self._places, self.struct.has_memory = len(shared.threads) + 1, True
+        self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
+        """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
+        return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
+
+    def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
+        """Return states as rows. Threads send nothing, and record no facts."""
+        return np.pad(states[:, None], ((0, 0), (0, 2)))
+
+    def processes_in(self, states: Words) -> Words:
+        return states[:, None]
+
+    def states_of(self, numbers: Iterable[int]) -> list[Any]:
+        rows = self.states.all().take(np.fromiter(numbers, np.int64), axis=0)
+        *threads, memories = map(self.values_of, rows.T[:-1].tolist())
+        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # in a third of the time
+        for name, values in ("threads", zip(*threads, strict=True)), ("memory", memories):
+            deque(map(vars(Shared)[name].__set__, made, values), maxlen=0)
+        return made
+
+    def lose_all(self, look: Callable[[], None]) -> None:
+        """Do nothing: shared memory loses nothing."""
+
+    def row(self, leaf: int, line: int) -> list[int]:
+        """Return the steps of a thread in a state, with the memory that it finds."""
+        steps, number, row = self.steps, self.steps.number, list[int]()
+        own, thread = divmod(leaf, self._places)
+        state, memory = steps.values.all[own], steps.values.all[line]
+        for choice in self.model.choices(thread, state, memory):
+            key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
+            turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
+            came = self._came(turn, kind, thread, state, memory, choice)
+            after, left, told = own, line, came
+            if type(came) is not str:
+                after = own if came[0] is state else number("a state", came[0])
+                left = line if came[1] is memory else number("the memory", came[1])
+                told = NO_ARGUMENTS
+                if after == own and left == line:
+                    cause = steps.causes[0, None, turn, 0, (), False] << FLAGS
+            self.unchecked.append((self.struct.expanded, cause >> FLAGS, told))
+            row += after, left, 0, cause
+        return row
+
+    def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
+        number = self.steps.number("a choice", turn)
+        kind, must_happen = self.steps.about(None, number)
+        cause = self.steps.causes[0, None, number, 0, (), True] << FLAGS
+        self._turns[key] = number, kind, cause | MOVES_ONE | must_happen * GOES_ON
+        return self._turns[key]
+
+    def _came(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
+        """Return the state and the memory after a step, or its error. Most steps bypass ``act``."""
+        if not repeats(self.steps.evaluator.count + 1):
+            try:
+                found: object = self.model.step(thread, own, memory, choice)
+            except FAULTS:  # it is taken again, to say what is wrong
+                found = None
+            if type(found) is tuple and len(found) == 2:
+                self.steps.evaluator.count += 1
+                self.steps.evaluator.by_kind[kind] += 1
+                return found
+        came = self.steps.came(0, Shared((own,) * (thread + 1), memory), None, turn)
+        return came if isinstance(came, str) else (came[0].state.threads[-1], came[0].state.memory)

@@ -1,0 +1,42 @@
+"""Decide whether a model needs the search without reductions, and say why."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+from model_check.channels.deadlock import must_go_on
+from model_check.channels.network import channel_of
+from model_check.channels.refinement import Refines
+from model_check.channels.shared_memory import Threads
+from model_check.core.model import AnyModel, Channel, Model
+from model_check.core.properties import AllFacts, AllMessages, AnyMessage, Eventually
+
+
+def promises(model: AnyModel) -> list[str]:
+    """Describe the model's channels, except the default ones."""
+    ways: dict[str, list[str]] = {}
+    every = [*permutations(model.processes, 2)]
+    for source, target in every:
+        if (channel := channel_of(model, source, target)) != Channel():
+            way = f"{model.name_of(source)} to {model.name_of(target)}"
+            ways.setdefault(str(channel), []).append(way)
+    if len(ways) == 1 and len(next(iter(ways.values()))) == len(every):
+        return list(ways)
+    return [f"{channel}: from {', '.join(found)}" for channel, found in ways.items()]
+
+
+def why_needed(model: AnyModel) -> str:
+    """Return why the reductions do not apply to a model, or an empty string if they do."""
+    properties = [*model.properties(), *model.witnesses()]
+    reasons = {
+        "the model says what its lines do": type(model).channel is not Model.channel,
+        "the model says where a run may end": must_go_on(model),
+        "its threads share memory": isinstance(model, Threads),
+        "it is one process, and something must happen": len(model.processes) == 1
+        and any(isinstance(goal, Eventually) for goal in model.goals()),
+        "it refines another model": any(isinstance(prop, Refines) for prop in properties),
+        "a claim speaks of messages, or of all facts": any(
+            prop.speaks_of(AnyMessage, AllMessages, AllFacts) for prop in properties
+        ),
+    }
+    return next((reason for reason, is_so in reasons.items() if is_so), "")

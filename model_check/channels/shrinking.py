@@ -1,0 +1,67 @@
+"""Replay the steps of a run, and shrink a run that violates a property."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from model_check.channels.stepper import Path
+from model_check.core.model import AnyModel
+from model_check.core.properties import Property, Sent
+from model_check.core.trace import CheckerFault, Trace, TraceStep
+from model_check.core.values import same
+
+
+def taken_again(
+    model: AnyModel,
+    prop: Property | None,
+    initial: tuple[Any, ...],
+    steps: Iterable[TraceStep],
+) -> Path:
+    """Replay steps. Raise ``CheckerFault`` if they have other outcomes than before."""
+    walk = Path(model, initial, [prop] if prop else [])
+    for step in steps:
+        again = walk.again(step)
+        if not again or not same(again, step):
+            raise CheckerFault("a step of the trace does not replay")
+        walk.take(again)
+    if prop and not walk.clash:
+        raise CheckerFault(f"the violation of {prop.name} does not replay")
+    return walk
+
+
+def not_arrived(trace: Trace) -> list[Sent]:
+    """Return the messages that a run has sent, and that may arrive yet for the first time."""
+    network = taken_again(trace.model, None, trace.initial, trace.steps).network
+    return [Sent(*letter) for *letter, has_arrived in network.arriving() if not has_arrived]
+
+
+def minimised(walk: Path) -> Trace:
+    """Return a shortened walk that violates the same property.
+
+    No single step of it can be left out.
+    """
+    assert walk.clash is not None, "only a violation is minimised"
+    prop = walk.clash.property
+    best = walk
+    size = max(len(best.steps) // 2, 1)
+    while True:
+        shorter = _without_some(best, prop, size)
+        if shorter is not None:
+            best = shorter
+        elif size == 1:
+            return best.trace()
+        else:
+            size //= 2
+
+
+def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
+    """Return the walk without some ``size`` steps in a row, if it still violates the property."""
+    for first in range(len(walk.steps) - size, -1, -1):
+        shorter = Path(walk.model, walk.initial, [prop])
+        for step in (*walk.steps[:first], *walk.steps[first + size :]):
+            if again := shorter.again(step):
+                shorter.take(again)
+            if shorter.clash and len(shorter.steps) < len(walk.steps):
+                return shorter
+    return None

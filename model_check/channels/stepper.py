@@ -1,0 +1,213 @@
+"""One run of a model, taken step by step: the enabled steps, and the violations so far."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from copy import copy
+from typing import Any, NamedTuple, Self
+
+from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on, must_happen
+from model_check.channels.network import Network
+from model_check.channels.refinement import Refines
+from model_check.core.calls import actions_of
+from model_check.core.model import AnyModel
+from model_check.core.properties import (
+    NO_EXCEPTION,
+    AllMessages,
+    AnyMessage,
+    AnyStep,
+    Now,
+    Property,
+)
+from model_check.core.trace import (
+    Trace,
+    TraceStep,
+    Violation,
+    steps_of,
+    violation_in_state,
+    violation_in_step,
+    violation_of,
+)
+from model_check.core.values import Content, among
+
+
+class Choice(NamedTuple):
+    """An enabled step."""
+
+    step: TraceStep
+    has_arrived: bool = False
+    """Has its message arrived before?"""
+
+
+class Path:
+    """The states along one run, and the messages that may still arrive."""
+
+    def __init__(
+        self,
+        model: AnyModel,
+        initial: Sequence[Any] = (),
+        claims: Sequence[Property] | None = None,
+    ) -> None:
+        """Begin in this initial state of the model, or in the first, and check it.
+
+        Without ``claims``, all that the model makes are checked.
+        """
+        self.model = model
+        self.initial = tuple(initial or next(iter(model.initial_states())))
+        self.states = list(self.initial)
+        self.network = Network(model)
+        self.facts: dict[Content, Any] = {}
+        self.steps: list[TraceStep] = []
+        self.clashes: dict[str, tuple[int, Violation]] = {}
+        """The violated properties by name, each with the number of steps until then."""
+        self.claims = claims_of(model) if claims is None else claims
+        self._known: list[dict[Content | None, list[TraceStep]]] = [{} for _ in self.states]
+        """The steps of each process in its present state, by message; ``None`` for its actions."""
+        self._images: dict[str, tuple[Any, ...]] = {}
+        """For each refinement, the present state of the simpler model."""
+        self._check(None)
+
+    def copy(self) -> Self:
+        """Return a copy, to be continued differently."""
+        twin = copy(self)
+        for name in ("states", "facts", "steps", "clashes", "_known", "_images"):
+            setattr(twin, name, copy(getattr(self, name)))
+        twin.network = self.network.copy()
+        return twin
+
+    @property
+    def clash(self) -> Violation | None:
+        """The first violation."""
+        return next((clash for _, clash in self.clashes.values()), None)
+
+    # --- What is possible -------------------------------------------------------------------------
+
+    def choices(self) -> list[Choice]:
+        """Return every possible step, always in the same order: actions, then messages as sent."""
+        found = [Choice(step) for step in self._actions()]
+        for source, target, message, has_arrived in self.network.arriving():
+            known, key = self._known[self.model.processes.index(target)], Content((source, message))
+            if key not in known:
+                known[key] = self.steps_of(target, source, message)
+            found += [Choice(step, has_arrived) for step in known[key]]
+        return [choice for choice in found if self.has_room(choice.step)]
+
+    def _actions(self) -> Iterator[TraceStep]:
+        for process, state, known in zip(
+            self.model.processes, self.states, self._known, strict=True
+        ):
+            if None not in known:
+                offered = actions_of(self.model, process, state)
+                known[None] = [
+                    s for action in offered for s in self.steps_of(process, None, action)
+                ]
+            yield from known[None]
+
+    def state_of(self, process: int) -> Any:
+        return self.states[self.model.processes.index(process)]
+
+    def steps_of(self, process: int, source: int | None, what: object) -> list[TraceStep]:
+        """Return each outcome of an action, or of a message from ``source``, from here."""
+        return steps_of(self.model, process, self.state_of(process), source, what)
+
+    def again(self, step: TraceStep) -> TraceStep | None:
+        """Return the step that repeats the choice of a step of another run, if it is enabled."""
+        if step.source is None:
+            offered = actions_of(self.model, step.process, self.state_of(step.process))
+            is_possible = among(step.action, offered)
+        else:
+            is_possible = self.network.may_arrive(step.source, step.process, step.message)
+        steps = self.steps_of(step.process, step.source, step.what) if is_possible else []
+        return next(
+            (s for s in steps if s.alternative == step.alternative and self.has_room(s)), None
+        )
+
+    def has_room(self, step: TraceStep) -> bool:
+        """Return whether a step can send all its messages, or is blocked."""
+        return self.network.has_room(step.process, step.outcome.sends if step.outcome else ())
+
+    def does_something(self, step: TraceStep) -> bool:
+        """Return whether a step changes a process, sends something new, or fails."""
+        sends = step.outcome.sends if step.outcome else ()
+        return step.moves or any(self.network.is_new(step.process, *send) for send in sends)
+
+    def records(self, step: TraceStep) -> bool:
+        """Return whether a step records a new fact."""
+        return any(
+            Content(f) not in self.facts for f in (step.outcome.facts if step.outcome else ())
+        )
+
+    def deadlock(self) -> Violation | None:
+        """Return the violation if the run must not end here, but does after all possible losses."""
+        steps = [
+            step
+            for step in self._actions()
+            if must_happen(self.model, None, step.action)
+            and (step.moves or (step.outcome and step.outcome.sends) or self.records(step))
+        ]
+        for source, target, message in self.network.certain():
+            steps += self.steps_of(target, source, message)
+        return None if any(map(self.has_room, steps)) else deadlock_in(self.model, self.states)
+
+    # --- Going on ---------------------------------------------------------------------------------
+
+    def take(self, step: TraceStep) -> None:
+        """Take a step, and check every property that it may affect."""
+        self.steps.append(step)
+        if step.source is not None:
+            self.network.arrive(step.source, step.process, step.message)
+        if step.outcome is not None:
+            place = self.model.processes.index(step.process)
+            if step.outcome.state is not self.states[place]:
+                self.states[place], self._known[place] = step.outcome.state, {}
+            self.network.send(step.process, step.outcome.sends)
+            self.facts |= {Content(fact): fact for fact in step.outcome.facts}
+        self._check(step)
+
+    def trace(self) -> Trace:
+        """Return the run so far, with the property that was violated last, if one was."""
+        last = max(self.clashes.values(), key=lambda found: found[0], default=None)
+        return Trace(
+            model=self.model,
+            initial=self.initial,
+            steps=tuple(self.steps),
+            clash=last[1] if last else None,
+        )
+
+    def moments(self, prop: Property) -> Iterator[Now]:
+        """Yield the moments on which to check a property.
+
+        Several if messages may have been lost.
+        """
+        now = Now(dict(zip(self.model.processes, self.states, strict=True)), [*self.facts.values()])
+        if not prop.speaks_of(AnyMessage, AllMessages):
+            return iter([now])
+        return (now._replace(messages=messages) for messages in self.network.under_way())
+
+    def _check(self, step: TraceStep | None) -> None:
+        """Check the properties after a step, or in the initial state."""
+        is_new = step is None or bool(step.outcome and (step.moves or step.outcome.facts))
+        for prop in self.claims:
+            if prop.name in self.clashes:
+                continue
+            clash = None
+            if prop is NO_DEADLOCK:
+                clash = self.deadlock()
+            elif isinstance(prop.over[0], AnyStep):
+                clash = violation_in_step(prop, step) if step else None
+            elif isinstance(prop, Refines):
+                before = self._images.get(prop.name)
+                (values,) = next(self.moments(prop)).combinations(prop.over)
+                after = self._images[prop.name] = prop.image(values)
+                clash = None if prop.verdict(before, after) else violation_of(prop, (before, after))
+            elif is_new or prop.speaks_of(AnyMessage, AllMessages):
+                clashes = (violation_in_state(self.model, prop, now) for now in self.moments(prop))
+                clash = next(filter(None, clashes), None)
+            if clash:
+                self.clashes[prop.name] = len(self.steps), clash
+
+
+def claims_of(model: AnyModel, only: Collection[str] = ()) -> list[Property]:
+    """Return the properties that are checked in each run, or only those that are named."""
+    properties = [p for p in model.properties() if not only or p.name in only]
+    return [NO_EXCEPTION, *properties, *[NO_DEADLOCK] * (must_go_on(model) and not only)]

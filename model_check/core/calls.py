@@ -1,0 +1,163 @@
+"""Call the methods of a model, and reject what they return if it breaks the interface."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import Enum
+from types import GeneratorType
+from typing import Any, TypeVar
+
+from model_check.core.errors import (
+    FAULTS,
+    ModelError,
+    beginning_of,
+    first_line,
+    in_one_line,
+    place_of,
+)
+from model_check.core.model import Action, AnyModel, AnyOutcome, Model, Outcome
+from model_check.core.values import Numbering, attributes_in, written
+
+T = TypeVar("T")
+INSTEAD_OF = {
+    **dict.fromkeys(("list", "deque", "ndarray"), "a tuple"),
+    **dict.fromkeys(("dict", "defaultdict", "OrderedDict", "Counter"), "a tuple of pairs"),
+    "mappingproxy": "a tuple of pairs",
+    "set": "a frozenset",
+    "bytearray": "bytes",
+}
+"""The hashable replacement for each unhashable type."""
+
+
+class Evaluator:
+    """Runs the steps of a model for a search, and counts them."""
+
+    def __init__(self, model: AnyModel) -> None:
+        self.model, self.count = model, 0
+        self.by_kind = defaultdict(int, dict.fromkeys(model.kinds(), 0))
+
+    def actions(self, process: int, state: object) -> list[Any]:
+        """Return the actions that a process may take."""
+        return actions_of(self.model, process, state)
+
+    def outcomes(self, kind: str, *call: Any) -> list[AnyOutcome] | str:
+        """Count a step, and return ``outcomes_of`` it."""
+        self.count += 1
+        self.by_kind[kind] += 1
+        return outcomes_of(self.model.processes, *call)
+
+
+def ask(method: Callable[..., T], *arguments: object) -> T:
+    """Call a method of the model that must not fail."""
+    try:
+        return method(*arguments)
+    except ModelError as error:
+        error.at(place_of(error))
+        raise
+    except FAULTS as error:
+        name = getattr(method, "__name__", "a method")
+        wrong = ModelError(f"{name}() of the model raised {first_line(error)}")
+        raise wrong.at(place_of(error)) from error
+
+
+def actions_of(model: Model[Any, Any, Action, Any], process: int, state: object) -> list[Action]:
+    """Return the actions that the model offers a process. A string is rejected, not iterated."""
+    offered: object = model.actions(process, state)
+    if isinstance(offered, str) or not isinstance(offered, Iterable):
+        wrong = ModelError(
+            f"actions() of the model must return a list of actions, not {written(offered)}"
+        )
+        raise wrong.at(beginning_of(model.actions))
+    return list(offered)
+
+
+def outcomes_of(
+    processes: Sequence[int], method: Callable[..., Any], *arguments: Any
+) -> list[AnyOutcome] | str:
+    """Call ``act`` or ``deliver``. Return the outcomes, or the error as a string.
+
+    A step that fails is a finding. Raises ``ModelError`` if what it returns cannot be read.
+    """
+    try:
+        found = method(*arguments)
+        outcomes = [*found] if type(found) in (list, GeneratorType) else [found]
+    except ModelError as error:
+        error.at(beginning_of(method))
+        raise
+    except FAULTS as error:
+        return in_one_line(error, method)
+    if type(found) is tuple and found and all(isinstance(one, Outcome) for one in found):
+        outcomes = [*found]
+    for outcome in outcomes:
+        if wrong := _malformed(outcome):
+            call = f"{getattr(method, '__name__', 'a step')}({', '.join(map(written, arguments))})"
+            raise ModelError(f"{call} {wrong}").at(beginning_of(method))
+        for target, _ in outcome.sends:
+            if target == arguments[0] or target not in processes:
+                whom = f"{written(target)}, which is no process"
+                told = f"it sends a message to {'itself' if target in processes else whom}"
+                return str(ModelError(told).at(beginning_of(method)))
+    return outcomes
+
+
+def _malformed(outcome: Any) -> str:
+    """Return why a value is not a well-formed outcome, or an empty string."""
+    if not issubclass(type(outcome), Outcome):
+        return f"must return an Outcome, not {written(outcome)}"
+    if type(outcome.sends) is not tuple and isinstance(outcome.sends, Iterator):
+        return "sends what can be read only once: put tuple() around it"
+    try:
+        for _, _ in outcome.sends:
+            pass
+    except (TypeError, ValueError):
+        return f"must send a tuple of pairs (receiver, message), not {written(outcome.sends)}"
+    if not isinstance(outcome.facts, (tuple, list)):
+        return f"must return a tuple of facts, not {written(outcome.facts)}"
+    if not isinstance(outcome.step, (tuple, list)):
+        return f"must return a tuple as its step, not {written(outcome.step)}"
+    return ""
+
+
+def refuse_unhashable(
+    what: str, values: Iterable[object], method: Callable[..., object] | None = None
+) -> None:
+    """Raise ``ModelError`` if a value cannot be compared by content, and say what to do about it.
+
+    The ``method`` of the model has returned it.
+    """
+    for value in values:
+        try:
+            hash(value)
+        except TypeError as error:
+            kind = str(error).rpartition("unhashable type: ")[2].strip("')")
+            name = kind.rpartition(".")[2]
+            instead = f"declare {name} as a dataclass with frozen=True"
+            if name in INSTEAD_OF:
+                instead = f"use {INSTEAD_OF[name]} for the {name}"
+            told = f"{what} is not hashable (unhashable type: {kind}): {written(value)}; {instead}"
+            raise ModelError(told).at(beginning_of(method) if method else "") from None
+
+
+def number_of(numbering: Numbering[Any], what: str, value: Any, *place: int) -> int:
+    """Intern a state, a message or a fact, together with its positions if it has any.
+
+    Raises ``ModelError`` if it cannot be compared by content.
+    """
+    new = len(numbering.all)
+    try:
+        number = numbering.of((*place, value) if place else value)
+    except TypeError:
+        refuse_unhashable(what, [value])
+        raise
+    if number == new and type(value) is not tuple:
+        _refuse_incomparable(value)
+    return number
+
+
+def _refuse_incomparable(value: object) -> None:
+    """Raise ``ModelError`` if a value has fields, but no ``__eq__`` that compares them."""
+    if type(value).__eq__ is not object.__eq__ or isinstance(value, Enum) or callable(value):
+        return
+    if attributes_in(value):
+        raise ModelError(f"values are compared by content: give {type(value).__name__} an __eq__")

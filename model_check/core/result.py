@@ -1,0 +1,239 @@
+"""What a check found, and the exit code that says so."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from model_check.core.invariants import Tally
+from model_check.core.model import AnyModel
+from model_check.core.properties import NO_EXCEPTION, Eventually, Goal, Witness
+from model_check.core.reductions import Reductions, SideConditionFailure
+from model_check.core.trace import Trace
+
+EXIT_OK = 0
+EXIT_MUTANTS = 1
+EXIT_USAGE = 2
+EXIT_STOPPED = 3
+EXIT_VIOLATED = 12
+EXIT_WITNESS = 13
+EXIT_DEAD_END = 14
+EXIT_FAULT = 70
+EXIT_INTERRUPTED = 130
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Coverage:
+    """How often steps of one kind occurred."""
+
+    kind: str
+    evaluated: int
+    """Distinct (state, action or message) for which the model was asked, up to renaming."""
+    fired: int
+    """Transitions of this kind that change a state of the search."""
+    fresh: int
+    """Stored states that were reached by this kind of step."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Refuted:
+    """A reduction that this model does not allow, and how to reach the state that shows it."""
+
+    failure: SideConditionFailure
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Possible:
+    """The result of one goal."""
+
+    name: str
+    judged: int
+    """Tuples of process states, those with processes down counted apart."""
+    applicable: int
+    """Those of them that are asked for something."""
+    shortest: int
+    """Of the paths found from these, in steps; 0 if the goal is reached at once."""
+    longest: int
+    searched: int
+    """Tuples that needed a search of their own."""
+    holds: bool
+    in_the_end: bool = False
+    """Whether it is a liveness property, and not a possibility property."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadEnd:
+    """Reachable process states from which a goal is not possible any more."""
+
+    goal: Goal
+    asked: object
+    states: tuple[object, ...]
+    """In the order of the processes, ``None`` for those that are down."""
+    searched: int
+    """States that can still be reached from here by what the goal allows."""
+    trace: Trace
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sharing:
+    """How the shards share the states of a search, so far."""
+
+    states: tuple[int, ...]
+    """How many each of them holds."""
+    replaced: int = 0
+    """How many died, and others took their place."""
+    crossings: int = 0
+    """Successors that were sent to a shard."""
+    bytes_exchanged: int = 0
+    searching: float = 0.0
+    """Seconds that they were busy, on average."""
+    waiting: float = 0.0
+    """Seconds that they then waited for the slowest of them."""
+    exchanging: float = 0.0
+    """Seconds in which none was busy, while the search waited for an answer."""
+
+    def __str__(self) -> str:
+        """Summarise the statistics in one line."""
+        skew = max(self.states) * len(self.states) / max(sum(self.states), 1) - 1
+        seconds = self.searching, self.exchanging, self.waiting
+        parts = [f"{part / max(sum(seconds), 1e-9):.0%}" for part in seconds]
+        return (
+            f"{len(self.states)} shards, the largest {skew:.1%} above the mean: "
+            f"searching {parts[0]}, exchanging {parts[1]}, waiting {parts[2]}"
+            + (f"; {self.replaced} died and were replaced" if self.replaced else "")
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class Result:
+    """What a check found. ``exit_code`` is that of the command line."""
+
+    model: AnyModel
+    result: str
+    """``exhausted``, ``violated``, ``dead end``, ``stopped`` or ``interrupted``."""
+    reason: str
+    reductions: Reductions
+    refuted: tuple[Refuted, ...] = ()
+    states: int
+    transitions: int
+    moves: int
+    depth: int
+    seconds: float
+    spec_evaluations: int
+    equivariance_evaluations: int = 0
+    peak_memory_bytes: int
+    bytes_per_state: float = 0.0
+    """Of the visited set and the queue."""
+    tallies: tuple[Tally, ...]
+    coverage: tuple[Coverage, ...]
+    side_conditions: dict[str, int] = field(default_factory=dict)
+    spent: dict[str, float] = field(default_factory=dict)
+    """Most of the elapsed seconds, by activity."""
+    sharing: Sharing | None = None
+    """How other processes shared the states, if any did."""
+    economy: str = ""
+    """What was done to keep to the limit of memory, if anything."""
+    goals: tuple[Possible, ...] = ()
+    """Judged once everything was explored and every property holds."""
+    dead_end: DeadEnd | None = None
+    trace: Trace | None = None
+    """To the violation or to the dead end."""
+    last: tuple[object, ...] = ()
+    """If the run was stopped, the process states found last: they show what grows without bound."""
+    under_way: int = 0
+    """The number of messages in flight there, if the model defines its channels."""
+
+    def __repr__(self) -> str:
+        """Summarise the result: all of it would fill a screen."""
+        idle = f"; never applied: {', '.join(self.idle)}" if self.idle else ""
+        return f"<Result: {self}{idle if self.result == 'exhausted' else ''}>"
+
+    def __str__(self) -> str:
+        """Return the verdict in one line; a stopped run never looks like a pass."""
+        held = f"WARNING: {self.warning}" if self.warning else "every property holds"
+        remark = f"; {self.reason}" if self.reason else ""
+        match self.result:
+            case "exhausted" if self.missing_witnesses:
+                return f"exhausted: {held}, but never seen: {', '.join(self.missing_witnesses)}"
+            case "exhausted" if self.warning:
+                return f"exhausted: every behaviour within these bounds was explored, {held}"
+            case "exhausted":
+                return "holds: every property, in every behaviour within these bounds (exhausted)"
+            case "violated":
+                assert self.trace, "a violation has a trace"
+                assert self.trace.clash, "and says what is violated"
+                failure = f": {self.trace.clash.failure}" if self.trace.clash.failure else ""
+                return f"violated: {self.trace.clash.property.full_name}{failure}{remark}"
+            case "dead end":
+                assert self.dead_end, "which is shown"
+                is_loop = isinstance(self.dead_end.goal, Eventually)
+                what = "not in every run" if is_loop else "no more from here"
+                return f"dead end: {self.dead_end.goal.full_name}: {what}{remark}"
+            case "interrupted":
+                return f"{self.reason}: nothing is known of what was not explored"
+            case _:
+                return f"stopped at {self.reason}: nothing is known of what was not explored"
+
+    @property
+    def properties(self) -> tuple[Tally, ...]:
+        """The tallies of properties."""
+        return tuple(t for t in self.tallies if not isinstance(t.property, Witness))
+
+    @property
+    def witnesses(self) -> tuple[Tally, ...]:
+        """The tallies of witnesses; one is reached if it no longer ``holds`` as never true."""
+        return tuple(t for t in self.tallies if isinstance(t.property, Witness))
+
+    @property
+    def idle(self) -> tuple[str, ...]:
+        """Properties that never applied, and goals never asked for: they would hold of anything."""
+        unasked = [goal.name for goal in self.goals if not goal.applicable]
+        return (*(t.property.name for t in self.properties if not t.applies()), *unasked)
+
+    @property
+    def holds(self) -> bool:
+        """Whether all was explored, something happened, and each property applied and held."""
+        return self.exit_code == EXIT_OK and not self.warning and not self.idle
+
+    @property
+    def expected(self) -> tuple[Tally, ...]:
+        """The witnesses that should be reached."""
+        found = self.witnesses
+        return tuple(t for t in found if isinstance(t.property, Witness) and t.property.expected)
+
+    @property
+    def missing_witnesses(self) -> tuple[str, ...]:
+        """Expected witnesses that were not reached."""
+        return tuple(t.property.name for t in self.expected if t.holds)
+
+    @property
+    def warning(self) -> str:
+        """Why an exhausted search shows little or nothing about the model, if so."""
+        if self.result != "exhausted":
+            return ""
+        if not self.moves:
+            return "no step changes any process, so only initial states were explored"
+        claims = [t for t in self.properties if t.property is not NO_EXCEPTION]
+        is_asked = any(goal.applicable for goal in self.goals)
+        if not claims and not self.goals:
+            return "no property was judged, only that no step raises an exception"
+        if not any(t.applies() for t in claims) and (claims or not is_asked):
+            return (
+                "no property ever applied: there was nothing to judge, or predicates returned None"
+            )
+        return ""
+
+    @property
+    def exit_code(self) -> int:
+        """0 only if everything was explored, holds, and happened."""
+        match self.result:
+            case "exhausted":
+                return EXIT_WITNESS if self.missing_witnesses else EXIT_OK
+            case "violated":
+                return EXIT_VIOLATED
+            case "dead end":
+                return EXIT_DEAD_END
+            case "interrupted":
+                return EXIT_INTERRUPTED
+            case _:
+                return EXIT_STOPPED

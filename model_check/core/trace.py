@@ -1,0 +1,157 @@
+"""A trace: the steps of a counterexample in the unreduced system, and the violated property.
+
+Here a property is checked in one state or step, by its definition. The compiled search must agree.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import zip_longest
+from typing import Any
+
+from model_check.core.calls import outcomes_of, refuse_unhashable
+from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
+from model_check.core.trace_text import as_text
+from model_check.core.values import same
+
+
+class CheckerFault(Exception):
+    """The checker contradicts itself: a trace does not replay. Never the model's fault."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TraceStep:
+    """An action of a process or the delivery of a message, and its outcome."""
+
+    process: int
+    action: object = None
+    source: int | None = None
+    message: object = None
+    before: object
+    outcome: AnyOutcome | None
+    """``None`` if the step raised ``error``."""
+    error: str = ""
+    alternative: int = 0
+    """Which of its outcomes this is, if the step has several: from 1 on."""
+
+    @property
+    def what(self) -> object:
+        """The action, or the message."""
+        return self.action if self.source is None else self.message
+
+    @property
+    def moves(self) -> bool:
+        """Whether the step changes the process, or fails."""
+        return self.outcome is None or not same(self.outcome.state, self.before)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Violation:
+    """The property that is violated, and the values for which it is."""
+
+    property: Property
+    values: Mapping[str, object]
+    failure: str = ""
+    """The exception, if one counts as the violation; it is among the values, too."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class Trace:
+    """Steps from the initial state to a violation, or just to a state (no ``clash``)."""
+
+    model: AnyModel
+    initial: tuple[object, ...]
+    steps: tuple[TraceStep, ...]
+    clash: Violation | None
+    ending: tuple[str, ...] = ()
+    """For a dead end or a lasso, the lines that explain it."""
+    loop: int = 0
+    """For a lasso, the number of steps at the end that repeat for ever."""
+
+    def __repr__(self) -> str:
+        """Summarise the trace: all of it would fill a screen."""
+        return f"<Trace: {self.length} steps>"
+
+    def __str__(self) -> str:
+        """List each step with its changes."""
+        return as_text(self)
+
+    @property
+    def length(self) -> int:
+        """The number of state-changing steps."""
+        return sum(step.moves for step in self.steps)
+
+    @property
+    def states(self) -> list[tuple[object, ...]]:
+        """The process states at first and after each step."""
+        found = [self.initial]
+        for step in self.steps:
+            now = list(found[-1])
+            if step.outcome is not None:
+                now[self.model.processes.index(step.process)] = step.outcome.state
+            found.append(tuple(now))
+        return found
+
+    @property
+    def final(self) -> tuple[object, ...]:
+        """The process states after the last step."""
+        return self.states[-1]
+
+
+def steps_of(
+    model: AnyModel, process: int, before: object, source: int | None, what: object
+) -> list[TraceStep]:
+    """Return each outcome of an action, or of a message from ``source``, as a step."""
+    method, cause = (model.act, (what,)) if source is None else (model.deliver, (source, what))
+    outcomes = outcomes_of(model.processes, method, process, before, *cause)
+    told: dict[str, Any] = {"action" if source is None else "message": what}
+    told |= {"process": process, "source": source, "before": before}
+    if isinstance(outcomes, str):
+        return [TraceStep(outcome=None, error=outcomes, **told)]
+    for outcome in outcomes:
+        refuse_unhashable("a state", [outcome.state], method)
+        refuse_unhashable("a message", [message for _, message in outcome.sends], method)
+        refuse_unhashable("a fact", outcome.facts, method)
+    numbered = enumerate(outcomes, len(outcomes) > 1)
+    return [TraceStep(outcome=outcome, alternative=i, **told) for i, outcome in numbered]
+
+
+def violation_in_step(prop: Property, step: TraceStep) -> Violation | None:
+    """Return the violation of a property of steps by this step, if any."""
+    if step.outcome is None:
+        if prop.name != NO_EXCEPTION.name:
+            return None
+        return Violation(property=prop, values={"error": step.error}, failure=step.error)
+    if prop.name == NO_EXCEPTION.name or not step.outcome.step:
+        return None
+    if prop.verdict(*step.outcome.step) is not False:
+        return None
+    return violation_of(prop, step.outcome.step)
+
+
+def violation_in_state(model: AnyModel, prop: Property, now: Now) -> Violation | None:
+    """Return the violation of a property at this moment, if any."""
+    for values in now.combinations(prop.over):
+        if prop.verdict(*values) is False:
+            clash = violation_of(prop, values)
+            named: dict[str, object] = {}
+            for over, (name, value) in zip_longest(prop.over, clash.values.items()):
+                by_name = {model.name_of(p): state for p, state in now.states.items()}
+                named |= by_name if isinstance(over, AllStates) else {name: value}
+            return replace(clash, values=named)
+    return None
+
+
+def violation_of(prop: Property, values: Sequence[object]) -> Violation:
+    """Describe a violation: the values by the predicate's parameter names, and any exception."""
+    names = list(inspect.signature(prop.predicate).parameters)
+    if len(names) != len(values):
+        names = [f"value {i}" for i in range(1, len(values) + 1)]
+    named = dict(zip(names, values, strict=True))
+    failure = prop.failure(*values)
+    if failure:
+        named[f"the {'witness' if isinstance(prop, Witness) else 'property'} fails"] = failure
+    return Violation(property=prop, values=named, failure=failure)

@@ -1,0 +1,140 @@
+"""Guard the methods of user-defined models.
+
+A method may return what nobody can use, and a user's helper may have the name of one that only
+reports call. So the checker's calls are looked at: an answer is made fit, or the method is named.
+The user's own calls are left alone.
+"""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from collections.abc import Callable
+from dataclasses import replace
+from functools import wraps
+from pathlib import PurePath
+from typing import Any
+
+from model_check.core.errors import (
+    FAULTS,
+    ModelError,
+    beginning_of,
+    first_line,
+    is_checker,
+    place_of,
+)
+from model_check.core.model import Look, Model
+from model_check.core.values import show, written
+
+
+def guard(kind: type[Model[Any, Any, Any, Any]]) -> None:
+    """Wrap the methods of a new class, and let other files import its module."""
+    for name in vars(kind).keys() & ANSWERS.keys():
+        setattr(kind, name, _guarded(name, vars(kind)[name]))
+    if kind.__module__ == "__main__":
+        _name_program()
+
+
+def _text(found: object, *_: object) -> str:
+    return found if isinstance(found, str) else show(found)
+
+
+def _texts(found: Any, *_: object) -> list[str]:
+    if isinstance(found, str):  # it would be taken for its letters
+        raise TypeError
+    return [*map(_text, found)]
+
+
+def _list(found: Any, *_: object) -> Any:
+    if isinstance(found, str):
+        raise TypeError
+    iter(found)
+    return found
+
+
+def _value(found: Any, *_: object) -> Any:
+    hash(found)
+    return found
+
+
+def _other(found: Any, *_: object) -> Any:
+    if not isinstance(found, Model | None):
+        raise TypeError
+    return found
+
+
+def _fields(found: Any, value: object) -> list[str]:
+    if not all(hasattr(value, name) for name in _texts(found)):
+        raise TypeError
+    return _texts(found)
+
+
+def _number(found: Any, *_: object) -> float:
+    if not 0 <= found < float("inf"):
+        raise ValueError
+    return float(found)
+
+
+def _look(found: Look, *_: object) -> Look:
+    return replace(found, title=_text(found.title), badge=_text(found.badge))
+
+
+ANSWERS: dict[str, tuple[Callable[..., object], str]] = {
+    **dict.fromkeys(("description", "name_of", "kind_of_action", "kind_of_message"), (_text, "")),
+    **dict.fromkeys(("show", "label"), (_text, "")),
+    **dict.fromkeys(("kinds", "changes"), (_texts, "a list of texts")),
+    **dict.fromkeys(("initial_states", "interchangeable"), (_list, "a list")),
+    **dict.fromkeys(("properties", "witnesses", "goals"), (_list, "a list")),
+    **dict.fromkeys(("rename_state", "rename_message", "rename_fact"), (_value, "what has a hash")),
+    "actions": (_list, "a list of actions"),
+    "choices": (_list, "a list of choices"),
+    "without_shortcuts": (_other, "a Model or None"),
+    "parts": (_fields, "a list of names of fields"),
+    "weight": (_number, "a number that is not negative"),
+    "look": (_look, "a Look"),
+    "is_crash": (lambda found, *_: bool(found), ""),
+}
+"""For each method, the conversion of its result and what that must be.
+
+Steps are checked elsewhere.
+"""
+
+
+def _guarded(name: str, given: Any) -> Any:
+    """Wrap a method, so that it raises ``ModelError`` if the checker cannot use its result."""
+    if isinstance(given, staticmethod | classmethod):
+        return type(given)(_guarded(name, given.__func__))
+    if not callable(given):
+        return given  # which is refused before anything is explored
+    fitted, wanted = ANSWERS[name]
+
+    @wraps(given)
+    def method(*arguments: Any, **named: Any) -> Any:
+        if not is_checker(sys._getframe(1).f_code.co_filename):
+            return given(*arguments, **named)
+        try:
+            found = given(*arguments)
+        except ModelError:
+            raise
+        except FAULTS as error:
+            wrong = ModelError(f"{name}() of the model raised {first_line(error)}")
+            raise wrong.at(place_of(error) or beginning_of(given)) from error
+        try:
+            return fitted(found, *arguments[-1:])
+        except (TypeError, ValueError, ArithmeticError, AttributeError):
+            wrong = ModelError(f"{name}() of the model must return {wanted}, not {written(found)}")
+            raise wrong.at(beginning_of(given)) from None
+
+    return method
+
+
+def _name_program() -> None:
+    """Let other files import the program that runs: Python would load a second copy of it."""
+    program = sys.modules["__main__"]
+    file = getattr(program, "__file__", None) or ""
+    name = program.__spec__.name if program.__spec__ else PurePath(file).stem
+    if name and name not in sys.stdlib_module_names:
+        copy = sys.modules.setdefault(name, program)
+        if copy is not program and getattr(copy, "__file__", None) == file:
+            what = f"{file} was also imported as {name}, which has other classes of the same names"
+            warnings.warn(f"{what}: define the classes before that import", stacklevel=4)

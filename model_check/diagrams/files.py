@@ -1,0 +1,142 @@
+"""Files of a run, also for other tools: the ending of the name chooses the format.
+
+Apalache, Quint and their viewers read the Informal Trace Format: integers are written as
+``{"#bigint": "7"}``, sets as ``#set``, tables as ``#map``. A value with named fields is a variant:
+its type is the tag. Many pages draw Mermaid's sequence diagrams from text.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping, Sequence, Set
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+from model_check.core.trace import Trace
+from model_check.core.trace_text import as_json, as_text, title_of
+from model_check.core.values import Content, names_in
+from model_check.diagrams.page import page_of
+from model_check.diagrams.svg import svg_of
+from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_of
+
+
+def write(trace: Trace, path: Path, *, setup: str = "") -> None:
+    """Write the run; ``setup`` are the flags that make its model, so that it is opened again."""
+    name = path.name.lower()
+    form = next((form for ending, form in FORMATS.items() if name.endswith(ending)), None)
+    text = form(trace, setup) if form else as_text(trace) + "\n"
+    path.write_text(text, encoding="utf-8")
+
+
+def json_of(trace: Trace, setup: str) -> str:
+    """The steps with what they change and send, and the claim that is violated."""
+    steps = [
+        {"title": title_of(trace.model, step), **told}
+        for step, told in zip(trace.steps, as_json(trace), strict=True)
+    ]
+    run = {
+        "model": trace.model.description(),
+        "setup": setup,
+        "violated": trace.clash.property.name if trace.clash else None,
+        "verdict": verdict_of(trace),
+        "steps": steps,
+        "loop": trace.loop,
+    }
+    return json.dumps(run, indent=2) + "\n"
+
+
+def itf_of(trace: Trace) -> str:
+    """One state for each step: what was done, and the processes and messages after it."""
+    name_of = trace.model.name_of
+    sent: dict[Content, None] = {}
+    states = []
+    for number, (step, now) in enumerate(zip((None, *trace.steps), trace.states, strict=True)):
+        if step and step.outcome:
+            sent |= dict.fromkeys(Content((step.process, to, m)) for to, m in step.outcome.sends)
+        processes = zip(trace.model.processes, now, strict=True)
+        messages = [
+            {"source": name_of(source), "target": name_of(to), "message": value_of(message)}
+            for source, to, message in (letter.value for letter in sent)
+        ]
+        states.append(
+            {
+                "#meta": {"index": number},
+                "step": title_of(trace.model, step) if step else "the initial state",
+                "processes": {"#map": [[name_of(p), value_of(state)] for p, state in processes]},
+                "messages": {"#set": messages},
+            }
+        )
+    meta = {"format": "ITF", "source": str(trace.model.name), "varTypes": {}}
+    loop = {"loop": len(trace.steps) - trace.loop} if trace.loop else {}
+    names = ["step", "processes", "messages"]
+    return json.dumps({"#meta": meta, "params": [], "vars": names, "states": states, **loop})
+
+
+def value_of(value: object) -> Any:
+    """A value as ITF writes it."""
+    names = names_in(value)
+    if names is not None:
+        inner = {name: value_of(getattr(value, name)) for name in names}
+        return {"tag": type(value).__name__, "value": inner}
+    match value:
+        case bool() | str():
+            return value
+        case int():
+            return {"#bigint": str(value)}
+        case bytes():
+            return value.decode("utf-8", "backslashreplace")
+        case Enum():
+            return value.name
+        case Set():
+            return {"#set": [value_of(item) for item in sorted(value, key=repr)]}
+        case Mapping():
+            return {"#map": [[value_of(key), value_of(item)] for key, item in value.items()]}
+        case Sequence():
+            return [value_of(item) for item in value]
+        case _:
+            return str(value)
+
+
+LINES = {Fate.ARRIVED: "->>", Fate.LATE: "-->>", Fate.REPEATED: "-->>"}
+REMARKS = {Fate.LATE: " (late)", Fate.REPEATED: " (again)"}
+
+
+def mermaid_of(timeline: Timeline) -> str:
+    """Messages stand where they arrive; those that never do are left out."""
+    names = [f"    participant P{i} as {words(n)}" for i, n in enumerate(timeline.lanes)]
+    lines = ["sequenceDiagram", *names]
+    arrived = {arrow.arrived: arrow for arrow in timeline.arrows if arrow.arrived is not None}
+    for at, row in enumerate(timeline.rows):
+        if at == len(timeline.rows) - timeline.loop:
+            lines.append("    loop for ever")
+        if arrow := arrived.get(at):
+            way = f"P{arrow.source}{LINES[arrow.fate]}P{arrow.target}"
+            lines.append(f"    {way}: {words(row.label + REMARKS.get(arrow.fate, ''))}")
+        else:
+            lines.append(f"    Note over P{row.lane}: {words(row.label)}")
+        told = (f"fails: {row.error}",) if row.error else row.changes
+        if told:
+            lines.append(f"    Note over P{row.lane}: {'<br/>'.join(map(words, told))}")
+    lines += ["    end"] * bool(timeline.loop)
+    if timeline.verdict:
+        last = f"P0,P{len(timeline.lanes) - 1}" if len(timeline.lanes) > 1 else "P0"
+        lines.append(f"    Note over {last}: {words(timeline.verdict[0])}")
+    return "\n".join(lines) + "\n"
+
+
+def words(value: str) -> str:
+    """A text in which nothing is read as a part of the diagram."""
+    line = " ".join(value.split())
+    return re.sub(r"[^\w .,:=()\[\]{}@→≤'-]", lambda found: f"#{ord(found[0])};", line)
+
+
+FORMATS: dict[str, Callable[[Trace, str], str]] = {
+    ".itf.json": lambda trace, _: itf_of(trace),
+    ".json": json_of,
+    ".svg": lambda trace, _: svg_of(timeline_of(trace)),
+    ".html": page_of,
+    ".mmd": lambda trace, _: mermaid_of(timeline_of(trace)),
+}
+"""How a run is written, by the ending of the file; anything else is text."""

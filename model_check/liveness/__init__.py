@@ -1,0 +1,6 @@
+"""Goals, which must stay possible, and liveness properties, which must happen in every fair run.
+
+``goal_values`` evaluates what a goal asks for and has reached. ``goals`` checks goals after a
+search with reductions. After one without reductions, ``graph_goals`` checks them on its graph:
+possibility in ``goals_unreduced``, liveness in ``fairness``. ``kernel`` has their graph algorithms.
+"""

@@ -1,0 +1,118 @@
+"""What a goal asks for and has reached in each state, and what became of it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from model_check.core.arrays import Words, distinct
+from model_check.core.errors import ModelError
+from model_check.core.properties import Goal, itself
+from model_check.core.quantifiers import AT_ONCE, Numbers
+from model_check.core.result import DeadEnd, Possible
+from model_check.core.trace import Trace
+from model_check.core.values import Numbering
+
+DOWN = -1
+"""Stands for the state of a process that is down."""
+NOTHING = -1
+"""The rank of ``None``, which is no mark."""
+
+
+def places_down(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
+    """For each set of processes that a goal names as down: [position] -> is it in the set?"""
+    for down in goal.down:
+        if not down <= set(processes):
+            raise ModelError(f"goal {goal.name}: {sorted(down)} are not all processes")
+    return [np.array([process in down for process in processes]) for down in goal.down]
+
+
+def states_in(tuples: Words) -> Words:
+    """Each state of a process that is not down, ascending."""
+    return np.flatnonzero(np.bincount(tuples.reshape(-1) - np.int64(DOWN))[1:])
+
+
+def marks_of(
+    goal: Goal, numbers: Numbers, tuples: Words, look: Callable[[], None]
+) -> tuple[list[Any], Words, Words]:
+    """All marks, ascending; and the ranks of those that each tuple asks for, and has reached.
+
+    The goal is asked once for all tuples that look alike to it.
+    """
+    views = Numbering[Any]()
+    if goal.view is not itself:
+        states = states_in(tuples)
+        view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last is for who is down
+        for number, state in zip(states, numbers.states_of(states.tolist()), strict=True):
+            look()
+            view_of[number] = views.of(goal.ask(goal.view, state))
+        tuples = view_of[tuples]
+    which, first = distinct(tuples)
+    found: tuple[list[Any], list[Any]] = [], []
+    for begin in range(0, len(first), AT_ONCE):
+        look()
+        rows = tuples[first[begin : begin + AT_ONCE]]
+        there = rows[rows != DOWN].tolist()
+        values = [views.all[n] for n in there] if views.all else numbers.states_of(there)
+        seen = np.full(rows.shape, None)
+        seen[rows != DOWN] = np.fromiter(values, object)
+        for marks, function in zip(found, (goal.asked, goal.reached), strict=True):
+            marks += goal.ask(list, map(function, map(tuple, seen.tolist())))
+    try:
+        marks = sorted({*found[0], *found[1]} - {None})
+    except TypeError as error:
+        what = f"its marks must be hashable and of one type that has an order ({error})"
+        raise ModelError(f"goal {goal.name}: {what}") from None
+    rank = {None: NOTHING} | {mark: i for i, mark in enumerate(marks)}
+    asked, reached = (np.array([*map(rank.__getitem__, some)])[which] for some in found)
+    return marks, asked, reached
+
+
+def nearest(
+    judged: Iterable[tuple[Possible, DeadEnd | None]],
+) -> tuple[tuple[Possible, ...], DeadEnd | None]:
+    """What became of all goals, and the dead end of least depth, if there is one."""
+    found = [*judged]
+    ends = [end for _, end in found if end]
+    return tuple(one for one, _ in found), min(ends, key=lambda end: end.trace.length, default=None)
+
+
+def nothing_follows(states: int) -> str:
+    """Why a goal is not possible any more."""
+    return f"none of the {states:,} states that can follow reaches it"
+
+
+def dead_end(
+    goal: Goal,
+    asked: object,
+    trace: Trace,
+    down: Collection[int],
+    what: str,
+    why: str,
+    searched: int = 0,
+) -> DeadEnd:
+    """The dead end that a trace leads to; ``what`` it is, and ``why``, are said in words."""
+    model = trace.model
+    final = [*zip(model.processes, trace.final, strict=True)]
+    names = [model.name_of(process) for process in model.processes if process in down]
+    ending = (
+        f"{goal.full_name}: {what}" + (f", {', '.join(names)} down" if names else ""),
+        *filter(None, [goal.sentence]),
+        f"asked = {model.show(asked)}",
+        *(
+            f"{model.name_of(process)} = {model.show(state)}"
+            for process, state in final
+            if process not in down
+        ),
+        why,
+    )
+    return DeadEnd(
+        goal=goal,
+        asked=asked,
+        states=tuple(None if process in down else state for process, state in final),
+        searched=searched,
+        trace=replace(trace, ending=ending),
+    )

@@ -1,0 +1,141 @@
+"""Random walks in the unreduced system, for bounds that cannot be exhausted.
+
+A walk takes enabled steps at random and checks every property in every state and step. Nothing is
+reduced and nothing is remembered between walks; a clean run shows nothing but that these walks met
+no violation. A violating walk is cut down, step by step, to one from which no step can be left out,
+before it is shown.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from model_check.channels.shrinking import minimised
+from model_check.channels.stepper import Path, claims_of
+from model_check.core.calls import actions_of
+from model_check.core.trace import Trace, TraceStep
+from model_check.diagnostics.validation import refuse_unknown
+from model_check.diagnostics.watchdog import patience
+from model_check.model import AnyModel, AnyStep, Property, Witness
+
+DELIVERIES = 0.8
+"""How often a walk delivers a message, if there is one, rather than taking an action."""
+RECENT = 4
+ATTEMPTS = 4
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Simulation:
+    """The result of a number of walks."""
+
+    seed: int
+    walks: int
+    steps: int
+    moves: int
+    lengths: tuple[tuple[int, int], ...]
+    """(steps, walks of this length), ascending."""
+    witnesses: tuple[tuple[str, int], ...]
+    """(witness, walks that reached it)."""
+    trace: Trace | None
+    warning: str = ""
+    """Why the walks show little or nothing about the model, if so."""
+
+
+def choose(path: Path, rng: random.Random) -> TraceStep | None:
+    """Return a random step that is possible, or nothing if there is none.
+
+    Steps that do nothing are mostly passed over: a few others are tried first.
+    """
+    found = None
+    for _ in range(ATTEMPTS):
+        steps = [*filter(path.has_room, _any_steps(path, rng))]
+        if steps:
+            found = rng.choice(steps) if len(steps) > 1 else steps[0]
+            if path.does_something(found):
+                return found
+    return found or next((choice.step for choice in path.choices()), None)
+
+
+def _any_steps(path: Path, rng: random.Random) -> list[TraceStep]:
+    """Return the outcomes of one action or message."""
+    model, process = path.model, rng.choice(path.model.processes)
+    inbox = [(q, message) for q, to, message, _ in path.network.arriving() if to == process]
+    if inbox and rng.random() < DELIVERIES:
+        # Every second time one of the latest messages, otherwise any, however old.
+        return path.steps_of(process, *rng.choice(inbox[-RECENT:] if rng.random() < 0.5 else inbox))
+    offered = actions_of(model, process, path.state_of(process))
+    weights = [model.weight(action) for action in offered]
+    return path.steps_of(process, None, rng.choices(offered, weights)[0]) if offered else []
+
+
+@patience()
+def simulate(
+    model: AnyModel,
+    *,
+    runs: int,
+    depth: int,
+    seed: int,
+    only: Iterable[str] = (),
+) -> Simulation:
+    """Walk ``runs`` times ``depth`` steps, or until a property is violated."""
+    named = set(only)
+    refuse_unknown(named, model.properties())
+    claims, witnesses = claims_of(model, named), model.witnesses()
+    steps = moves = walks = 0
+    lengths: Counter[int] = Counter()
+    reached: Counter[str] = Counter({w.name: 0 for w in witnesses})
+    trace: Trace | None = None
+    initial = [tuple(states) for states in model.initial_states()]
+    while walks < runs and trace is None:
+        rng = random.Random(f"{seed}/{walks}")
+        walk = Path(model, initial[0] if len(initial) == 1 else rng.choice(initial), claims)
+        seen: set[str] = set()
+        while len(walk.steps) < depth and not walk.clash:
+            step = choose(walk, rng)
+            if step is None:
+                break
+            walk.take(step)
+            seen |= _reached(witnesses, walk, step, seen)
+        walks += 1
+        steps += len(walk.steps)
+        moves += sum(step.moves for step in walk.steps)
+        lengths[len(walk.steps)] += 1
+        reached.update(seen)
+        if walk.clash:
+            trace = minimised(walk)
+    return Simulation(
+        seed=seed,
+        walks=walks,
+        steps=steps,
+        moves=moves,
+        lengths=tuple(sorted(lengths.items())),
+        witnesses=tuple(reached.items()),
+        trace=trace,
+        warning="" if trace else _warning(claims[1:], moves),
+    )
+
+
+def _warning(properties: Sequence[Property], moves: int) -> str:
+    """Return why clean walks show little or nothing, if so."""
+    if not moves:
+        return "no step changed any process"
+    return "" if properties else "no property was judged, only that no step raises an exception"
+
+
+def _reached(witnesses: Sequence[Witness], walk: Path, step: TraceStep, seen: set[str]) -> set[str]:
+    """Return the witnesses not seen before that this step or state shows."""
+    found = set()
+    for witness in witnesses:
+        if witness.name in seen or step.outcome is None:
+            continue
+        if isinstance(witness.over[0], AnyStep):
+            shown = bool(step.outcome.step) and bool(witness.verdict(*step.outcome.step))
+        else:
+            values = (v for now in walk.moments(witness) for v in now.combinations(witness.over))
+            shown = any(witness.verdict(*chosen) for chosen in values)
+        if shown:
+            found.add(witness.name)
+    return found

@@ -1,0 +1,332 @@
+"""Verify the conditions under which a search may drop and merge messages, and drop facts.
+
+For every receiver p, every state s that p ever had, and *every* message m to p ever sent, those
+dropped and those sent later included:
+
+* if m is obsolete in s, receiving it changes nothing, sends nothing, records nothing and violates
+  no property of steps;
+* if m is represented by another message in s, both have the same effect, and the representative
+  stands for itself;
+* along every step s -> s' of p: obsolete messages stay obsolete, and a message and its
+  representative still have one representative or are both obsolete;
+* all this commutes with renaming.
+
+And for every fact f ever recorded, if p in s is past f:
+
+* p stays past f along every step, and no fact that p records on it conflicts with f;
+* s does not conflict with f, and no property speaks of f and of more than one other value;
+* all this commutes with renaming.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import permutations
+
+import numpy as np
+
+from model_check.core.arrays import Words, unique
+from model_check.core.calls import outcomes_of
+from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property
+from model_check.core.reductions import SideConditionFailure
+from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
+from model_check.core.values import Content, Numbering, same
+from model_check.soundness.read_set_cache import ReadSetCache
+
+LOW = (1 << 32) - 1
+PAIRS_AT_ONCE = 1 << 18
+"""Pairs of a step and a message that are verified at once."""
+MOST_VERDICTS = 1 << 18
+"""Up to this many verdicts, properties are checked for all steps that no search takes."""
+RENAMED = "what is obsolete or merged is so after renaming the processes"
+
+
+class RelevanceCheck:
+    """The verification of one finished exploration."""
+
+    def __init__(
+        self,
+        transitions: Transitions,
+        properties: Iterable[Property],
+        poll: Callable[[], None] = lambda: None,
+    ) -> None:
+        """``properties`` are those that the search has checked; ``poll`` enforces its limits."""
+        self.transitions, self._poll, self._sets = transitions, poll, Numbering[frozenset[int]]()
+        facts = frozenset(transitions.facts())
+        steps = [
+            (state, step.after, self._sets.of(step.added & facts))
+            for (state, _), (first, r) in transitions.original.items()
+            for step in (transitions.renamed(one, r) for one in transitions.steps[first])
+        ]
+        self._taken = np.array(steps, np.int64).reshape(-1, 3)
+        asked = [row for row in transitions.asked if transitions.state(row[0]) is not STOPPED]
+        self._asked = np.array(asked, np.int64).reshape(-1, 3)
+        claims = [*properties]
+        self.properties = [claim for claim in claims if claim.speaks_of(AnyFact)]
+        self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
+        checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
+        self._every = 1 if checked <= MOST_VERDICTS else 64
+        """Steps that no search takes are checked in one state out of so many."""
+        self.pairs = 0
+        """Pairs of a state and a message, and of a step and a message, that were verified."""
+
+    def failures(self) -> Iterator[SideConditionFailure]:
+        """Yield every condition that is false: about messages, then about facts."""
+        yield from self._about_messages()
+        yield from self._about_facts()
+
+    def _about_messages(self) -> Iterator[SideConditionFailure]:
+        """Verify the conditions about messages."""
+        transitions = self.transitions
+        if not self._all_messages():
+            yield from transitions.failures
+            return
+        kept = self._kept()
+        column = np.full(len(transitions.tokens), -1, np.int64)
+        for p in range(len(transitions.processes)):
+            messages = self._messages(p)
+            column[messages] = np.arange(len(messages))
+        yield from transitions.failures
+        for p, states in enumerate(self._states(range(len(transitions.states)))):
+            messages = self._messages(p)
+            if not messages:
+                continue
+            table = kept[np.ix_(states, messages)]
+            yield from self._cells(states, messages, table, column)
+            yield from self._steps(states, messages, table, column)
+
+    def _states(self, numbers: Iterable[int]) -> list[list[int]]:
+        """Group process states by their process."""
+        states: list[list[int]] = [[] for _ in self.transitions.processes]
+        for number in numbers:
+            if self.transitions.state(number) is STOPPED:
+                continue
+            states[self.transitions.process_of(number)].append(number)
+        return states
+
+    def _alike(self, states: list[int]) -> ReadSetCache:
+        return ReadSetCache(states, [self.transitions.state(state) for state in states])
+
+    def _messages(self, p: int) -> list[int]:
+        tokens = self.transitions.tokens
+        return [t for t, value in enumerate(tokens) if len(value) == MESSAGE_SIZE and value[1] == p]
+
+    def _all_messages(self) -> list[int]:
+        return [t for t, value in enumerate(self.transitions.tokens) if len(value) == MESSAGE_SIZE]
+
+    def _kept(self) -> Words:
+        """Return the table [state, message] -> the message that is kept.
+
+        The model is asked for one of all renamings of a state.
+        """
+        transitions = self.transitions
+        images = transitions.images_of_states()
+        states = self._states(np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist())
+        found: list[list[list[int]]] = [[] for _ in states]
+        while sum(map(len, found)) < len(self._all_messages()):
+            for p, columns in enumerate(found):  # a message may be kept that was never sent
+                everywhere = np.arange(len(states[p]))
+                with self._alike(states[p]) as alike:
+                    for message in self._messages(p)[len(columns) :]:
+                        self._poll()
+                        columns.append(alike.answers(everywhere, transitions.kept_for, message))
+        names = transitions.images_of_tokens()
+        table = np.full((len(images), len(names)), OBSOLETE, np.int32)  # it is large
+        for p, columns in enumerate(found):
+            there = np.array(columns, np.int64).reshape(len(columns), len(states[p])).T
+            for number in range(len(transitions.renamings)):
+                place = np.ix_(images[states[p], number], names[self._messages(p), number])
+                table[place] = np.where(there == OBSOLETE, OBSOLETE, names[there, number])
+        self._compare(states, found, table)
+        return table
+
+    def _compare(self, states: list[list[int]], found: list[list[list[int]]], table: Words) -> None:
+        """Add a failure for each answer of the model or the search that differs from the table."""
+        transitions = self.transitions
+        for p, columns in enumerate(found):
+            for message, column in zip(self._messages(p), columns, strict=True):
+                for i in np.flatnonzero(table[states[p], message] != column).tolist():
+                    transitions.failures.append(
+                        SideConditionFailure("obsolete", RENAMED, states[p][i], message)
+                    )
+        used, asked, kept = self._asked[np.isin(self._asked[:, 1], self._all_messages())].T
+        for i in np.flatnonzero(
+            table[used, asked] != np.where(kept == NONE, OBSOLETE, kept)
+        ).tolist():
+            transitions.failures.append(
+                SideConditionFailure("obsolete", RENAMED, int(used[i]), int(asked[i]))
+            )
+
+    def _cells(
+        self, states: list[int], messages: list[int], table: Words, column: Words
+    ) -> Iterator[SideConditionFailure]:
+        """Verify each cell of the table of what is kept of each message in each state."""
+        self.pairs += table.size
+        again = np.take_along_axis(table, column[np.where(table == OBSOLETE, messages, table)], 1)
+        wrong = [
+            (states[i], messages[j], "a representative stands for itself")
+            for i, j in np.argwhere((table != OBSOLETE) & (table != again)).tolist()
+        ]
+        with self._alike(states) as alike:
+            for message, cells in zip(messages, table.T, strict=True):
+                self._poll()
+                for kept in set(cells.tolist()) - {message}:
+                    places = np.flatnonzero(cells == kept)
+                    claims = alike.answers(places, self._claim, message, kept, alike)
+                    if any(claims):
+                        there = zip(places.tolist(), claims, strict=True)
+                        wrong += [(states[i], message, claim) for i, claim in there if claim]
+        for state, message, claim in sorted(wrong):
+            yield SideConditionFailure("obsolete", claim, state, message)
+
+    def _claim(self, state: int, message: int, kept: int, alike: ReadSetCache) -> str:
+        """Return the condition that is false if ``kept`` replaces a message, or an empty string."""
+        effects = self._effects(state, message)
+        if kept == OBSOLETE:
+            return "an obsolete message has no effect" if effects else ""
+        if not _are_same_sets(alike.once(self._effects, state, kept), effects):
+            return "a message and its representative have the same effect"
+        return ""
+
+    def _effects(self, state: int, message: int) -> list[object]:
+        """Return the effects of a delivery, except outcomes that do nothing.
+
+        Each is the state after, what is sent, what is recorded, and which properties are false.
+        """
+        transitions, effects = self.transitions, list[object]()
+        outcomes = outcomes_of(transitions.processes, *transitions.delivery(state, message))
+        if isinstance(outcomes, str):
+            return [outcomes]
+        for outcome in outcomes:
+            sends, facts = outcome.sends, outcome.facts if transitions.with_facts else ()
+            checked = self.of_steps if outcome.step and state % self._every == 0 else ()
+            wrong = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
+            if sends or facts or wrong or not same(outcome.state, transitions.state(state)):
+                added = (frozenset(map(Content, values)) for values in (sends, facts))
+                effects.append((outcome.state, *added, wrong))
+        return effects
+
+    def _steps(
+        self,
+        states: list[int],
+        messages: list[int],
+        kept: Words,
+        column: Words,
+    ) -> Iterator[SideConditionFailure]:
+        """Verify along every step that obsolete stays obsolete, and merged stays merged."""
+        first, last, _ = self._taken.T
+        moves = unique((first << 32 | last)[np.isin(first, states) & (first != last)])
+        ordered = np.searchsorted(states, np.column_stack([moves >> 32, moves & LOW]))
+        identity = np.array(messages, np.int64)
+        at_once = PAIRS_AT_ONCE // max(len(messages), 1) + 1
+        for begin in range(0, len(ordered), at_once):
+            self._poll()
+            before, after = ordered[begin : begin + at_once].T
+            old, new = kept[before], kept[after]
+            self.pairs += old.size
+            lost = (old == OBSOLETE) & (new != OBSOLETE)
+            merged = (old != OBSOLETE) & (old != identity)
+            there = column[np.where(merged, old, identity)]
+            parted = merged & (new != np.take_along_axis(new, there, axis=1))
+            for wrong, claim in (
+                (lost, "an obsolete message stays obsolete"),
+                (parted, "messages that were merged stay merged"),
+            ):
+                for i, j in np.argwhere(wrong)[:1].tolist():
+                    yield SideConditionFailure("obsolete", claim, states[after[i]], messages[j])
+
+    # --- Facts ------------------------------------------------------------------------------------
+
+    def _about_facts(self) -> Iterator[SideConditionFailure]:
+        """Verify the conditions about facts."""
+        transitions = self.transitions
+        facts = transitions.facts()
+        if not facts:
+            return
+        column = {fact: j for j, fact in enumerate(facts)}
+        past = self._past(facts, column)
+        self.pairs += past.size
+
+        def failures(claim: str, wrong: Words) -> Iterator[SideConditionFailure]:
+            for state, j in np.argwhere(wrong)[:1].tolist():
+                yield SideConditionFailure("obsolete", claim, state, facts[j])
+
+        used = np.zeros_like(past)
+        for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
+            used[state, column[fact]] = past[state, column[fact]] != (kept == NONE)
+        yield from failures("a fact that is past is so after renaming", used)
+        if not past.any():
+            return
+        clashes = self._conflicts(facts)
+        before, after, recorded = self._taken.T
+        wrong = np.zeros_like(past)
+        lost = np.zeros_like(past)
+        np.logical_or.at(lost, before, past[before] & ~past[after])
+        for there in unique(recorded).tolist():
+            states = before[recorded == there]
+            for fact in self._sets.all[there]:
+                wrong[states] |= past[states] & clashes[:, column[fact]]
+        yield from failures("a fact that is past stays past", lost)
+        yield from failures("no fact that is recorded clashes with one that is past", wrong)
+        wrong = self._false_of(facts, past)
+        yield from failures("no state clashes with a fact that is past", wrong)
+
+    def _past(self, facts: list[int], column: dict[int, int]) -> Words:
+        """Return [state, fact] -> whether it is past.
+
+        The model is asked for one renaming of each state.
+        """
+        transitions = self.transitions
+        images, names = transitions.images_of_states(), transitions.images_of_tokens()
+        renamings = range(len(transitions.renamings))
+        columns = [[column[fact] for fact in names[facts, number].tolist()] for number in renamings]
+        past = np.zeros((len(images), len(facts)), bool)
+        for state in np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist():
+            self._poll()
+            if transitions.state(state) is STOPPED:
+                continue
+            answers = [transitions.is_past(state, fact) for fact in facts]
+            for image, there in zip(images[state].tolist(), columns, strict=True):
+                past[image, there] = answers
+        return past
+
+    def _conflicts(self, facts: list[int]) -> Words:
+        """Return [fact, other fact] -> whether a property is false of them, in either order."""
+        clashes, values = (
+            np.zeros((len(facts), len(facts)), bool),
+            self.transitions.values_of(facts),
+        )
+        for claim in self.properties:
+            match claim.over:
+                case AnyFact() as first, AnyFact() as second:
+                    for (i, f), (j, g) in permutations(enumerate(values), 2):
+                        self._poll()
+                        if first.takes(f) and second.takes(g):
+                            self.pairs += 1
+                            clashes[i, j] |= claim.verdict(f, g) is False
+        return clashes | clashes.T
+
+    def _false_of(self, facts: list[int], past: Words) -> Words:
+        """Return [state, fact] -> whether the fact is past, yet a property of both may be false."""
+        wrong, values = np.zeros_like(past), self.transitions.values_of(facts)
+        for claim in self.properties:
+            kinds = tuple(q.kind for q in claim.over if isinstance(q, AnyFact))
+            about = past & [isinstance(value, kinds) for value in values]
+            match claim.over:
+                case [AnyFact()] | [AnyFact(), AnyFact()]:
+                    pass
+                case AnyFact(), AnyState():
+                    for state, j in np.argwhere(about).tolist():
+                        self.pairs += 1
+                        says = claim.verdict(values[j], self.transitions.state(state))
+                        wrong[state, j] |= says is False
+                case _:
+                    wrong |= about
+        return wrong
+
+
+def _are_same_sets(some: list[object], others: list[object]) -> bool:
+    """Return whether two lists hold the same values. Usually they do so in the same order."""
+    if len(some) == len(others) and all(map(same, some, others)):
+        return True
+    return {*map(Content, some)} == {*map(Content, others)}

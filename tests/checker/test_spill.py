@@ -1,0 +1,92 @@
+"""A search that keeps its states in files finds the same, within its memory limit."""
+
+import errno
+import gc
+import json
+import os
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from examples.two_phase_commit import TwoPhaseCommit
+from model_check import Limits, Reductions, check
+from model_check.cli.report import summary, to_json
+from model_check.core.reductions import NONE
+from model_check.core.transitions import Transitions
+from model_check.raft.model import RaftModel
+from model_check.raft.mutants import find, load
+from model_check.raft.setup import Setup
+from model_check.scale.checkpoint import Checkpoints
+
+pytestmark = pytest.mark.slow
+
+SMALL = Setup(servers=3, terms=2, log_length=1)
+SUBJECTS = {
+    "by rank": (RaftModel(SMALL), Reductions()),
+    "unreduced": (RaftModel(Setup(servers=2, terms=1, log_length=1)), NONE),
+    "mutant": (RaftModel(SMALL, rules=load(find("B07"))), Reductions(domination=False)),
+}
+MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
+LIMITS = Limits(memory_bytes=1 << 50)
+
+
+@pytest.fixture(autouse=True)
+def _always_release(monkeypatch):
+    monkeypatch.setattr("model_check.scale.spill.RELEASE_AT", 0)
+
+
+def unmeasured(result):
+    return {name: value for name, value in to_json(result).items() if name not in MEASURED}
+
+
+@pytest.mark.parametrize("subject", SUBJECTS)
+def test_spilling_changes_nothing(subject):
+    model, reductions = SUBJECTS[subject]
+    spilled, wanted = (check(model, reductions=reductions, limits=x) for x in (LIMITS, Limits()))
+    assert unmeasured(spilled) == unmeasured(wanted)
+    assert "states were kept on disk" in summary(spilled)
+    assert "on disk" not in summary(wanted)
+
+
+def test_a_spilling_search_can_be_resumed(tmp_path):
+    model, place = RaftModel(SMALL), Checkpoints(directory=tmp_path)
+    assert check(model, limits=replace(LIMITS, states=4200), checkpoints=place).result == "stopped"
+    resumed = check(model, limits=LIMITS, checkpoints=replace(place, resume=True))
+    assert unmeasured(resumed) == unmeasured(check(model))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of the process from /proc")
+def test_a_search_larger_than_its_memory_limit_goes_on(tmp_path):
+    flags = "--servers 3 --terms 1 --reduction none --no-facts --max-states 1000000 --quiet"
+    command = [sys.executable, "-m", "model_check", *flags.split(), "--max-memory", "90M"]
+    subprocess.run([*command, "--json", tmp_path / "result"], check=False, timeout=300)
+    result = json.loads((tmp_path / "result").read_text())
+    assert "--max-states" in result["reason"]
+    assert result["states"] * result["bytes_per_state"] > 90 << 20
+
+
+def test_a_full_disk_stops_the_search(monkeypatch):
+    def allocate(_file, _offset, size):
+        if size > 100_000:
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(os, "posix_fallocate", allocate, raising=False)
+    result = check(RaftModel(SMALL), limits=LIMITS)
+    assert (result.result, result.exit_code) == ("stopped", 3)
+    assert "No space left" in result.reason
+
+
+def test_a_search_frees_its_memory_without_the_cycle_collector():
+    def tables():
+        return sum(type(value) is Transitions for value in gc.get_objects())
+
+    gc.collect()
+    gc.disable()
+    try:
+        before = tables()
+        assert check(TwoPhaseCommit()).result == "exhausted"
+        assert tables() == before
+    finally:
+        gc.enable()

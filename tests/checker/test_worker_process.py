@@ -1,0 +1,102 @@
+"""A second process checks the properties. Whatever becomes of it, the result is the same."""
+
+from __future__ import annotations
+
+import os
+import signal
+
+import pytest
+
+from model_check import AnyState, Goal, Limits, Model, Outcome, Property, check
+from model_check.cli.report import to_json
+from model_check.raft.model import RaftModel
+from model_check.raft.setup import Setup
+
+MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
+
+
+@pytest.fixture(autouse=True)
+def _soon(monkeypatch):
+    monkeypatch.setattr("model_check.core.search.NEARBY", 20)
+    monkeypatch.setattr("model_check.core.search.CHUNK", 10)
+    fork, started = os.fork, []
+    monkeypatch.setattr(os, "fork", lambda: started.append(fork()) or started[-1])
+    yield
+    assert started
+    for process in started:  # none is left
+        with pytest.raises(ChildProcessError):
+            os.waitpid(process, os.WNOHANG)
+
+
+class Climbers(Model):
+    """Each climbs twenty steps, and tells the other one when it is there."""
+
+    processes = (0, 1)
+
+    def __init__(self, holds=lambda _: True, obsolete=False, elsewhere=None):
+        self.holds, self.obsolete, self.elsewhere, self.home = (
+            holds,
+            obsolete,
+            elsewhere,
+            os.getpid(),
+        )
+
+    def initial_states(self):
+        return [(0, 0)]
+
+    def actions(self, process, state):
+        return ["up"] if state < 20 else []
+
+    def act(self, process, state, action):
+        return Outcome(state=state + 1, sends=((1 - process, "there"),) * (state == 19))
+
+    def deliver(self, process, state, source, message):
+        top = 21 if os.getpid() == self.home or not self.elsewhere else self.elsewhere()
+        return Outcome(state=top if state == 20 else state)
+
+    def is_obsolete(self, *_):
+        return self.obsolete
+
+    def rank(self, process, state):
+        return state
+
+    def properties(self):
+        return [Property(name="holds", over=(AnyState(),), predicate=self.holds)]
+
+    def goals(self):
+        return [Goal(name="top", asked=lambda _: 20, reached=min)]
+
+
+def told(model, **how):
+    return {name: v for name, v in to_json(check(model, **how)).items() if name not in MEASURED}
+
+
+@pytest.mark.parametrize(
+    ("model", "result"),
+    [
+        (Climbers, "exhausted"),
+        (lambda: Climbers(lambda state: state != 12), "violated"),
+        (lambda: Climbers(lambda state: state != 21), "violated"),
+        (lambda: Climbers(lambda state: state != 21, obsolete=True), "violated"),
+        (lambda: Climbers(elsewhere=lambda: os.kill(os.getpid(), signal.SIGKILL)), "exhausted"),
+        (lambda: Climbers(lambda s: s != 21, elsewhere=lambda: 22), "violated"),
+        (lambda: RaftModel(Setup(servers=2, terms=2, log_length=1)), "exhausted"),
+    ],
+    ids=["holds", "early", "last", "false hint", "killed", "other values", "raft"],
+)
+def test_the_same_is_found_as_alone(model, result):
+    alone = told(model())
+    assert alone["result"] == result
+    assert told(model(), workers=2) == alone
+
+
+def test_the_other_process_does_the_judging():
+    here = []
+    found = check(Climbers(lambda state: here.append(state) or True), workers=2)
+    assert (found.holds, found.properties[1].checked) == (True, 44)
+    assert max(here) < 10
+
+
+def test_what_was_met_is_judged_at_a_limit():
+    model = Climbers(lambda state: state != 9)
+    assert check(model, workers=2, limits=Limits(states=90)).result == "violated"
