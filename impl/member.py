@@ -25,6 +25,7 @@ from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.recording import Recorder
+from impl.storage.application import claim
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
@@ -210,8 +211,9 @@ class Member:
         self.storage.close()
 
 
-def open_directory(settings: Settings) -> SqliteStorage:
-    """The data directory of a member, made first if there is none."""
+def open_directory(settings: Settings, application: str = "") -> SqliteStorage:
+    """Open or create the data directory of a server, or of an embedded ``application``."""
+    claim(settings.data_dir, application)
     return open_storage(
         settings.data_dir,
         cluster_id=settings.cluster,

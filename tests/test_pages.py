@@ -99,12 +99,10 @@ def said(done: Result) -> str:
 
 
 @pytest.mark.xdist_group("processes")
-def test_the_programs_about_replication_count_together(tmp_path: Path) -> None:
-    """That of the page, and the same with types."""
-    page = blocks(ROOT / "docs" / "embedding.md", "python")[0]
+def test_three_replicated_counters_count_together(tmp_path: Path) -> None:
     example = (ROOT / "examples" / "replicated_counter.py").read_text()
     port, members = free_port(), []
-    for member, text in enumerate((page, page, example), start=1):
+    for member, text in enumerate([example] * 3, start=1):
         program = tmp_path / f"{member}.py"
         moved = text.replace("7700 +", f"{port} +")
         program.write_text(moved.replace("data_dir=place", "data_dir=place, request_timeout=60.0"))

@@ -9,18 +9,23 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterator, Mapping
+import time
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from tempfile import TemporaryDirectory, mkdtemp
+from tempfile import TemporaryDirectory, TemporaryFile, mkdtemp
+from typing import IO, cast
 
 import msgspec
 
-from impl.backup.saved_snapshots import Verified
+from impl.backup.saved_snapshots import Verified, head
+from impl.backup.snapshot_download import describe
 from impl.config.address import Address, ConfigError
-from impl.machine import restore_at_once
+from impl.machine import StateMachine, restore_at_once, time_told
+from impl.membership import address_book
 from impl.membership.address_book import Place, WithAddresses
 from impl.node.writes import commands_in
+from impl.storage.application import REPLICA, application_of, check, claim
 from impl.storage.files import (
     StorageDamaged,
     StorageError,
@@ -29,11 +34,15 @@ from impl.storage.files import (
     sync_directory,
 )
 from impl.storage.journal import Owner, read_owner
+from impl.storage.snapshots import Chunked
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
 from spec.events import PersistSnapshot, PersistTermAndVote
+from spec.identity import numbers_in
 from spec.log import last_index, last_term
 from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
+
+EMBEDDED = "has no key-value store: save an embedded member with checked_raft.backup_directory"
 
 
 @contextmanager
@@ -65,16 +74,59 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
         storage.close()
 
 
-def replayed(storage: SqliteStorage, owner: Owner) -> tuple[Snapshot, WithAddresses]:
-    """The state after *all* entries in a directory, and what it covers.
+def save_directory(
+    directory: Path, file: IO[bytes], machine: StateMachine | None = None, application: str = ""
+) -> None:
+    """Write the state in a stopped node's directory to a file. Raises ``StorageError``.
 
-    Which of the last entries were committed, a directory does not tell. All that were acknowledged
-    with this server's help are among them; what happened to the others, no client was told.
+    An embedded member needs its ``machine``, and the name of its ``application``.
     """
-    stored = storage.load()
+    path = Path(file.name)
+    if not application and application_of(directory):
+        raise StorageError(f"{directory} {EMBEDDED}")
+    check(directory, application)
+    with stopped(directory, path.parent) as (owner, storage):
+        may_be_embedded = not (application or (directory / address_book.FILE).exists())
+        try:
+            covers, machine = replayed(storage, owner, machine)
+        except _UNREADABLE:
+            if may_be_embedded:
+                raise StorageError(f"{directory} {EMBEDDED}") from None
+            raise
+        keys = getattr(machine, "key_count", 0)
+        if may_be_embedded and not (keys or getattr(machine, "book", None)):
+            raise StorageError(f"{directory} {EMBEDDED}")
+        # The clock of one machine of several does not prove that the time in the log is ahead.
+        is_alone = numbers_in(covers.configuration) == (owner.server_id,)
+        now_ms = time.time_ns() // 1_000_000
+        with TemporaryFile(dir=path.parent) as contents:
+            written = Chunked(path, contents)
+            for chunk in machine.snapshot():
+                written.write(chunk)
+            about = describe(
+                covers,
+                cluster=owner.cluster_id,
+                member=owner.server_id,
+                keys=keys,
+                written=written,
+                now_ms=now_ms if is_alone else max(now_ms, time_told(machine)),
+            )
+            file.write(head(msgspec.structs.replace(about, application=application)))
+            contents.seek(0)
+            shutil.copyfileobj(contents, file)
+
+
+def replayed(
+    storage: SqliteStorage, owner: Owner, machine: StateMachine | None = None
+) -> tuple[Snapshot, StateMachine]:
+    """Apply *all* entries in a directory to a new machine; return what it covers, and it.
+
+    A directory does not say which of its last entries were committed. All that were acknowledged
+    with this server's help are among them, and no client knows the outcome of the others.
+    """
+    stored, machine = storage.load(), machine or WithAddresses(KeyValueStore())
     if stored.first_index == 1 and not stored.entries:
         raise StorageError("there is nothing to save: its log is empty")
-    machine = WithAddresses(KeyValueStore())
     if stored.snapshot is not None:
         restore_at_once(machine, storage.snapshot_chunks(stored.snapshot.data))
     for entry in stored.entries:
@@ -129,14 +181,7 @@ def restore(
     """
     for directory in directories.values():
         _must_be_free(directory)
-    machine = read_state(saved)
-    store = machine.machine
-    assert isinstance(store, KeyValueStore)
-    try:
-        store.begin_anew(saved.about.saved_at_ms)
-    except ValueError:
-        raise StorageDamaged(f"{saved.path}: saved_at is no time: {saved.about.saved_at}") from None
-    machine.book = {member: Place(address) for member, address in members.items()}
+    machine = _state_for(saved, members)
     begun: list[Path] = []
     try:
         for member, directory in directories.items():
@@ -154,6 +199,37 @@ def restore(
         raise
 
 
+def _state_for(saved: Verified, members: Mapping[ServerId, Address]) -> StateMachine:
+    """Return the saved state as a new cluster with these members starts with it."""
+    if saved.about.application:
+        opaque = cast(StateMachine, _Opaque())
+        whole = opaque if saved.about.application == REPLICA else WithAddresses(opaque)
+        restore_at_once(whole, saved.chunks())
+        if not isinstance(machine := whole, WithAddresses):
+            return whole
+    else:
+        machine = read_state(saved)
+        try:
+            cast(KeyValueStore, machine.machine).begin_anew(saved.about.saved_at_ms)
+        except ValueError:
+            text = f"{saved.path}: saved_at is no time: {saved.about.saved_at}"
+            raise StorageDamaged(text) from None
+    machine.book = {member: Place(address) for member, address in members.items()}
+    return machine
+
+
+class _Opaque:
+    """The state of an embedded member, which only its own code can read."""
+
+    query = next_due = None
+
+    def restore(self, chunks: Iterable[bytes]) -> None:
+        self._chunks = list(chunks)
+
+    def snapshot(self) -> Iterator[bytes]:
+        return iter(self._chunks)
+
+
 def _must_be_free(directory: Path) -> None:
     with disk_errors(directory):
         if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
@@ -168,7 +244,7 @@ def _draft_of(directory: Path) -> Path:
 
 def _fill(
     directory: Path,
-    machine: WithAddresses,
+    machine: StateMachine,
     saved: Verified,
     cluster: str,
     members: frozenset[ServerId],
@@ -176,6 +252,7 @@ def _fill(
 ) -> None:
     """The directory of one member that has nothing but a snapshot."""
     configuration = Configuration(old=members)
+    claim(directory, saved.about.application)
     storage = open_storage(
         directory, cluster_id=cluster, server_id=member, configuration=configuration
     )

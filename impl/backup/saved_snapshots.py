@@ -39,7 +39,9 @@ _Natural = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 _Positive = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
 
 
-class About(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class About(
+    msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
+):
     """What a saved snapshot is of."""
 
     cluster: str
@@ -61,6 +63,8 @@ class About(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """Bytes of the contents."""
     sha256: str
     """Their digest."""
+    application: str = ""
+    """The kind of embedded member that it is of; empty for the key-value store."""
 
     @property
     def saved_at_ms(self) -> int:

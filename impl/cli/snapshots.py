@@ -4,21 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import shutil
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from tempfile import TemporaryFile
 from typing import IO
 
 import click
 import hiredis
 import msgspec
 
-from impl.backup.restore import replayed, restore, stopped
+from impl.backup.restore import restore, save_directory
 from impl.backup.saved_snapshots import About, Verified, head, new_file, verify
-from impl.backup.snapshot_download import describe
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
@@ -35,8 +31,6 @@ from impl.cli.connection import (
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.config.settings import parse_cluster
 from impl.storage.files import StorageError
-from impl.storage.snapshots import Chunked
-from spec.identity import numbers_in
 from spec.state import ServerId
 
 _FILE = click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
@@ -87,7 +81,7 @@ def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Acc
         if data_dir is None:
             asyncio.run(_fetch(access, draft, serial))
         else:
-            _copy(data_dir, draft)
+            save_directory(data_dir, draft)
         draft.flush()
         verified = verify(Path(draft.name))
     _show(verified, form)
@@ -124,31 +118,6 @@ def _about(answer: bytes) -> About:
         return msgspec.json.decode(answer, type=About)
     except msgspec.MsgspecError as error:
         raise Refused(f"the node seems to run another version: {error}") from None
-
-
-def _copy(data_dir: Path, file: IO[bytes]) -> None:
-    """Write the state in a directory. Its description comes first in the file."""
-    with stopped(data_dir, Path(file.name).parent) as (owner, storage):
-        covers, machine = replayed(storage, owner)
-        # The clock of one machine of several does not prove that the time in the log is ahead.
-        is_alone = numbers_in(covers.configuration) == (owner.server_id,)
-        now_ms = time.time_ns() // 1_000_000
-        path = Path(file.name)
-        with TemporaryFile(dir=path.parent) as contents:
-            written = Chunked(path, contents)
-            for chunk in machine.snapshot():
-                written.write(chunk)
-            about = describe(
-                covers,
-                cluster=owner.cluster_id,
-                member=owner.server_id,
-                keys=machine.key_count,
-                written=written,
-                now_ms=now_ms if is_alone else max(now_ms, machine.time_ms),
-            )
-            file.write(head(about))
-            contents.seek(0)
-            shutil.copyfileobj(contents, file)
 
 
 # --- Looking ------------------------------------------------------------------------------------

@@ -490,16 +490,18 @@ def _of_file(path: Path) -> dict[str, str]:
     return given
 
 
-def in_a_program(given: Mapping[str, object]) -> dict[str, str]:
+def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
     """Arguments as flags have them; ``None`` is none. Raises ``ConfigError`` with one line.
 
-    A name that is none is only logged: programs that have one have always run.
+    An unknown name is only logged unless ``is_strict``: existing programs may have one.
     """
     found = {}
     for name, value in given.items():
         try:
             _known(name, f"{name!r}", str)
         except ConfigError as error:
+            if is_strict:
+                raise
             log.warning("%s (it is ignored)", error)
         else:
             if value is not None:

@@ -15,7 +15,7 @@ from hashlib import sha256
 from impl.membership.compat import evidence_in, has_had_data, introduction_in, says_data_was_lost
 from impl.membership.records import Records
 from impl.node.node import Node
-from impl.transport.handshake import Offer
+from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers
 from impl.transport.wire import NodeMessage, PeerMessage
 from spec.fencing import (
@@ -86,6 +86,8 @@ class Admission:
         self.exclusions: dict[ServerId, str] = {}
         """Why connected peers take no part, by member number."""
         self.has_waited = False
+        self.checksums: tuple[Checksum, ...] | None = None
+        """What an embedded member offers for comparison."""
         self._routes: dict[ServerId, ServerId] = {}
         """The member number at which each server is reached."""
         self._sources: dict[ServerId, ServerId] = {}
@@ -201,6 +203,7 @@ class Admission:
         return Offer(
             introduction=own,
             evidence=self.evidence,
+            checksums=self.checksums,
             is_replaced=self.exclusions.get(peer) == REPLACED,
             is_empty=not own.has_entries and own.identity.server_id is None,
             had_data=has_had_data(self.evidence, peer),

@@ -56,6 +56,13 @@ def check(hello: Hello, own: Hello) -> None:
         raise Handshake(Why.MEMBER, text)
 
 
+class Checksum(msgspec.Struct, frozen=True, array_like=True):
+    """Checksums of the parts of a copy at one log entry; see ``impl.embedding.checksums``."""
+
+    index: int
+    parts: dict[str, int]
+
+
 class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """What a member sends to a peer before any message. Version 4 sends only ``newest``."""
 
@@ -76,6 +83,8 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """Does another process answer there with the receiver's number?"""
     is_down: bool = False
     """Has the sender been unready for a while? Then Sentinel's answers flag it."""
+    checksums: tuple[Checksum, ...] | None = None
+    """The latest ones of an embedded member."""
 
     # Version 5 detects lost data by these; see ``impl.membership.compat``.
     own: tuple[int, int, int, int, int] | None = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import shutil
 import subprocess
 import sys
@@ -15,7 +16,7 @@ import pytest
 from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
-from impl.replica import LONGEST, Replica, _Guarded
+from impl.replica import LONGEST, Guarded, Replica
 from spec.replacement import is_voter
 from tests.support.processes import PATIENCE_S, free_port
 
@@ -87,7 +88,7 @@ def test_who_waits_no_longer_disturbs_nobody(tmp_path: Path) -> None:
 
 
 def test_replicating_an_object_loads_no_server_for_redis_clients() -> None:
-    code = "import sys, examples.replicated_counter; print(*sys.modules)"
+    code = "import sys, impl.replica; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert "impl.member" in loaded
     others = ("aiohttp", "prometheus_client", "hiredis", "lupa", "impl.redis", "impl.store")
@@ -113,7 +114,7 @@ class Strict(Counter):
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
         if b"full" in commands:
-            raise OSError("no room")
+            raise OSError(errno.ENOSPC, "no room")
         if commands in ([b"dict"], [b"none"]):
             return [{}] if commands == [b"dict"] else None
         return super().apply(time_ms, commands)
@@ -132,7 +133,7 @@ def test_an_exception_is_the_answer_to_its_own_command(tmp_path: Path) -> None:
             assert str(found[1]).startswith("ValueError: invalid literal for int()")
             with pytest.raises(CommandRaised, match="not None"):
                 await replica.write(b"none")
-            assert await replica.write(b"dict") == {}, "nobody else has to be told"
+            assert await replica.write(b"dict") == {}
 
     for first in (1, 8):  # after a restart too
         asyncio.run(asyncio.wait_for(run(first), PATIENCE_S))
@@ -144,7 +145,7 @@ def test_what_depends_on_the_machine_stops_the_node(tmp_path: Path) -> None:
     async def run() -> None:
         async with Replica(Strict(), member=1, members=members, data_dir=tmp_path) as replica:
             await retried(replica, b"1")
-            with pytest.raises(OutcomeUnknown, match=r"applied \(OSError: no room\)"):
+            with pytest.raises(OutcomeUnknown, match=r"applied \(OSError: .* no room\)"):
                 await replica.write(b"full")
             with pytest.raises(Unavailable, match="cannot be applied"):
                 await replica.write(b"1")
@@ -177,8 +178,6 @@ def test_what_other_members_cannot_be_sent_is_refused_at_once(
     members = {1: f"127.0.0.1:{free_port()}"}
     Replica(Counter(), member=1, members=members, data_dir=tmp_path, request_timout="2s")
     assert "'request_timout'; is request_timeout meant? (it is ignored)" in caplog.text
-    told = _Guarded(Strict(), is_alone=False).apply(0, [b"dict"])
-    assert "a result of type dict: give" in str(told[0])
 
     async def run() -> None:
         async with Replica(
@@ -206,13 +205,13 @@ def test_what_is_due_and_raises_is_logged_once(caplog: pytest.LogCaptureFixture)
         def next_due(self) -> int | None:
             raise KeyError("soon")
 
-    late, never = _Guarded(Late(), is_alone=True), _Guarded(Never(), is_alone=True)
+    late, never = Guarded(Late()), Guarded(Never())
     assert late.next_due() == 5
     assert late.apply(6, ()) == []
     assert [late.next_due(), never.next_due(), never.next_due()] == [None] * 3
-    assert [record.message.partition(": ")[0] for record in caplog.records] == [
-        "what was due has not happened",
-        "nothing is due",
+    assert [record.message.partition(" raised")[0] for record in caplog.records] == [
+        "timer-driven apply()",
+        "next_due()",
     ]
 
 

@@ -1,0 +1,59 @@
+"""Replicated objects, locks and leader election on a formally checked Raft.
+
+This package only re-exports; ``docs/embedding.md`` is its manual.
+"""
+
+from checked_raft import _shadowing  # noqa: F401  # isort: skip
+from impl.client import Client, CommandFailed, WatchTrimmed
+from impl.config.address import ConfigError
+from impl.embedding.blocking import Blocking, BlockingClient, BlockingLease
+from impl.embedding.host import Status
+from impl.embedding.replicated import Options, Replicated
+from impl.embedding.schema import command, now
+from impl.errors import (
+    ChangeRefused,
+    ClientError,
+    CommandRaised,
+    LockLost,
+    OutcomeUnknown,
+    Stopped,
+    TooLarge,
+    Unavailable,
+)
+from impl.locks import Lease
+from impl.machine import Failure, Result, StateMachine
+from impl.recovery import backup_directory, restore
+from impl.replica import Replica
+from impl.storage.files import DirectoryInUse, StorageError
+
+__all__ = [
+    "Blocking",
+    "BlockingClient",
+    "BlockingLease",
+    "ChangeRefused",
+    "Client",
+    "ClientError",
+    "CommandFailed",
+    "CommandRaised",
+    "ConfigError",
+    "DirectoryInUse",
+    "Failure",
+    "Lease",
+    "LockLost",
+    "Options",
+    "OutcomeUnknown",
+    "Replica",
+    "Replicated",
+    "Result",
+    "StateMachine",
+    "Status",
+    "Stopped",
+    "StorageError",
+    "TooLarge",
+    "Unavailable",
+    "WatchTrimmed",
+    "backup_directory",
+    "command",
+    "now",
+    "restore",
+]

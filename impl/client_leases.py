@@ -1,0 +1,95 @@
+"""Leases in the key-value store, for the locks of ``impl.client``.
+
+Each place of a lock is the key ``lock:NAME:PLACE``, which expires with its lease. The fencing token
+is the revision at which the key was set.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import aclosing, suppress
+from typing import Any, Protocol, cast
+
+from impl.connection import Word
+from impl.errors import ClientError, Stopped
+from impl.locks import Claim
+
+
+class Store(Protocol):
+    """What leases need of ``impl.client.Client``."""
+
+    @property
+    def is_closed(self) -> bool: ...
+    async def read(self, *words: Word) -> Any: ...
+    async def write(self, *words: Word) -> object: ...
+    async def transact(self, change: Callable[[Any], Awaitable[Any]]) -> Any: ...
+    def watch(self, prefix: Word, position: str) -> Any: ...
+
+
+class ClientLeases:
+    """A ``LeaseStore`` for one claim at a time."""
+
+    def __init__(self, client: Store) -> None:
+        self._client = client
+        self._key = ""
+        """The place that was requested last, and so may be held."""
+        self._position = "$"
+
+    async def acquire(self, claim: Claim) -> int | None:
+        if self._client.is_closed:
+            raise Stopped("this client is closed")
+        keys = [f"lock:{claim.name}:{place}" for place in range(claim.limit)]
+        self._position = str(await self._client.read("REVISION"))
+        values = await self._client.read("MGET", *keys)
+        for limit in (value.partition(b" ")[0] for value in values if value):
+            if limit != b"%d" % claim.limit:
+                held = limit.decode(errors="replace")
+                raise ValueError(f"{claim.name!r} is held with the limit {held}, not {claim.limit}")
+        places = dict(zip(keys, values, strict=True))
+        if places.get(self._key) == _value(claim):
+            return await self._set(claim, "IFEQ", _value(claim))
+        for self._key in (key for key in keys if places[key] is None):
+            if (token := await self._set(claim, "NX")) is not None:
+                return token
+        return None
+
+    async def _set(self, claim: Claim, *condition: str | bytes) -> int | None:
+        async def set_key(transaction: Any) -> Any:
+            transaction.write("SET", self._key, _value(claim), *condition, "PX", _ms(claim))
+            transaction.write("REVISIONS", self._key)
+            return transaction
+
+        is_set, revisions = (await self._client.transact(set_key)).results
+        return cast(list[int], revisions)[0] if is_set else None
+
+    async def renew(self, claim: Claim) -> bool:
+        if self._client.is_closed:
+            return False
+        value = _value(claim)
+        words = "SET", self._key, value, "IFEQ", value, "PX", _ms(claim)
+        return bool(await self._client.write(*words))
+
+    async def release(self, claim: Claim) -> None:
+        if self._key:
+            await self._client.write("DELEX", self._key, "IFEQ", _value(claim))
+
+    async def wait(self, claim: Claim) -> None:
+        changes = self._client.watch(f"lock:{claim.name}:", self._position)
+        with suppress(TimeoutError, ClientError):  # then the caller looks for itself
+            async with asyncio.timeout(claim.ttl_s), aclosing(changes):
+                async for change in changes:
+                    if change.value is None:
+                        return
+
+    async def label(self, name: str) -> str | None:
+        value: bytes | None = await self._client.read("GET", f"lock:{name}:0")
+        return None if value is None else value.decode(errors="replace").split(" ", 2)[-1]
+
+
+def _value(claim: Claim) -> bytes:
+    return f"{claim.limit} {claim.holder} {claim.label}".encode()
+
+
+def _ms(claim: Claim) -> int:
+    return round(1000 * claim.ttl_s)

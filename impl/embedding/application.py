@@ -1,0 +1,166 @@
+"""The state machine of an embedded member: what ``Replica`` and ``Replicated`` have in common.
+
+Snapshots and checksums read the whole state, which can take longer than an election timeout. So
+the state is *frozen* while they do: the node goes on replicating and answering its peers, applies
+nothing, and reads the state a slice at a time.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from errno import EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC, EROFS
+from itertools import islice
+from typing import ClassVar
+
+from impl.machine import Result
+from impl.storage.files import StorageError
+
+CHECK_TIME = 0
+"""An entry with this time and no commands asks all members for a checksum.
+
+Earlier releases pass it on as a time, which the contract of ``apply`` allows.
+"""
+SLICE_BYTES = 256 << 10
+"""How much of a frozen state is read in one iteration of the event loop."""
+LOCAL_ERRORS = frozenset({ENOSPC, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, EROFS})
+
+
+def is_local(error: BaseException) -> bool:
+    """Return whether an exception is a fault of this host, which other members do not share."""
+    if isinstance(error, OSError):
+        return error.errno in LOCAL_ERRORS
+    return isinstance(error, MemoryError | KeyboardInterrupt)
+
+
+def describe(error: BaseException) -> str:
+    """Return the class and the text of an exception."""
+    return f"{type(error).__name__}: {error}"
+
+
+class Application(ABC):
+    """A ``StateMachine`` around the user's code, with callbacks that its host sets."""
+
+    KIND: ClassVar[str]
+    """The name of the format of commands and snapshots, as stored in directories and backups."""
+    RESULTS_ARE_BINDING: ClassVar[bool]
+    """Whether different results prove divergence. If not, different states do."""
+
+    def __init__(self) -> None:
+        self.on_check: Callable[[], None] = lambda: None
+        self.on_frozen: Callable[[], None] = lambda: None
+        self.on_failure: Callable[[str, BaseException], None] = _reraise
+        self.results: int | None = 0
+        """A checksum of the results since the last check; ``None`` if a snapshot hides some."""
+        self.unchecked_bytes = 0
+        """The approximate size of the entries since the last check."""
+        self.size = 0
+        """The encoded size of the state at the last check."""
+        self.max_bytes = float("inf")
+        self.version = ""
+        """Results are compared only between members of one version."""
+        self.problem = ""
+        """Why the state cannot be encoded, if it cannot."""
+        self.is_isolated = False
+        """Whether the chunks of a snapshot are unaffected by commands that run meanwhile."""
+        self._readers: deque[Iterator[int]] = deque()
+
+    @abstractmethod
+    def _execute(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
+        """Apply commands. An exception stops this member."""
+
+    @abstractmethod
+    def _chunks(self) -> Iterator[bytes]:
+        """Yield the snapshot of a frozen state."""
+
+    @abstractmethod
+    def _restore(self, chunks: Iterable[bytes]) -> Iterator[None] | None:
+        """Replace the state; see ``StateMachine.restore``."""
+
+    @abstractmethod
+    def parts(self) -> Iterator[tuple[str, bytes]]:
+        """Yield the frozen state in pieces, each with the name of the part that it belongs to."""
+
+    def query(self, time_ms: int, query: object) -> Result:
+        """Return nothing: hosts read the user's object themselves."""
+        return None
+
+    def next_due(self) -> int | None:
+        return None
+
+    def suspects(self, after: int) -> str:
+        """Return the names of the commands that ran after a log index, if they are known."""
+        return ""
+
+    def checked(self, index: int) -> None:
+        """Start a new interval between checks."""
+        self.results, self.unchecked_bytes = 0, 0
+
+    def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
+        self._thaw()
+        if not commands and time_ms == CHECK_TIME:
+            self.on_check()
+            return []
+        self.unchecked_bytes += 1 + sum(map(len, commands))
+        try:
+            return self._execute(time_ms, commands)
+        except KeyboardInterrupt as error:  # the node would apply a part of the entry again
+            self.on_failure("a command was interrupted", error)
+            raise
+
+    def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
+        self._thaw()
+        self.results, self.unchecked_bytes = None, 1
+        try:
+            yield from self._restore(chunks) or ()
+        except Exception as error:
+            self.on_failure(f"a snapshot cannot be restored ({describe(error)})", error)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Copy the state while it is frozen. Drawing a chunk may raise ``StorageError``."""
+        ready: deque[bytes | Exception | None] = deque()
+
+        def copy() -> Iterator[int]:
+            try:
+                for chunk in self._chunks():
+                    ready.append(chunk)
+                    yield len(chunk)
+            except Exception as error:
+                ready.append(error)
+            ready.append(None)
+
+        def take() -> bytes | None:
+            while not ready:
+                next(copying, None)
+            if isinstance(item := ready.popleft(), Exception):
+                raise StorageError(f"snapshot has raised {describe(item)}") from item
+            return item
+
+        copying = copy()
+        self.freeze_for(islice(copying, 1) if self.is_isolated else copying)
+        return iter(take, None)
+
+    def freeze_for(self, reader: Iterator[int]) -> None:
+        """Keep the state unchanged until ``reader`` ends. It yields how many bytes it has read."""
+        self._readers.append(reader)
+        if len(self._readers) == 1 and self.read_slice():
+            self.on_frozen()
+
+    def read_slice(self) -> bool:
+        """Advance the readers, and return whether the state is still frozen."""
+        left = SLICE_BYTES
+        while self._readers and left > 0:
+            if (size := next(self._readers[0], None)) is None:
+                self._readers.popleft()
+            else:
+                left -= 64 + size
+        return bool(self._readers)
+
+    def _thaw(self) -> None:
+        while self.read_slice():
+            pass
+
+
+def _reraise(reason: str, error: BaseException) -> None:
+    raise error

@@ -1,0 +1,286 @@
+"""The same objects for code without asyncio: each runs its event loop in a thread of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import atexit
+import os
+import ssl
+import threading
+import time
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from concurrent.futures import CancelledError, Future
+from contextlib import AbstractContextManager, contextmanager, suppress
+from pathlib import Path
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
+
+from impl.client import Client
+from impl.config.address import ConfigError
+from impl.embedding.host import Status
+from impl.embedding.replicated import Options, Replicated
+from impl.errors import Stopped
+from impl.locks import TTL_S, Claim, Lease, Locks, make_claim
+from impl.storage.files import DirectoryInUse
+
+S = TypeVar("S")
+R = TypeVar("R")
+P = ParamSpec("P")
+
+FREE_MEMBER_S = 20.0
+"""How long a process waits for one of its member numbers, as when it replaces another worker."""
+POLL_S = 0.1
+
+
+class BlockingLease(Lease):
+    """A lease of a thread, which cannot be cancelled: it has to ``check`` or ``sleep``."""
+
+    def __init__(self, lease: Lease) -> None:
+        self.name, self.token, self._lease = lease.name, lease.token, lease
+        self._ended = threading.Event()
+
+    @property
+    def remaining_s(self) -> float:
+        return self._lease.remaining_s
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep, and raise ``LockLost`` as soon as the lease is lost."""
+        self._ended.wait(seconds)
+        self.check()
+
+
+class _Threaded:
+    """Runs an asynchronous context manager until ``close`` or the end of the process."""
+
+    def __init__(self, start: Callable[[], Awaitable[Any]]) -> None:
+        self._pid, self._is_closed = os.getpid(), False
+        self._submitting = threading.Lock()
+        started: Future[None] = Future()
+        self._thread = threading.Thread(
+            target=lambda: asyncio.run(self._serve(start, started)), name="raft", daemon=True
+        )
+        self._thread.start()
+        started.result()
+        atexit.register(self.close)
+
+    async def _serve(self, start: Callable[[], Awaitable[Any]], started: Future[None]) -> None:
+        self._loop, self._stop = asyncio.get_running_loop(), asyncio.Event()
+        try:
+            inner = await start()
+        except BaseException as error:
+            started.set_exception(error)
+            return
+        self._locks: Locks = inner
+        started.set_result(None)
+        await self._stop.wait()
+        await inner.__aexit__(None, None, None)
+
+    def close(self) -> None:
+        """Stop gracefully. This also happens when the process exits."""
+        if self._pid != os.getpid():
+            return
+        with self._submitting:
+            if not self._is_closed:
+                self._is_closed = True
+                self._loop.call_soon_threadsafe(self._stop.set)
+        self._thread.join()
+        atexit.unregister(self.close)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _submit(self, work: Callable[[], Awaitable[R]]) -> Future[R]:
+        name = type(self).__name__
+        if self._pid != os.getpid():
+            raise RuntimeError(
+                f"this {name} was created in process {self._pid}, before a fork: create it in "
+                "each worker (for gunicorn, without --preload)"
+            )
+        if threading.current_thread() is self._thread:
+            raise RuntimeError(f"a command or a read cannot use this {name}: it would deadlock")
+
+        async def run() -> R:
+            return await work()
+
+        with self._submitting:
+            if self._is_closed:
+                raise Stopped(f"this {name} is closed")
+            return asyncio.run_coroutine_threadsafe(run(), self._loop)
+
+    def _run(self, work: Callable[[], Awaitable[R]]) -> R:
+        future = self._submit(work)
+        try:
+            return future.result()
+        except CancelledError:
+            raise Stopped(f"this {type(self).__name__} is closed") from None
+        finally:
+            future.cancel()  # after Ctrl-C
+
+    def lock(
+        self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
+    ) -> AbstractContextManager[BlockingLease]:
+        """Wait for a lock, and hold it for the block. Raises ``LockLost`` at its end if it was."""
+        return self._hold(make_claim(name, 1, ttl_s), timeout_s)
+
+    def semaphore(
+        self, name: str, limit: int, *, ttl_s: float = TTL_S, timeout_s: float | None = None
+    ) -> AbstractContextManager[BlockingLease]:
+        """Hold a ``lock`` that up to ``limit`` holders share."""
+        return self._hold(make_claim(name, limit, ttl_s), timeout_s)
+
+    def election(
+        self, name: str, candidate: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
+    ) -> AbstractContextManager[BlockingLease]:
+        """Hold a ``lock``, and let ``leader(name)`` return ``candidate`` meanwhile."""
+        return self._hold(make_claim(name, 1, ttl_s, candidate), timeout_s)
+
+    def leader(self, name: str) -> str | None:
+        """Return the candidate that holds an election now, if any does."""
+        return self._run(lambda: self._locks.leader(name))
+
+    @contextmanager
+    def _hold(self, claim: Claim, timeout_s: float | None) -> Iterator[BlockingLease]:
+        entered: Future[BlockingLease | None] = Future()
+        left, owner = asyncio.Event(), threading.current_thread()
+
+        async def hold() -> None:
+            async with self._locks._hold(claim, timeout_s, owner) as inner:
+                entered.set_result(lease := BlockingLease(inner))
+                try:
+                    await left.wait()
+                finally:
+                    self._loop.call_soon(lease._ended.set)
+
+        def give_up(_: object) -> None:
+            if not entered.done():
+                entered.set_result(None)
+
+        holding = self._submit(hold)
+        holding.add_done_callback(give_up)
+        try:
+            lease = entered.result()
+        except BaseException:
+            holding.cancel()
+            raise
+        if lease is None:
+            raise Stopped("closed") if holding.cancelled() else holding.exception() or Stopped()
+        try:
+            yield lease
+            lease.check()
+        finally:
+            with suppress(RuntimeError):  # the loop is closed
+                self._loop.call_soon_threadsafe(left.set)
+            with suppress(CancelledError):
+                holding.exception()
+
+
+class Blocking(_Threaded, Generic[S]):
+    """A ``Replicated`` whose methods block. It starts at once, and any thread may use it.
+
+    If ``member`` is several numbers, the process takes the first that no other process has, and
+    keeps its data in the folder of that number in ``data_dir``.
+    """
+
+    def __init__(
+        self,
+        kind: type[S],
+        *,
+        member: int | Sequence[int],
+        members: Mapping[int, str],
+        data_dir: Path | str,
+        **options: Unpack[Options],
+    ) -> None:
+        async def start(number: Any, directory: Path | str) -> Replicated[S]:
+            self._inner = Replicated(
+                kind, member=number, members=members, data_dir=directory, **options
+            )
+            return await self._inner.__aenter__()
+
+        async def start_free(numbers: Sequence[int]) -> Replicated[S]:
+            deadline = time.monotonic() + FREE_MEMBER_S
+            while numbers and time.monotonic() < deadline:
+                for number in numbers:
+                    with suppress(DirectoryInUse):
+                        return await start(number, Path(data_dir, str(number)))
+                await asyncio.sleep(POLL_S)
+            raise ConfigError(
+                f"none of the members {list(numbers)} in {data_dir} is free: run as many worker "
+                "processes as there are numbers in member"
+            )
+
+        if isinstance(member, int | str):
+            super().__init__(lambda: start(member, data_dir))
+        else:
+            super().__init__(lambda: start_free(member))
+
+    def call(
+        self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
+    ) -> R:
+        """Run a command on every member exactly once; see ``Replicated.call``."""
+        return self._run(lambda: self._inner.call(method, *args, **named))
+
+    def read(self, query: Callable[[S], R]) -> R:
+        """Return a copy of what ``query`` finds, after every call that ended before this one."""
+        return self._run(lambda: self._inner.read(query))
+
+    def until(self, condition: Callable[[S], R | None], timeout_s: float | None = None) -> R:
+        """Wait until ``condition`` finds something true, and return it. Raises ``TimeoutError``."""
+        return self._run(lambda: self._inner.until(condition, timeout_s))
+
+    def add_member(self, member: int, address: str) -> None:
+        """Add a member that runs with ``join=True``. Raises ``ChangeRefused``."""
+        self._run(lambda: self._inner.add_member(member, address))
+
+    def remove_member(self, member: int) -> None:
+        """Remove a member, which may be down, or this one. Raises ``ChangeRefused``."""
+        self._run(lambda: self._inner.remove_member(member))
+
+    def backup(self, file: Path | str) -> None:
+        """Save the state, with every acknowledged write, to a new file for ``restore``."""
+        self._run(lambda: self._inner.backup(file))
+
+    def compact(self) -> None:
+        """Replace this member's log by a snapshot, so that no restart replays its commands."""
+        self._run(self._inner.compact)
+
+    def serve_forever(self) -> None:
+        """Wait until the member is closed. Raises ``Stopped`` if it fails."""
+        self._run(self._inner.serve_forever)
+
+    def status(self) -> Status:
+        """Return the state of this member, without asking any other."""
+
+        async def status() -> Status:
+            return self._inner.status()
+
+        return self._run(status)
+
+
+class BlockingClient(_Threaded):
+    """A ``Client`` of the key-value store whose methods block. Any thread may use it."""
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        *,
+        timeout_s: float = 5.0,
+        password: str | None = None,
+        database: int = 0,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._client = Client(
+            addresses, timeout_s=timeout_s, password=password, database=database, tls=tls
+        )
+        super().__init__(self._client.__aenter__)
+
+    def call(
+        self,
+        method: Callable[Concatenate[Client, P], Awaitable[R]],
+        /,
+        *args: P.args,
+        **named: P.kwargs,
+    ) -> R:
+        """Run a method of ``Client``, as in ``call(Client.increment, "visits")``."""
+        return self._run(lambda: method(self._client, *args, **named))

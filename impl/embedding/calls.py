@@ -1,0 +1,129 @@
+"""The caller's side of exactly-once calls: batching, the session, and retries."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import cast
+
+from msgspec.msgpack import encode
+
+from impl.embedding.objects import OPEN_SESSION, Call
+from impl.embedding.results import MAX_BYTES
+from impl.errors import OutcomeUnknown, Stopped, Unavailable
+from impl.machine import Failure, Result
+from impl.node.node import Node
+from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown
+from impl.store.sessions import MAX_OUTSTANDING
+
+BATCH_CALLS = 256
+PAUSE_S = 0.05
+"""The pause between two attempts."""
+
+Waiting = tuple[Call, asyncio.Future[bytes]]
+Request = Callable[[Answer], object]
+
+
+class Caller:
+    """Sends the calls of one member, each until it is answered or ``timeout_s`` has passed."""
+
+    def __init__(
+        self, node: Node, ask: Callable[[Request], Awaitable[Outcome]], timeout_s: float
+    ) -> None:
+        self._node, self._ask, self._timeout_s = node, ask, timeout_s
+        self._loop = asyncio.get_running_loop()
+        self._batch: list[Waiting] = []
+        self._batch_bytes = 0
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._session = self._last_serial = 0
+        self._opening = asyncio.Lock()
+        self._unanswered: dict[int, None] = {}
+
+    @property
+    def is_idle(self) -> bool:
+        return not self._tasks
+
+    def submit(self, call: Call) -> asyncio.Future[bytes]:
+        """Add a call to the next batch, and return the future of its encoded result."""
+        if not self._batch:
+            task = self._loop.create_task(self._send(self._batch))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+        self._batch.append((call, future := self._loop.create_future()))
+        self._batch_bytes += len(call[2])
+        if len(self._batch) >= BATCH_CALLS or self._batch_bytes >= MAX_BYTES:
+            self._batch, self._batch_bytes = [], 0
+        return future
+
+    async def retry(self, request: Request, deadline: float | None = None) -> tuple[Done, bool]:
+        """Repeat a request until it is done; also return whether an earlier attempt may count."""
+        deadline, is_in_doubt = deadline or self._loop.time() + self._timeout_s, False
+        while not isinstance(outcome := await self._ask(request), Done):
+            is_in_doubt |= isinstance(outcome, Unknown)
+            is_stopped = isinstance(outcome, NotDone) and outcome.code == "SHUTDOWN"
+            if is_stopped or self._loop.time() + PAUSE_S >= deadline:
+                kind = OutcomeUnknown if is_in_doubt else Stopped if is_stopped else Unavailable
+                raise kind(outcome.reason)
+            await asyncio.sleep(PAUSE_S)
+        return outcome, is_in_doubt
+
+    async def _send(self, batch: list[Waiting]) -> None:
+        if batch is self._batch:
+            self._batch, self._batch_bytes = [], 0
+        deadline = self._loop.time() + self._timeout_s
+        try:
+            while batch:
+                await self._prepare(deadline)
+                if batch := [waiting for waiting in batch if not waiting[1].done()]:
+                    replies = await self._execute([call for call, _ in batch], deadline)
+                    for (_, future), reply in zip(batch, replies, strict=False):
+                        if not future.done():
+                            future.set_result(reply)
+                    batch = batch[len(replies) :]
+        except Exception as error:
+            for _, future in batch:
+                if not future.done():
+                    future.set_exception(type(error)(*error.args))
+
+    async def _prepare(self, deadline: float) -> None:
+        """Wait until there is a session with room for another result."""
+        if not self._session:
+            async with self._opening:
+                try:
+                    if not self._session:
+                        done, _ = await self._write(OPEN_SESSION, deadline)
+                        self._session = cast(int, done)
+                except OutcomeUnknown as error:  # no call was sent
+                    raise Unavailable(*error.args) from None
+        while self._last_serial - next(iter(self._unanswered), self._last_serial) >= (
+            MAX_OUTSTANDING - 1
+        ):
+            if self._loop.time() >= deadline:
+                raise Unavailable("too many calls are waiting for the cluster")
+            await asyncio.sleep(PAUSE_S)
+
+    async def _execute(self, calls: list[Call], deadline: float) -> list[bytes]:
+        """Return the results of the first calls. The others were not executed."""
+        if not (session := self._session):
+            return []
+        self._last_serial = serial = self._last_serial + 1
+        self._unanswered[serial] = None
+        try:
+            batch = encode((session, serial, next(iter(self._unanswered)), calls))
+            reply, is_in_doubt = await self._write(batch, deadline)
+        finally:
+            del self._unanswered[serial]
+        if not isinstance(reply, Failure):
+            return cast(list[bytes], reply)
+        if self._session == session:  # it has expired
+            self._session = 0
+        if is_in_doubt:
+            raise OutcomeUnknown(reply.text)
+        return []
+
+    async def _write(self, command: bytes, deadline: float) -> tuple[Result, bool]:
+        if self._loop.time() >= deadline and self._node.leader is None:
+            raise Unavailable(self._node.explain().reason)
+        done, is_in_doubt = await self.retry(partial(self._node.write, [command]), deadline)
+        return done.results[0], is_in_doubt

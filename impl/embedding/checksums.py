@@ -1,0 +1,204 @@
+"""Members compare their copies while they run, and a copy that no majority can share stops.
+
+After commands were applied, the leader appends a *check* to the log. Every member that applies it
+computes checksums of its state and of its results since the previous check, and sends them to its
+peers in its offer. So the comparison changes nothing that is replicated, and peers of earlier
+releases ignore it.
+
+The last checksum on which a majority agreed is kept in a file. A restart that replays the log to
+another state, as after the code of a command was changed, is detected even by a single member.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from zlib import crc32
+
+import msgspec
+
+from impl.embedding.application import CHECK_TIME, Application, describe
+from impl.member import Member
+from impl.node.writes import command_of
+from impl.transport.handshake import Checksum
+from spec.events import ClientRequest
+from spec.identity import numbers_in
+from spec.log import last_index
+from spec.state import ServerId
+
+log = logging.getLogger(__name__)
+
+FILE = "checksum"
+INTERVAL_S = 1.0
+"""The shortest time between two checks."""
+PAUSE_FACTOR = 50
+"""Checks are this many times further apart than one takes."""
+KEPT = 3
+"""How many checksums a member offers, for peers that lag."""
+RESULTS = "results"
+
+
+class Comparison:
+    """The checks of one member."""
+
+    def __init__(
+        self, member: Member, application: Application, on_diverged: Callable[[str], None]
+    ) -> None:
+        self._member, self._node, self._application = member, member.node, application
+        self._on_diverged = on_diverged
+        self._path = member.settings.data_dir / FILE
+        self._stored = _load(self._path)
+        self.agreed_index = self._stored.index if self._stored else 0
+        """The last check at which this copy was that of a majority."""
+        self.saving = 0
+        self.warning = ""
+        """The last difference that has not stopped this member."""
+        self._logged: set[tuple[ServerId, str]] = set()
+        self._own: dict[int, tuple[Checksum, dict[ServerId, list[str]]]] = {}
+        """The last checksums by index, each with the parts in which each peer differs."""
+        self._previous = self._asked_index = 0
+        self._finished_at, self._took_s = -float("inf"), 0.0
+        application.on_check = self._on_check
+        member.admission.checksums = ()
+
+    def tick(self) -> None:
+        """Compare with the peers, and request a check if one is due; call it regularly."""
+        self._compare()
+        application, since_s = self._application, self._node.clock.now() - self._finished_at
+        may_be_full = 0 <= application.max_bytes - application.size < application.unchecked_bytes
+        is_due = since_s >= max(INTERVAL_S, PAUSE_FACTOR * self._took_s) or may_be_full
+        if is_due and (application.unchecked_bytes or self._has_unchecked_peer()):
+            self.request()
+
+    def request(self) -> None:
+        """Append a check to the log, if this node leads and the previous check is applied."""
+        node = self._node
+        if node.leads and node.applied_index >= min(self._asked_index, last_index(node.server.log)):
+            node.handle(ClientRequest(commands=(command_of(CHECK_TIME, ()),)))
+            self._asked_index = last_index(node.server.log)
+
+    def _offered(self) -> dict[ServerId, tuple[Checksum, ...]]:
+        """Return the checksums of the connected members that compute any."""
+        members, admission = numbers_in(self._node.server.configuration), self._member.admission
+        return {
+            peer: offer.checksums
+            for peer, offer in self._member.peers.offers().items()
+            if offer.checksums is not None and peer in members and admission.is_heard(peer)
+        }
+
+    def _has_unchecked_peer(self) -> bool:
+        """Return whether a peer has skipped the last check, as one does that is catching up."""
+        return any(
+            all(theirs.index != self._previous for theirs in offered)
+            for offered in self._offered().values()
+            if self._previous
+        )
+
+    def _on_check(self) -> None:
+        """Compute the checksum, unless checks arrive in a burst, as when the log is replayed."""
+        application, index = self._application, self._node.applied_index + 1
+        parts = {}
+        if application.results is not None:
+            parts[f"{RESULTS}:{self._previous}:{application.version}"] = application.results
+        is_growing = application.unchecked_bytes > application.max_bytes - application.size >= 0
+        self._previous = index
+        application.checked(index)
+        is_rested = self._node.clock.now() - self._finished_at >= self._took_s * PAUSE_FACTOR / 10
+        if is_rested or is_growing or (self._stored and self._stored.index == index):
+            application.freeze_for(self._compute(index, parts))
+
+    def _compute(self, index: int, parts: dict[str, int]) -> Iterator[int]:
+        application, began_at = self._application, self._node.clock.now()
+        state: dict[str, int] = {}
+        size = 0
+        try:
+            for name, piece in application.parts():
+                state[name] = crc32(piece, state.get(name, 0))
+                size += len(piece)
+                yield len(piece)
+        except Exception as error:
+            state, application.problem = {}, f"the state cannot be saved: {describe(error)}"
+        else:
+            application.size, application.problem = size, ""
+        self._finished_at = self._node.clock.now()
+        self._took_s = self._finished_at - began_at
+        self._record(Checksum(index, parts | state))
+
+    def _record(self, own: Checksum) -> None:
+        stored = self._stored
+        if stored and stored.index == own.index and (parts := self._binding(_differ(own, stored))):
+            self._on_diverged(
+                f"replaying the log up to entry {own.index} gives other {_list(parts)} than before "
+                "the restart: the code of a command has changed, or is not deterministic; run the "
+                f"former code, or delete {self._path} to accept the new state"
+            )
+            return
+        self._own = dict([*self._own.items(), (own.index, (own, {}))][-KEPT:])
+        self._member.admission.checksums = tuple(checksum for checksum, _ in self._own.values())
+        self._member.peers.offer_changes()
+        self._compare()
+
+    def _binding(self, parts: list[str]) -> list[str]:
+        return [p for p in parts if (p == RESULTS) == self._application.RESULTS_ARE_BINDING]
+
+    def _compare(self) -> None:
+        offered = self._offered()
+        size = len(numbers_in(self._node.server.configuration))
+        for own, peers in self._own.values():
+            for peer, checksums in offered.items():
+                for theirs in checksums:
+                    if theirs.index == own.index:
+                        peers[peer] = _differ(own, theirs)
+            others = {peer: found for peer in peers if (found := self._binding(peers[peer]))}
+            if others and 2 * len(others) >= size:
+                self._on_diverged(self._explain(own, others))
+                return
+            for peer, parts in peers.items():
+                if parts and (peer, _list(parts)) not in self._logged:
+                    self._logged.add((peer, _list(parts)))
+                    self.warning = self._explain(own, {peer: parts})
+                    log.error("%s", self.warning)
+            if own.index > self.agreed_index and 2 * (1 + len(peers) - len(others)) > size:
+                self.agreed_index = own.index
+                self.saving += 1
+                self._member.files.keep(partial(_save, self._path, own), self._on_saved)
+
+    def _on_saved(self, _: bool) -> None:
+        self.saving -= 1
+
+    def _explain(self, own: Checksum, others: dict[ServerId, list[str]]) -> str:
+        parts = _list([part for found in others.values() for part in found])
+        peers = " and ".join(f"n{peer}" for peer in sorted(others))
+        after = self.agreed_index if self.agreed_index < own.index else 0
+        commands = self._application.suspects(after)
+        return (
+            f"the copy of n{self._member.settings.member} has diverged from {peers} in its {parts}"
+            f", in log entries {after + 1} to {own.index}{commands and f' (commands: {commands})'}"
+        )
+
+
+def _differ(own: Checksum, theirs: Checksum) -> list[str]:
+    """Return the parts that both have, with different values. After a colon comes a version."""
+    names = [name for name, value in own.parts.items() if theirs.parts.get(name, value) != value]
+    return [name.partition(":")[0] for name in names]
+
+
+def _list(parts: list[str]) -> str:
+    return ", ".join(sorted(set(parts)))
+
+
+def _save(path: Path, checksum: Checksum) -> None:
+    """Write the file without fsync: losing it only skips one comparison."""
+    with suppress(OSError):
+        path.with_suffix(".new").write_bytes(msgspec.json.encode(checksum))
+        path.with_suffix(".new").rename(path)
+
+
+def _load(path: Path) -> Checksum | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Checksum)
+    except (OSError, ValueError, msgspec.DecodeError):
+        return None

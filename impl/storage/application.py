@@ -1,0 +1,46 @@
+"""Which kind of state machine a data directory is for, since no other can read its log.
+
+The file ``application`` names it for an embedded member. A server's directory has none, and neither
+has that of a ``Replica`` which has only run with an earlier release.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from impl.storage.files import StorageError, disk_errors, make_directory, publish
+
+FILE = "application"
+REPLICA = "Replica"
+
+
+def application_of(directory: Path) -> str:
+    """Return the kind that a directory names; empty if it names none."""
+    with disk_errors(directory):
+        path = directory / FILE
+        return path.read_text(errors="replace").strip() if path.is_file() else ""
+
+
+def check(directory: Path, application: str) -> None:
+    """Raise ``StorageError`` if the directory has the data of another kind."""
+    found = application_of(directory)
+    with disk_errors(directory):
+        if not found and not (directory / "store").exists():
+            return
+        may_be_replica = not found and not (directory / "addresses.json").exists()
+    if found != application and not (may_be_replica and application == REPLICA):
+        other = found or ("Replica or server" if may_be_replica else "server")
+        raise StorageError(
+            f"{directory} has the data of a {other}, not a {application or 'server'}"
+        )
+
+
+def claim(directory: Path, application: str) -> None:
+    """Check the kind of a directory, and record it for an embedded member."""
+    check(directory, application)
+    if application and not application_of(directory):
+        with disk_errors(directory):
+            make_directory(directory, 0o700)
+            with open(directory / f"{FILE}.new", "wb") as draft:
+                draft.write(application.encode() + b"\n")
+                publish(draft, directory / FILE)

@@ -1,0 +1,1 @@
+"""Tests of the library that programs import as ``checked_raft``."""

@@ -1,0 +1,186 @@
+"""Mistakes in a user's class are named: at the start, or by the first command in a simulation."""
+
+from __future__ import annotations
+
+import logging
+import random
+import time
+from collections import defaultdict, deque
+from dataclasses import dataclass, field, make_dataclass
+from datetime import datetime
+from decimal import Decimal
+from itertools import count
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis.stateful import run_state_machine_as_test
+from msgspec.msgpack import encode
+
+from checked_raft import ConfigError, Replicated, command
+from checked_raft.testing import Simulation, state_machine
+from impl.embedding.encoding import pieces
+from tests.embedding.objects import Order, OutOfStock, Shop
+
+PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
+
+
+def nothing(self) -> None: ...
+def untyped(self, count): ...
+def variadic(self, *counts: int) -> None: ...
+
+
+def made(*fields, method=nothing, **more):
+    return make_dataclass("Made", fields, namespace={"change": command(method), **more})
+
+
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        (Shop(), "give the class Shop"),
+        (OutOfStock, "no dataclass"),
+        (make_dataclass("Made", [("x", int, 0)]), "no method with @command"),
+        (made(("x", int)), "Made.x needs a default"),
+        (made(("x", dict[str, set[int]], field(default_factory=dict))), "Made.x .* order of a set"),
+        (made(("x", deque[int], field(default_factory=deque))), "deque has no encoding"),
+        (made(("x", dict, field(default_factory=lambda: defaultdict(int)))), "a defaultdict would"),
+        (made(("x", str, field(default_factory=lambda: uuid4().hex))), "not deterministic"),
+        (made(("x", int, None)), "cannot keep Made.x: Expected `int`"),
+        (made(items=[]), "Made.items belongs to the class"),
+        (made(__post_init__=lambda self: setattr(self, "cache", {})), "would lose Made.cache"),
+        (made(method=untyped), "annotation for count and return"),
+        (made(method=variadic), r"without \*"),
+        (type("Child", (Shop,), {"add": nothing}), "overrides a command"),
+    ],
+)
+def test_a_class_that_cannot_be_replicated_is_refused(kind, text):
+    with pytest.raises(TypeError, match=text):
+        Replicated(kind, **PLACE)
+
+
+def test_a_command_cannot_be_async():
+    async def change(self) -> None: ...
+
+    with pytest.raises(TypeError, match="cannot be async"):
+        command(change)
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ({"listen_http": "127.0.0.1:2"}, "listen_http is a setting of the server"),
+        ({"request_timout": 2}, "is request_timeout meant"),
+        ({"member": 2}, "member 2 is not among members"),
+        ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
+        ({"members": {1: "127.0.0.1:1", 2: "127.0.0.1:1"}}, "n1 and n2 have the same address"),
+        ({"max_bytes": "1G"}, "max_bytes has to be a number"),
+    ],
+)
+def test_a_wrong_setting_is_refused(options, text):
+    with pytest.raises(ConfigError, match=text):
+        Replicated(Shop, **PLACE | options)
+
+
+SERIAL = count()
+
+
+@dataclass
+class Flawed:
+    """Each command but the last has one mistake."""
+
+    values: dict[str, Any] = field(default_factory=dict)
+    orders: list[Order] = field(default_factory=list)
+
+    @command
+    def clock(self) -> None:
+        self.values["at"] = int(time.time()) // 3600
+
+    @command
+    def today(self) -> int:
+        return datetime.now().year
+
+    @command
+    def coin(self) -> None:
+        self.values["side"] = random.choice("aa")
+
+    @command
+    def number(self) -> None:
+        self.values["serial"] = next(SERIAL)
+
+    @command
+    def half(self) -> None:
+        self.values["done"] = True
+        raise KeyError("late")
+
+    @command
+    def attribute(self) -> None:
+        self.total = 1
+
+    @command
+    def nested(self) -> None:
+        self.orders.append(Order("tea", Decimal(1)))
+        self.orders[0].is_paid = True
+
+    @command
+    def pair(self) -> None:
+        self.values["pair"] = 1, 2
+
+    @command
+    def alias(self) -> None:
+        self.values["a"] = self.values["b"] = []
+
+    @command
+    def logs(self) -> None:
+        logging.getLogger("impl.example").warning("this reads the clock")
+
+
+@pytest.mark.parametrize(
+    ("method", "text"),
+    [
+        (Flawed.clock, r"Flawed.clock\(\) is not deterministic: it calls time.time"),
+        (Flawed.today, "it calls datetime.now"),
+        (Flawed.coin, "it calls random.getrandbits"),
+        (Flawed.number, "two runs left different values"),
+        (Flawed.half, "changed values, and then raised KeyError"),
+        (Flawed.attribute, "would lose Flawed.total"),
+        (Flawed.nested, r"would lose Flawed.orders\[0\].is_paid"),
+        (Flawed.pair, r"\(1, 2\) would come back as \[1, 2\]"),
+        (Flawed.alias, "are one object"),
+    ],
+)
+def test_the_first_flawed_command_is_reported(method, text):
+    with Simulation(Flawed, members=1) as simulation:
+        simulation.call(Flawed.logs)
+        with pytest.raises(AssertionError, match=text):
+            simulation.call(method)
+
+
+def test_a_read_that_changes_the_object_is_reported():
+    with Simulation(Flawed, members=1) as simulation:  # noqa: SIM117
+        with pytest.raises(AssertionError, match="a read has changed the object"):
+            simulation.read(lambda flawed: flawed.values.setdefault("a", 1))
+
+
+def run(machine, examples):
+    base = machine.TestCase.settings
+    quick = settings(base, max_examples=examples, derandomize=True, phases=[Phase.generate])
+    run_state_machine_as_test(machine, settings=quick)
+
+
+def test_the_state_machine_passes_a_correct_object():
+    run(state_machine(Shop, raises=OutOfStock), 3)
+
+
+@pytest.mark.slow
+def test_the_state_machine_finds_a_violated_invariant_and_an_unexpected_exception():
+    with pytest.raises(AssertionError, match="returned False"):
+        run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
+    with pytest.raises(OutOfStock):
+        run(state_machine(Shop, raises=()), 50)
+
+
+@pytest.mark.parametrize("length", [0, 15, 16, 64, 65, 600, 1 << 16])
+def test_pieces_join_to_the_encoding_of_the_whole(length):
+    whole = {"list": [[1.5, None]] * length, "dict": {"inner": dict.fromkeys(range(length), "x")}}
+    assert b"".join(pieces(whole, Any)) == encode(whole)

@@ -1,0 +1,271 @@
+"""Members on real sockets and threads: misuse, the blocking API, backups, and whole programs."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import urllib.error
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+from click.testing import CliRunner
+
+import checked_raft
+from checked_raft import Blocking, LockLost, Replica, Replicated, Stopped, StorageError
+from examples.replicated_counter import Counter
+from impl.__main__ import main as raftctl
+from tests.embedding.objects import OutOfStock, RandomShop, Shop
+from tests.support.guide import ROOT, blocks
+from tests.support.processes import PATIENCE_S, eventually, free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
+
+PAGE = ROOT / "docs" / "embedding.md"
+ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), *sys.path[1:]])}
+
+
+def addresses(size):
+    return {n: f"127.0.0.1:{free_port()}" for n in range(1, size + 1)}
+
+
+@pytest.fixture
+def place(tmp_path):
+    return {"member": 1, "members": addresses(1), "data_dir": tmp_path / "data"}
+
+
+def test_misuse_of_a_replica_is_named(place, caplog):
+    async def run():
+        replica = Replica(machine := Counter(), **place, listen_http="127.0.0.1:1")
+        assert "listen_http is a setting of the server" in caplog.text
+        with pytest.raises(RuntimeError, match="not started"):
+            await replica.write(b"1")
+        async with replica:
+            await replica.write(b"1")
+            with pytest.raises(RuntimeError, match="another event loop"):
+                await asyncio.to_thread(lambda: asyncio.run(replica.write(b"1")))
+        with pytest.raises(checked_raft.Unavailable, match="is closed"):
+            await replica.read(None)
+        with pytest.raises(RuntimeError, match="already started"):
+            await replica.__aenter__()
+        with pytest.raises(RuntimeError, match="would apply the log twice"):
+            await Replica(machine, **place).__aenter__()
+        with pytest.raises(StorageError, match="data of a Replica, not a Replicated"):
+            await Replicated(Shop, **place).__aenter__()
+
+    asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_the_blocking_api_serves_threads_and_names_misuse(place):
+    with Blocking(Shop, **place) as shop, ThreadPoolExecutor(4) as pool:
+        assert sorted(pool.map(lambda _: shop.call(Shop.add, "tea"), range(9))) == [*range(1, 10)]
+        with pytest.raises(OutOfStock):
+            shop.call(Shop.take, "rum")
+        with pytest.raises(RuntimeError, match="would deadlock"):
+            shop.read(lambda _: shop.status())
+        with shop.election("x", "me", ttl_s=1) as lease:
+            lease.sleep(1.2)
+            assert shop.leader("x") == "me"
+            with pytest.raises(TimeoutError):
+                pool.submit(shop.lock("x", timeout_s=0).__enter__).result()
+        if not (child := os.fork()):
+            try:
+                shop.status()
+            except RuntimeError as error:
+                os._exit("before a fork" not in str(error))
+            os._exit(1)
+        assert os.waitpid(child, 0)[1] == 0
+        threading.Timer(0.3, shop.close).start()
+        with pytest.raises(LockLost), shop.lock("x") as lease:
+            lease.sleep(PATIENCE_S)
+    with pytest.raises(Stopped):
+        shop.status()
+
+
+def test_backups_restore_running_and_stopped_members(place, tmp_path):
+    with Blocking(Shop, **place) as shop:
+        shop.call(Shop.add, "tea")
+        shop.backup(tmp_path / "1")
+        shop.call(Shop.add, "tea")
+    checked_raft.backup_directory(Shop, place["data_dir"], tmp_path / "2")
+    for count in 1, 2:
+        new = place | {"data_dir": tmp_path / f"new{count}", "cluster": "new"}
+        checked_raft.restore(tmp_path / str(count), **new)
+        with Blocking(Shop, **new) as shop:
+            assert shop.read(lambda s: s.stock) == {"tea": count}
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+def test_raftctl_refuses_the_directory_of_a_replica(place, tmp_path, compacts):
+    async def add(**settings):
+        async with Replica(Counter(), **settings) as replica:
+            total = await replica.write(b"3")
+            if compacts:
+                await replica.compact()
+            return total
+
+    asyncio.run(add(**place))
+    for _ in "with its kind", "as an earlier release has left it":
+        words = ["snapshot", "save", str(tmp_path / "file"), "--data-dir", str(place["data_dir"])]
+        done = CliRunner().invoke(raftctl, words)
+        assert (done.exit_code, "checked_raft.backup_directory" in done.output) == (1, True)
+        (place["data_dir"] / "application").unlink(missing_ok=True)
+    checked_raft.backup_directory(Counter(), place["data_dir"], tmp_path / "file")
+    new = place | {"data_dir": tmp_path / "new", "cluster": "new"}
+    checked_raft.restore(tmp_path / "file", **new)
+    assert asyncio.run(add(**new)) == 6
+
+
+def test_without_a_majority_the_operator_chooses_the_copy(place, tmp_path):
+    three = {"member": [1, 2, 3], "members": addresses(3), "data_dir": tmp_path}
+    with ExitStack() as stack:
+        shops = [stack.enter_context(Blocking(RandomShop, **three)) for _ in range(3)]
+        shops[0].call(RandomShop.add, "tea")
+        chosen = shops[1].read(lambda shop: shop.stock)
+        for shop in shops:
+            with pytest.raises(Stopped, match="has diverged"):
+                shop.serve_forever()
+    (file,) = tmp_path.glob("2/diverged-*")
+    checked_raft.restore(file, **place, cluster="new")
+    with Blocking(Shop, **place, cluster="new") as shop:
+        assert shop.read(lambda shop: shop.stock) == chosen
+
+
+# --- Programs -----------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def launch(tmp_path):
+    """Return a function that starts a program on free ports, with its output in a file."""
+    members, started = addresses(3), []
+
+    def launch(text, *words, name="program.py"):
+        text = text.replace('{n: f"127.0.0.1:{7700 + n}" for n in (1, 2, 3)}', repr(members))
+        if not (tmp_path / name).exists():
+            (tmp_path / name).write_text(text)
+        with open(tmp_path / f"out-{len(started)}", "w") as out:
+            words = [sys.executable, *map(str, words)]
+            options = {"cwd": tmp_path, "env": ENVIRONMENT, "start_new_session": True}
+            started.append(process := subprocess.Popen(words, stdout=out, **options))
+        process.lines = lambda: (tmp_path / out.name).read_text().splitlines()
+        return process
+
+    yield launch
+    for process in started:
+        if process.poll() is None:
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def example(name):
+    return (ROOT / "examples" / "embedding" / f"{name}.py").read_text()
+
+
+def test_the_first_program_of_the_page_survives_the_death_of_each_process(launch):
+    program = blocks(PAGE, "python")[0]
+    assert len(program.splitlines()) <= 30
+    processes = [launch(program, "program.py", n) for n in (1, 2, 3)]
+    for n in 1, 2, 3:
+        eventually(processes[n - 1].lines, "it counts")
+        processes[n - 1].kill()
+        processes[n - 1].wait()
+        processes.append(launch(program, "program.py", n))
+        eventually(processes[-1].lines, "it counts again")
+    numbers = [line for process in processes for line in process.lines()]
+    assert len(set(numbers)) == len(numbers)
+
+
+def ask(port, path, method="POST"):
+    request = urllib.request.Request(f"http://127.0.0.1:{port}/{path}", method=method)
+    try:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
+            return json.load(response)
+    except urllib.error.HTTPError as error:
+        error.close()
+        return f"status {error.code}"
+    except urllib.error.URLError:
+        return None
+
+
+def test_the_web_service_outlives_a_process(launch):
+    ports = {n: free_port() for n in (1, 2, 3)}
+    program = example("web_service").replace("8080 + number", f"{ports}[number]")
+    first, *_ = [launch(program, "program.py", n) for n in ports]
+    assert eventually(lambda: ask(ports[1], "add/tea/5"), "it answers") == 5
+    for port in ports.values():
+        assert eventually(lambda port=port: ask(port, "stock", "GET"), "it answers") == {"tea": 5}
+    first.kill()
+    assert [ask(ports[2], "take/tea/3"), ask(ports[3], "take/tea/3")] == [2, "status 409"]
+
+
+def test_another_scheduler_takes_over_with_a_greater_token(launch):
+    processes = [launch(example("scheduler"), "program.py", n) for n in (1, 2, 3)]
+    (first,) = eventually(lambda: [p for p in processes if p.lines()], "one schedules")
+    first.kill()
+    processes.remove(first)
+    (second,) = eventually(lambda: [p for p in processes if p.lines()], "another schedules")
+    before, after = first.lines()[-1].split(), second.lines()[0].split()
+    assert int(before[1]) < int(after[1])
+    assert int(before[3]) < int(after[3])
+
+
+def test_the_stateful_example_passes(tmp_path):
+    shorter = "TestInventory.settings = settings(TestInventory.settings, max_examples=5)"
+    program = f"{example('test_inventory')}\nfrom hypothesis import settings\n{shorter}\n"
+    (tmp_path / "test_it.py").write_text(program)
+    words = [sys.executable, "-m", "pytest", "--hypothesis-seed=1"]
+    subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, check=True)
+
+
+def test_gunicorn_runs_the_flask_program_of_the_page(launch, tmp_path):
+    pytest.importorskip("flask"), pytest.importorskip("gunicorn")
+    (program,) = (block for block in blocks(PAGE, "python") if "Flask" in block)
+    (tmp_path / "inventory.py").write_text(example("web_service"))
+    words = "-m", "gunicorn", "--workers", 3, "--bind", f"127.0.0.1:{(port := free_port())}"
+    server = launch(program, *words, "app:app", name="app.py")
+    assert eventually(lambda: ask(port, "add/tea"), "it answers") == {"stock": 1}
+    former = {lock.read_text() for lock in tmp_path.glob("data/*/lock")}
+    server.send_signal(signal.SIGHUP)
+    eventually(
+        lambda: not former & {lock.read_text() for lock in tmp_path.glob("data/*/lock")},
+        "new workers have taken over",
+    )
+    assert [ask(port, "add/tea")["stock"] for _ in range(3)] == [2, 3, 4]
+
+
+def test_a_script_that_forgets_to_close_ends_quietly(place, tmp_path):
+    program = "from checked_raft import *; from tests.embedding.objects import Shop; "
+    program += f"Blocking(Shop, **{place | {'data_dir': 'data'}}).call(Shop.add, 'tea')"
+    words = [sys.executable, "-c", program]
+    done = subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+@pytest.mark.parametrize("path", ["spec.py", "impl/__init__.py"])
+def test_a_module_that_hides_ours_is_named(tmp_path, path):
+    (tmp_path / path).parent.mkdir(exist_ok=True)
+    (tmp_path / path).touch()
+    words = [sys.executable, "-c", "import checked_raft"]
+    done = subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)
+    assert f"hides the package {path[:4]!r}" in done.stderr
+
+
+def test_mypy_checks_calls(tmp_path):
+    (tmp_path / "program.py").write_text(
+        "from checked_raft import Replicated\n"
+        "from examples.embedding.web_service import Inventory\n"
+        "async def use(shop: Replicated[Inventory]) -> None:\n"
+        "    left: int = await shop.call(Inventory.take, 'tea', count=1)\n"
+        "    await shop.call(Inventory.take, 'tea', 'one')\n"
+        "    text: str = await shop.read(lambda inventory: inventory.stock['tea'])\n"
+    )
+    words = [sys.executable, "-m", "mypy", "--follow-imports=silent", tmp_path / "program.py"]
+    lines = subprocess.run(words, cwd=ROOT, capture_output=True, text=True).stdout.splitlines()
+    assert {line.split(":")[1] for line in lines if ": error:" in line} == {"5", "6"}

@@ -1,0 +1,289 @@
+"""A replicated dataclass on simulated members: calls, reads, upgrades, members and checksums."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass, field
+from decimal import Decimal
+
+import pytest
+
+from checked_raft import (
+    ChangeRefused,
+    CommandRaised,
+    OutcomeUnknown,
+    TooLarge,
+    Unavailable,
+    command,
+    now,
+)
+from checked_raft.testing import Simulation
+from tests.embedding.objects import DoublingShop, NewShop, Order, OutOfStock, RandomShop, Shop
+
+
+def status(simulation, member):
+    async def ask(shop):
+        return shop.status()
+
+    return simulation.run(member, ask)
+
+
+def test_results_and_exceptions_keep_their_types_at_every_member():
+    with Simulation(Shop) as simulation:
+        simulation.call(Shop.add, count=3, sku="tea")
+        for member in 1, 2, 3:
+            order = simulation.run(member, lambda shop: shop.call(Shop.take, "tea"))
+            assert order == Order("tea", Decimal("1.50"), order.at)
+            assert 0 <= simulation.read(lambda shop: now()) - order.at < 1
+            with pytest.raises(OutOfStock, match=f"only {3 - member} of tea") as raised:
+                simulation.run(member, lambda shop: shop.call(Shop.take, "tea", count=9))
+            assert raised.value.left == 3 - member
+
+
+def test_calls_take_effect_once_while_leaders_crash():
+    async def work(shop):
+        async def one():
+            return [await shop.call(Shop.add, "tea") for _ in range(6)]
+
+        return [n for each in await asyncio.gather(*(one() for _ in range(4))) for n in each]
+
+    with Simulation(Shop, strict=False) as simulation:
+        seen = []
+        for after_ms in range(4, 28, 4):
+            leader = simulation.leader
+            task = simulation.spawn(leader % 3 + 1, work)
+            simulation.wait(after_ms / 1000)
+            simulation.crash(leader)
+            seen += simulation.result(task)
+            simulation.start(leader)
+        assert sorted(seen) == list(range(1, 6 * 24 + 1))
+
+
+def test_a_minority_refuses_reads_and_reports_calls_in_doubt():
+    with Simulation(Shop, request_timeout=3) as simulation:
+        leader = simulation.leader
+        simulation.run(leader, lambda shop: shop.call(Shop.add, "tea"))
+        simulation.partition(leader)
+        with pytest.raises(OutcomeUnknown):
+            simulation.run(leader, lambda shop: shop.call(Shop.add, "tea"))
+        with pytest.raises(Unavailable):
+            simulation.run(leader, lambda shop: shop.call(Shop.add, "tea"))
+        with pytest.raises(Unavailable):
+            simulation.run(leader, lambda shop: shop.read(lambda s: s.stock))
+
+
+def test_a_call_outlives_the_session_of_an_idle_member(monkeypatch):
+    monkeypatch.setattr("impl.store.sessions.IDLE_MS", 1000)
+    with Simulation(Shop) as simulation:
+        simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
+        simulation.stop(2)
+        simulation.start(2)
+        simulation.wait(3)
+        assert simulation.run(1, lambda shop: shop.call(Shop.add, "tea")) == 2
+
+
+def test_reads_return_copies_and_until_waits():
+    with Simulation(Shop) as simulation:
+        waiting = simulation.spawn(2, lambda shop: shop.until(lambda s: s.stock.get("tea")))
+        with pytest.raises(TimeoutError):
+            simulation.run(1, lambda shop: shop.until(lambda s: s.stock, timeout_s=1))
+        simulation.call(Shop.add, "tea", 4)
+        assert simulation.result(waiting) == 4
+        simulation.run(1, lambda shop: shop.read(lambda s: s.stock)).clear()
+        assert simulation.run(1, lambda shop: shop.read(lambda s: s.stock)) == {"tea": 4}
+
+
+@dataclass
+class Odd:
+    """Its commands end in unusual ways."""
+
+    value: int = 0
+
+    @command
+    def leave(self) -> None:
+        raise SystemExit(3)
+
+    @command
+    def deny(self) -> None:
+        raise PermissionError(13, "not yours")
+
+    @command
+    def lie(self) -> int:
+        return "text"
+
+    @command
+    def large(self, size: int) -> bytes:
+        self.value += 1
+        return bytes(size)
+
+
+def test_mistakes_in_calls_and_reads_are_named():
+    async def asynchronous(state):
+        return 1
+
+    with Simulation(Odd, members=1, strict=False) as simulation:
+        for error, text, use in [
+            (TypeError, "no @command of Odd", lambda odd: odd.call(Shop.add, "tea")),
+            (TypeError, "argument size of Odd.large", lambda odd: odd.call(Odd.large, "9")),
+            (TypeError, "missing a required argument", lambda odd: odd.call(Odd.large)),
+            (TypeError, "a read must not run it", lambda odd: odd.read(lambda s: s.large(1))),
+            (TypeError, "return a generator", lambda odd: odd.read(lambda s: (x for x in "ab"))),
+            (TypeError, "not an async one", lambda odd: odd.read(asynchronous)),
+            (TypeError, "give a function", lambda odd: odd.read("value")),
+            (CommandRaised, "SystemExit: 3", lambda odd: odd.call(Odd.leave)),
+            (PermissionError, r"\[Errno 13\] not yours", lambda odd: odd.call(Odd.deny)),
+            (CommandRaised, "has taken effect.*Expected `int`", lambda odd: odd.call(Odd.lie)),
+            (CommandRaised, "exceeds 4,194,304", lambda odd: odd.call(Odd.large, 5 << 20)),
+            (RuntimeError, "already started", lambda odd: odd.__aenter__()),
+        ]:
+            with pytest.raises(error, match=text):
+                simulation.run(1, use)
+
+
+def test_large_results_of_one_batch_all_arrive():
+    with Simulation(Odd, members=1, strict=False) as simulation:
+        found = simulation.run(
+            1, lambda odd: asyncio.gather(*(odd.call(Odd.large, 3 << 20) for _ in range(5)))
+        )
+        assert list(map(len, found)) == [3 << 20] * 5
+        assert simulation.read(lambda odd: odd.value) == 5
+
+
+def test_an_object_beyond_its_limit_accepts_only_commands_that_shrink_it():
+    with Simulation(Shop, max_bytes=1000) as simulation:
+        simulation.call(Shop.add, "x" * 2000)
+        simulation.wait(1)
+        with pytest.raises(TooLarge, match="max_bytes is 1,000"):
+            simulation.call(Shop.add, "tea")
+        simulation.call(Shop.clear)
+        simulation.wait(2)
+        assert simulation.call(Shop.add, "tea") == 1
+
+
+def test_commands_wait_while_a_large_state_is_read_in_slices(monkeypatch):
+    monkeypatch.setattr("impl.embedding.application.SLICE_BYTES", 1)
+    with Simulation(Shop, strict=False) as simulation:
+        for number in range(40):
+            simulation.call(Shop.add, str(number))
+        simulation.crash(2)
+        simulation.start(2)
+        simulation.wait(3)
+        assert simulation.run(2, lambda s: s.read(lambda s: sum(s.stock.values()))) == 40
+        assert status(simulation, 2).checked_index == status(simulation, 1).applied_index
+
+
+# --- Upgrades -----------------------------------------------------------------------------------
+
+
+def test_a_new_command_is_refused_until_every_member_has_it():
+    with Simulation(Shop) as simulation:
+        for member in 1, 2, 3:
+            simulation.stop(member)
+            simulation.start(member, NewShop)
+            for _ in range(6):
+                simulation.call(Shop.add, "tea")
+            if member < 3:
+                with pytest.raises(Unavailable, match=f"n{member + 1} last ran code without"):
+                    simulation.run(1, lambda shop: shop.call(NewShop.note, "early"))
+        assert simulation.call(NewShop.note, "hello") == 1
+        simulation.wait(2)
+        assert simulation.read(lambda s: (s.stock, s.notes)) == ({"tea": 18}, ["hello"])
+
+
+@pytest.mark.parametrize(
+    ("compacts", "text"), [(False, "has the command note"), (True, "data in the field notes")]
+)
+def test_a_downgraded_member_stops(compacts, text):
+    with Simulation(NewShop, members=1, snapshot_entries=100) as simulation:
+        simulation.call(NewShop.note, "hello")
+        if compacts:
+            simulation.run(1, lambda shop: shop.compact())
+        simulation.stop(1)
+        with pytest.raises(AssertionError, match=text):  # noqa: PT012
+            simulation.start(1, Shop)
+            simulation.wait(5)
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+def test_a_changed_command_cannot_rewrite_the_past(compacts):
+    with Simulation(Shop, members=1, snapshot_entries=100) as simulation:
+        simulation.call(Shop.add, "tea", 5)
+        if compacts:
+            simulation.run(1, lambda shop: shop.compact())
+        simulation.stop(1)
+        simulation.start(1, DoublingShop)
+        if compacts:
+            assert simulation.call(Shop.add, "tea") == 7
+        else:
+            with pytest.raises(AssertionError, match=r"replaying the log .* other field stock"):
+                simulation.wait(5)
+
+
+# --- Checksums ----------------------------------------------------------------------------------
+
+
+def test_only_the_member_that_diverges_stops():
+    with Simulation(Shop, strict=False) as simulation:
+        simulation.stop(3)
+        simulation.start(3, RandomShop)
+        simulation.call(Shop.clear)
+        simulation.wait(3)
+        agreed = status(simulation, 3).checked_index
+        simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
+        text = rf"n3 has diverged from n1 and n2 in its field stock, in log entries {agreed + 1} to"
+        with pytest.raises(AssertionError, match=rf"{text} \d+ \(commands: add\)"):
+            simulation.wait(2)
+
+
+@dataclass
+class Careless:
+    """It stores what its type does not allow."""
+
+    values: dict[str, int] = field(default_factory=dict)
+
+    @command
+    def put(self, key: str) -> None:
+        self.values[key] = key
+
+
+def test_a_state_that_could_not_be_restored_never_replaces_the_log():
+    with Simulation(Careless, members=1, strict=False) as simulation:
+        for number in range(20):
+            simulation.call(Careless.put, str(number))
+        simulation.wait(2)
+        assert "cannot keep Careless.values" in " ".join(status(simulation, 1).problems)
+        simulation.crash(1)
+        simulation.start(1)
+        assert simulation.read(lambda careless: len(careless.values)) == 20
+
+
+# --- Members ------------------------------------------------------------------------------------
+
+
+def test_a_cluster_grows_and_shrinks_through_any_member():
+    with Simulation(Shop, members=1) as simulation:
+        simulation.call(Shop.add, "tea", 1000)
+        with pytest.raises(ChangeRefused, match=r"n9 .*start it with join=True"):
+            simulation.run(1, lambda shop: shop.add_member(9, "127.0.0.1:9"))
+        for new in 2, 3, 4:
+            simulation.start(new)
+            address = simulation.address(new)
+            simulation.run(new - 1, lambda shop, n=new, a=address: shop.add_member(n, a))
+        simulation.run(4, lambda shop: shop.remove_member(1))
+        simulation.stop(1)
+        simulation.run(3, lambda shop: shop.remove_member(3))
+        simulation.stop(3)
+        with pytest.raises(ChangeRefused, match="n3 is no member"):
+            simulation.run(2, lambda shop: shop.remove_member(3))
+        assert simulation.call(Shop.add, "tea") == 1001
+        assert status(simulation, 4).members == (2, 4)
+
+
+def test_a_leader_that_leaves_hands_over():
+    with Simulation(Shop) as simulation:
+        simulation.call(Shop.add, "tea")
+        leader = simulation.leader
+        before = simulation.read(lambda _: now())
+        simulation.stop(leader)
+        simulation.call(Shop.add, "tea")
+        assert simulation.read(lambda _: now()) - before < 0.5
