@@ -6,5 +6,5 @@ of these names, and ``mutants`` prints the table of known bugs. ``subject`` make
 flags name, and ``own_model`` that of a user; ``settings`` parses ``--set``, ``modules`` reads its
 files, and ``imports`` keeps Python's own apart from them. ``options`` has flags that commands
 share, ``report`` writes results, and ``rerun`` makes a test of a counterexample. ``scenarios``
-explores all those of ``--with lost-disk``.
+explores all those of ``--with lost-disk``. ``tier_report`` ranks the properties of Raft.
 """

@@ -67,7 +67,9 @@ def add_subject(parser: argparse.ArgumentParser) -> None:
 
 def add_judged(group: Any, what: str) -> None:
     """Add the flags that say what is judged."""
-    several(group, "--property", "NAME", f"judge only this {what} (repeatable)")
+    tiers = "safety, supporting, conformance or progress"
+    text = f"check only this {what}, or for Raft a tier: {tiers} (repeatable)"
+    several(group, "--property", "NAME", text)
 
 
 def add_refinement(group: Any) -> None:

@@ -18,6 +18,7 @@ from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
+from model_check.raft.tiers import with_tiers_expanded
 
 if TYPE_CHECKING:
     from model_check.raft.mutants import Mutant
@@ -91,6 +92,14 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
 
     bug = f"the known bug {mutant.name}: {mutant.title}"
     return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
+
+
+def selected(options: argparse.Namespace, model: Model[Any, Any, Any, Any]) -> list[str]:
+    """Return the names that ``--property`` selects; for Raft, a tier stands for its members."""
+    if not options.property or not isinstance(model, RaftModel):
+        return list(options.property)
+    available = [p.name for p in model.properties()] + [g.name for g in model.goals()]
+    return with_tiers_expanded(options.property, available)
 
 
 def changed_rules() -> str:

@@ -1,0 +1,59 @@
+"""The parts of a report on Raft that rank its properties: Figure 3 first, then a line of tiers."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+
+from model_check.core.invariants import Tally
+from model_check.core.result import Result
+from model_check.raft.model import RaftModel
+from model_check.raft.tiers import TIERS, is_switched_off
+from spec.invariants import FIGURE_3
+from spec.properties.base import Tier
+
+_GUARANTEES = [each.name for each in FIGURE_3]
+_NOT_A_GUARANTEE = {
+    Tier.CONFORMANCE: "This property restates one rule of Raft; it is not a guarantee.",
+    Tier.SUPPORTING: "This invariant supports the guarantees of Raft; it is not one of them.",
+    Tier.PROGRESS: "This property is about progress; it is not a guarantee of safety.",
+}
+
+
+def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
+    """Return the tallies of each tier, without those that hold for an extension that is off."""
+    found: dict[Tier, list[Tally]] = {tier: [] for tier in Tier}
+    for tally in result.properties:
+        name = tally.property.name
+        if not (tally.holds and is_switched_off(name, model.setup)):
+            found[TIERS.get(name, Tier.SUPPORTING)].append(tally)
+    return found
+
+
+def overview(result: Result, model: RaftModel) -> list[str]:
+    """Return a line for each property of Figure 3 that was checked, and one for all others."""
+    holds = "holds" if result.result in ("exhausted", "dead end") else "not violated so far"
+    lines, counts, idle = [], [], 0
+    for tier, tallies in by_tier(result, model).items():
+        for tally in (t for t in tallies if t.property.name in _GUARANTEES):
+            verdict = holds if tally.applies() else "never applied"
+            lines.append(f"{tally.property.title:22}{verdict if tally.holds else 'VIOLATED'}")
+        others = [t for t in tallies if t.property.name not in _GUARANTEES]
+        applied = [t for t in others if t.applies()]
+        idle += len(others) - len(applied)
+        if applied:
+            name = "other safety" if tier is Tier.SAFETY else tier
+            counts.append(f"{name} {sum(t.holds for t in applied)} of {len(applied)}")
+    if counts:
+        lines.append(f"{holds}: {', '.join(counts)}" + f"; {idle} never applied" * bool(idle))
+    return lines
+
+
+def advice(result: Result, subject: Sequence[str]) -> str:
+    """Return how to check safety alone after another violation; ``subject`` are the run's flags."""
+    violated = [tally.property.name for tally in result.properties if not tally.holds]
+    tiers = [TIERS.get(name, Tier.SAFETY) for name in violated]
+    if not isinstance(result.model, RaftModel) or not tiers or Tier.SAFETY in tiers:
+        return ""
+    command = shlex.join(["python", "-m", "model_check", *subject, "--property", Tier.SAFETY])
+    return f"{_NOT_A_GUARANTEE[tiers[0]]} To check safety alone:\n  {command}"

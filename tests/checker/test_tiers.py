@@ -1,0 +1,97 @@
+"""Reports on Raft rank its properties, and ``--property safety`` says whether a change is safe."""
+
+from __future__ import annotations
+
+import pytest
+
+from model_check import check
+from model_check.cli.command_line import main
+from model_check.raft.flags import parse_setup
+from model_check.raft.model import RaftModel
+from model_check.raft.mutants import Mutant, Patch, load
+from model_check.raft.tiers import TIERS, with_tiers_expanded
+
+SMALL = ["--terms", "2", "--log-length", "1", "--workers", "1"]
+FIGURE_3 = (
+    *("Election Safety", "Leader Append-Only", "Log Matching"),
+    *("Leader Completeness", "State Machine Safety"),
+)
+
+
+def test_the_report_names_figure_3_and_sums_up_the_other_tiers(capsys) -> None:
+    assert main(SMALL) == 0
+    lines = capsys.readouterr().out.splitlines()
+    at = next(i for i, line in enumerate(lines) if line.startswith(FIGURE_3[0]))
+    assert [line.rsplit(None, 1) for line in lines[at : at + 5]] == [[n, "holds"] for n in FIGURE_3]
+    assert all(tier in lines[at + 5] for tier in ("supporting", "conformance", "progress"))
+
+
+def test_details_leave_out_extensions_that_are_off(capsys) -> None:
+    for more, is_listed in ([], False), (["--with", "snapshot"], True):
+        main(["--servers", "2", *SMALL, "--details", *more])
+        assert ("snapshots_agree" in capsys.readouterr().out) == is_listed
+
+
+def test_a_violated_rule_comes_with_the_command_that_checks_safety(capsys) -> None:
+    assert main(["--mutant", "B03", "--servers", "3", "--workers", "1"]) == 12
+    out = capsys.readouterr().out
+    assert "it is not a guarantee" in out
+    assert all(f"  {name} = " in out for name in ("before", "event", "after", "effects"))
+    assert main(out.split("python -m model_check ")[-1].splitlines()[0].split()) == 12
+    out = capsys.readouterr().out
+    assert "violated: Election Safety" in out
+    assert "not a guarantee" not in out
+
+
+def test_simulate_accepts_a_tier() -> None:
+    assert main(["simulate", "--runs", "2", "--seed", "1", "--property", "safety"]) == 0
+
+
+def test_every_property_of_the_model_has_a_tier() -> None:
+    model = RaftModel(parse_setup("--with all --profile server"))
+    assert {each.name for each in (*model.properties(), *model.goals())} <= TIERS.keys()
+
+
+ALL_HAVE_IT = Patch(
+    old="    if term_at(server.log, agreed) != server.current_term:\n        return server, ()\n",
+    new="    if term_at(server.log, agreed) != server.current_term:\n"
+    "        everywhere = min(match_indices(server).values())\n"
+    "        return commit_up_to(server, everywhere, counted_by=server.configuration)\n",
+)
+FOLLOWER_COMMITS = Patch(
+    old="    stored_index = ",
+    new="    if term_at(server.log, index_of_last_new_entry) == request.term:\n"
+    "        server, more = commit_up_to(server, index_of_last_new_entry)\n"
+    "        committed += more\n    stored_index = ",
+)
+YIELD_TO_BETTER = Patch(
+    old="    granted = ",
+    new="    if isinstance(server.role, Candidate) and (\n"
+    "        request.last_log_index > last_index(server.log)\n    ):\n"
+    "        server = replace(server, voted_for=None)\n    granted = ",
+)
+FAST_HEARTBEAT = Patch(
+    old="    if not agrees_at(",
+    new="    is_heartbeat = not request.entries and (\n"
+    "        request.prev_log_index <= last_index(server.log)\n    )\n"
+    "    if not is_heartbeat and not agrees_at(",
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("patch", "violated"),
+    [
+        (ALL_HAVE_IT, None),
+        (FOLLOWER_COMMITS, None),
+        (YIELD_TO_BETTER, "two leaders in one term"),
+        (FAST_HEARTBEAT, "state_machine_safety"),
+    ],
+    ids=["all have it", "follower commits", "yield to better", "fast heartbeat"],
+)
+def test_safety_alone_distinguishes_harmless_changes_from_fatal_ones(patch, violated) -> None:
+    mutant = Mutant(name="edit", title="", seen_in="", harmless="unknown", patches=(patch,))
+    model = RaftModel(parse_setup("--servers 3 --terms 3"), load(mutant))
+    only = with_tiers_expanded(["safety"], (each.name for each in model.properties()))
+    result = check(model, only=only)
+    assert violated in str(result.trace) if violated else result.result == "exhausted"
