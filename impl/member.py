@@ -78,6 +78,7 @@ class Member:
             security=peer_security(settings, contexts),
             given=dict(settings.members),
             run=clock.random.getrandbits(60),
+            now=clock.now,
         )
         server = stored.recovered(settings.member)
         records = Records(

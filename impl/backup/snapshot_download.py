@@ -117,20 +117,20 @@ class Exports:
         self._close(sha256)
         while len(self._open) >= MAX_OPEN:
             self._close(min(self._open, key=lambda name: self._open[name].used_at))
-        self._open[sha256] = _Export(file, asyncio.get_running_loop().time())
+        self._open[sha256] = _Export(file, self.node.clock.now())
 
     def read(self, sha256: str, offset: int) -> bytes | None:
         """A piece, empty at the end; ``None`` if there is no such file, or not any more."""
         export = self._open.get(sha256)
         if export is None:
             return None
-        export.used_at = asyncio.get_running_loop().time()
+        export.used_at = self.node.clock.now()
         with disk_errors(self.directory):
             return os.pread(export.file.fileno(), PIECE_BYTES, offset)
 
     def close_idle(self) -> None:
         """Close those that nobody reads any more."""
-        before = asyncio.get_running_loop().time() - IDLE_S
+        before = self.node.clock.now() - IDLE_S
         for sha256 in [name for name, export in self._open.items() if export.used_at < before]:
             self._close(sha256)
 

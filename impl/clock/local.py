@@ -34,6 +34,11 @@ class Timing:
 
 COUNTS_SLEEP = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 """Linux names the clock that goes on while the machine sleeps; that of others always does."""
+monotonic = partial(time.clock_gettime, COUNTS_SLEEP)
+"""The one monotonic clock of a node, which its parts get as ``LoopClock.now``.
+
+The event loop's clock stands still while the machine sleeps, and uvloop's has whole milliseconds.
+"""
 
 
 class LoopClock:
@@ -41,8 +46,7 @@ class LoopClock:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.random = Random()
-        # That of the loop stands still while the machine sleeps; uvloop's has whole milliseconds.
-        self.now = partial(time.clock_gettime, COUNTS_SLEEP)
+        self.now = monotonic
         self.call_later = loop.call_later
         self.call_soon = loop.call_soon
 

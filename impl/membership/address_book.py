@@ -83,6 +83,11 @@ class WithAddresses:
         return room_of(self.machine)
 
     @property
+    def quota(self) -> int:
+        """That of the machine, if it has one."""
+        return int(getattr(self.machine, "quota", 0))
+
+    @property
     def key_count(self) -> int:
         """Those of the machine, if it counts them."""
         return int(getattr(self.machine, "key_count", 0))

@@ -32,7 +32,7 @@ class StreamRead:
 
     def answer(self, results: Sequence[Result] = ()) -> None:
         """Look for changes in a turn of its own: thousands may be confirmed or woken at once."""
-        self.listener.loop_turns.add(self._look)
+        self.listener.stream_turns.add(self._look)
 
     def _look(self) -> None:
         if self.is_over:

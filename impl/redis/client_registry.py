@@ -137,10 +137,10 @@ class Roster:
             raise Refused(Failure("ERR", "timeout is negative"))
         if self._end is not None:
             self._end.cancel()
-        loop = asyncio.get_running_loop()
-        self._ends_at = max(self._ends_at, loop.time() + min(timeout_ms / 1000, 1e8))
+        loop, now = asyncio.get_running_loop(), self._now()
+        self._ends_at = max(self._ends_at, now + min(timeout_ms / 1000, 1e8))
         self._stops_reads |= how == b"ALL"
-        self.is_paused, self._end = True, loop.call_at(self._ends_at, self.resume)
+        self.is_paused, self._end = True, loop.call_later(self._ends_at - now, self.resume)
         return "OK"
 
     def stops(self, action: Action | Later) -> bool:

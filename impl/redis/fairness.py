@@ -33,7 +33,7 @@ class LoopTurns:
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()
-        self._is_due = False
+        self.is_busy = False
 
     def add(self, work: Callable[[], None]) -> None:
         """Call ``work`` in a later turn of the loop, in which no other such work is done."""
@@ -41,12 +41,12 @@ class LoopTurns:
         self._schedule()
 
     def _schedule(self) -> None:
-        if self._waiting and not self._is_due:
-            self._is_due = True
+        if self._waiting and not self.is_busy:
+            self.is_busy = True
             asyncio.get_running_loop().call_soon(self._work)
 
     def _work(self) -> None:
-        self._is_due = False
+        self.is_busy = False
         try:
             self._waiting.popleft()()
         finally:

@@ -25,6 +25,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
+from impl.clock.local import monotonic
 from impl.machine import Failure, Result, decode_result
 from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_of
 from impl.redis.actions import Script
@@ -124,14 +125,13 @@ class Process:
             try:
                 if self._process is None:
                     await self._start()
-                now = asyncio.get_running_loop().time
-                began_at = now()
+                began_at = monotonic()
                 try:
                     computed = await self._tell(job)
                     while computed.question is not None:
                         computed = await self._tell(ask(computed.question))
                 finally:
-                    self.took_s = now() - began_at
+                    self.took_s = monotonic() - began_at
                 return computed
             except (EOFError, OSError) as error:
                 code, cause = self.close(), error

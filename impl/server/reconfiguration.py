@@ -10,6 +10,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -201,7 +202,7 @@ class MembershipChanges:
         than an election timeout (D4.2.1); who cannot catch up is given up.
         """
         node, new, wanted = self.node, after - current.old, Configuration(old=after)
-        now = asyncio.get_running_loop().time
+        now = node.clock.now
         term, asked_at, reached_at = node.server.current_term, -math.inf, now()
         while True:
             server = node.server
@@ -247,7 +248,8 @@ def must_be_done(outcome: Outcome) -> None:
 
 async def soon(is_so: Callable[[], object], within_s: float) -> bool:
     """Wait until something is so, but not for longer than this; is it so?"""
-    deadline = asyncio.get_running_loop().time() + within_s
-    while not (found := is_so()) and asyncio.get_running_loop().time() < deadline:
-        await asyncio.sleep(POLL_S)
-    return bool(found)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(within_s):
+            while not is_so():
+                await asyncio.sleep(POLL_S)
+    return bool(is_so())

@@ -72,7 +72,6 @@ class Server:
         self._settings = settings
         self._read_again = read_again
         self._loop = asyncio.get_running_loop()
-        self._started_at = self._loop.time()
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
         self._unusable: dict[str, str] = {}
@@ -96,6 +95,7 @@ class Server:
             observe=observe,
         )
         self.node, self.peers = member.node, member.peers
+        self._started_at = self.node.clock.now()
         self.peers.on_refused = self.metrics.count_refused
         self.health = member.health
         self.health.sources.append(self._problems)
@@ -279,7 +279,7 @@ class Server:
             member=self._settings.member,
             cluster=self._settings.cluster,
             version=version(),
-            uptime_s=self._loop.time() - self._started_at,
+            uptime_s=self.node.clock.now() - self._started_at,
             role=type(server.role).__name__.lower(),
             term=server.current_term,
             leader=node.leader,
@@ -372,7 +372,7 @@ class Server:
                 "process_id": os.getpid(),
                 "run_id": _RUN,
                 "tcp_port": self._settings.listen_clients.port,
-                "uptime_in_seconds": int(self._loop.time() - self._started_at),
+                "uptime_in_seconds": int(self.node.clock.now() - self._started_at),
             },
             "Clients": {
                 "connected_clients": len(self.listener.clients),

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -327,6 +328,7 @@ class Peers:
         security: Security,
         given: Mapping[ServerId, Address] | None = None,
         run: int | None = None,
+        now: Callable[[], float] = time.monotonic,
     ) -> None:
         """``run`` is a random number that identifies this process."""
         own = str((given or {}).get(member, listen))
@@ -358,7 +360,7 @@ class Peers:
         """The version of the newest messages that this node understands."""
         self.spoken: dict[ServerId, int] = {}
         """The same of each peer, when it last connected."""
-        self.now = asyncio.get_running_loop().time
+        self.now = now
         self._listen = listen
         self.links: dict[ServerId, Link] = {}
         self._from: dict[ServerId, Incoming] = {}

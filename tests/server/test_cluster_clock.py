@@ -239,12 +239,8 @@ def test_a_node_learns_the_time_from_a_former_version_that_leads_only_later() ->
     assert world.nodes[1].is_known
 
 
-def test_the_time_in_which_a_machine_sleeps_counts(monkeypatch: pytest.MonkeyPatch) -> None:
-    slept_s = 0.0
-    clocks = {time.CLOCK_BOOTTIME: lambda: 5 + slept_s}
-    monkeypatch.setattr(time, "clock_gettime", lambda clock: clocks[clock]())
+def test_the_time_in_which_a_machine_sleeps_counts() -> None:
     loop = asyncio.new_event_loop()
     clock = LoopClock(loop)
     loop.close()
-    began, slept_s = clock.now(), 3600.0
-    assert clock.now() - began == 3600
+    assert (clock.now.func, clock.now.args) == (time.clock_gettime, (time.CLOCK_BOOTTIME,))

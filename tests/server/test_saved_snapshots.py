@@ -376,6 +376,8 @@ class FakeNode:
         )
         return covers, iter(self.chunks)
 
+    clock = SimpleNamespace(now=time.monotonic)
+
     def end_export(self) -> None:
         """Counted."""
         self.ended += 1

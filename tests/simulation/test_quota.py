@@ -125,3 +125,15 @@ def test_the_default_follows_the_limit_of_the_container(tmp_path, group, files) 
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{content}\n")
     assert default_maxmemory(tmp_path) == 128 * MB
+
+
+def test_the_log_shrinks_with_the_quota(live, monkeypatch) -> None:
+    monkeypatch.setattr("impl.node.compaction.SMALLEST_LOG", 0)
+
+    async def scenario(operator, node):
+        for _ in range(30):
+            await node.ask("SET", "k", VALUE)
+            await asyncio.sleep(0.1)
+        assert len(node.raft.server.log.entries) < 12
+
+    live(scenario, 1, maxmemory="1M", snapshot_entries="1000")
