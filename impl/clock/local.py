@@ -1,7 +1,7 @@
-"""Time: the seam behind which the node sees a clock, and the durations it runs with (§5.6).
+"""A node's own clocks and timers, and the durations that it runs with (§5.6).
 
-Only a monotonic clock decides anything here; the wall clock is stamped into commands for the state
-machine's own use (expiry of keys), and Raft's safety depends on neither.
+Only the monotonic clock drives Raft. The wall clock serves the expiry of keys, by way of
+``impl.clock.cluster``. Raft's safety depends on neither.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ class Timing:
     """Durations in seconds: broadcast time << election timeout << time between failures (§5.6)."""
 
     election_timeout_s: tuple[float, float] = (0.150, 0.300)
-    """Each timeout is drawn anew from this range (§5.2, §9.3)."""
+    """Each timeout is chosen at random from this range (§5.2, §9.3)."""
     heartbeat_s: float = 0.040
     retry_s: float = 0.100
     """A request to a peer that has no answer after this time is assumed lost (§5.1)."""
     request_s: float = 5.0
-    """A client that waits longer than this for a command is told what is known of it."""
+    """A client's request fails after this time."""
 
     def __post_init__(self) -> None:
         low, high = self.election_timeout_s
@@ -33,7 +33,7 @@ class Timing:
 
 
 COUNTS_SLEEP = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-"""Linux names the clock that goes on while the machine sleeps; that of others always does."""
+"""On Linux only this clock runs while the machine sleeps; elsewhere the monotonic one does."""
 monotonic = partial(time.clock_gettime, COUNTS_SLEEP)
 """The one monotonic clock of a node, which its parts get as ``LoopClock.now``.
 
@@ -42,7 +42,7 @@ The event loop's clock stands still while the machine sleeps, and uvloop's has w
 
 
 class LoopClock:
-    """Time and chance: all of both that a server knows. Calls come on the loop's thread."""
+    """A server's only source of time and randomness. Callbacks run on the loop's thread."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.random = Random()
@@ -51,17 +51,17 @@ class LoopClock:
         self.call_soon = loop.call_soon
 
     def wall_ms(self) -> int:
-        """Milliseconds since 1970."""
+        """Return the milliseconds since 1970."""
         return time.time_ns() // 1_000_000
 
 
 @dataclass(eq=False)
 class ElectionTimer:
-    """Calls when an election timeout has passed since the last ``reset`` (§5.2).
+    """Calls back when an election timeout has passed since the last ``reset`` (§5.2).
 
-    The clock's timer is set once, and looks again if this one was reset in the meantime: that is
-    cheaper, since each heartbeat resets it. Messages may have arrived while the thread was held up:
-    they are handled first. If the others may be held up, they get ``grace`` seconds more.
+    Each heartbeat resets it, so it only moves a deadline, which is checked when the loop's timer
+    fires. Messages that arrived while the thread was stalled are handled first. If the other
+    servers may be stalled, they get ``grace`` seconds more.
     """
 
     clock: LoopClock
@@ -82,13 +82,13 @@ class ElectionTimer:
         self._deadline = self.clock.now() + timeout_s
 
     def start(self) -> None:
-        """Begin to call."""
+        """Start the timer."""
         if not self._is_stopped:
             delay = max(0.001, self._deadline - self.clock.now())
             self.clock.call_later(delay, self._look)
 
     def stop(self) -> None:
-        """Make no more calls."""
+        """Stop the timer for good."""
         self._is_stopped = True
 
     def _look(self) -> None:

@@ -40,7 +40,7 @@ Answer = Callable[[Outcome], None]
 
 
 async def outcome_of(ask: Callable[[Answer], object]) -> Outcome:
-    """Ask a node for something and wait for its answer, or until the caller is cancelled."""
+    """Make a request, and await its outcome. The caller may be cancelled meanwhile."""
     answered: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
 
     def answer(outcome: Outcome) -> None:
@@ -52,19 +52,19 @@ async def outcome_of(ask: Callable[[Answer], object]) -> Outcome:
 
 
 class PendingWrite(msgspec.Struct, eq=False):
-    """Commands that one client, or a peer for its clients, asks for together."""
+    """Commands that one client, or a peer for its clients, submits together."""
 
     commands: Sequence[bytes]
     deadline: float
     answer: Answer
     is_for_leader: bool = False
-    """It is not sent on to another leader: a peer has forwarded it, or this one has decided it."""
+    """Whether it must not be forwarded: a peer forwarded it here, or this leader decided on it."""
     size: int = 0
     """Bytes of its commands, once it is in the queue."""
 
 
 class PendingRead(msgspec.Struct, eq=False):
-    """Queries that one client asks together; they are answered by the node that they came to."""
+    """Queries that one client submits together. The node that received them answers them."""
 
     queries: Sequence[object]
     deadline: float

@@ -10,6 +10,6 @@
 
 ``memory`` and ``fairness`` keep greedy clients from delaying others; ``client_registry`` lists,
 pauses and closes connections. ``change_stream`` serves changes, and ``blocked_clients`` holds the
-commands that wait for one. ``scripts`` runs EVAL in a worker process, ``impl.scripting``.
+XREADs that wait for one. ``scripts`` runs EVAL in a worker process, ``impl.scripting``.
 ``tracking`` invalidates client-side caches.
 """

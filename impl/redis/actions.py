@@ -1,11 +1,11 @@
-"""What a command of a client asks for, and how the reply is made from the result.
+"""What a client's command asks for, and how its result becomes a reply.
 
-``Write`` goes through the log. ``Read`` is asked of the state machine once this node has confirmed
-that its state is recent. ``Local`` needs neither. ``Script`` is for ``impl/redis/scripts.py``
-and ``Admin`` for the node itself.
+``Write`` goes through the log. ``Read`` queries the state machine once this node has confirmed that
+its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.redis.scripts``, and
+``Admin`` for the node itself.
 
-The node carries out several actions of one kind at once. It asks for the ``command`` or ``query``
-of an action when all actions of another kind before it have been answered.
+A connection executes several actions of one kind at once. It takes the ``command`` or ``query`` of
+an action only when all earlier actions of another kind have been answered.
 """
 
 from __future__ import annotations
@@ -22,22 +22,22 @@ from impl.redis.replies import NO_ARRAY, OK, encode
 from impl.store.preconditions import conditional
 
 pack = msgspec.msgpack.Encoder().encode
-"""An operation as the log has it."""
+"""Encodes an operation for the log."""
 CHEAP = {"get", "exists", "strlen", "type", "pttl", "ttl", "pexpiretime", "expiretime"}
 
 
 class Local(msgspec.Struct, frozen=True):
-    """Answered already, or by this connection when the reply is due."""
+    """A command that the connection answers by itself."""
 
     reply: bytes | Callable[[], bytes]
-    """A long reply is only then made, so that thousands of them neither wait nor take memory."""
+    """A long reply is built only when it is due, so that thousands of them take no memory."""
     close: bool = False
     """Close the connection when the reply is sent."""
     follows: bool = False
-    """From now on, the client is told when the leader changes."""
+    """Whether the client is notified of leader changes from now on."""
 
     def render(self) -> bytes:
-        """The reply."""
+        """Return the reply."""
         return self.reply if isinstance(self.reply, bytes) else self.reply()
 
 
@@ -51,7 +51,7 @@ class _Asking(msgspec.Struct, eq=False):
     protocol: int
 
     def render(self, result: Result) -> bytes:
-        """The reply for the result, or for the failure to get one."""
+        """Return the reply for a result or a failure."""
         return encode(result, self.protocol)
 
 
@@ -61,37 +61,37 @@ class Script(_Asking):
     database: int
     words: list[bytes]
     answer: Callable[[list[bytes]], bytes]
-    """Tells the reply to a command that is not on data, if a script calls one."""
+    """Returns the reply to a command that is not on data, if the script calls one."""
     call: tuple[int, int, int] | None = None
-    """What makes it a numbered request."""
+    """The session, the serial number and the oldest pending number, for ``SESSION CALL``."""
 
 
 class Queued(Script):
-    """SCRIPT within a transaction: done at once, but EXEC tells the reply."""
+    """SCRIPT within a transaction: it runs at once, but its reply is part of EXEC's."""
 
     reply: bytes = b""
 
     def render(self, result: Result) -> bytes:
-        """Keep the reply."""
+        """Keep the reply for EXEC."""
         self.reply = super().render(result)
         return b"+QUEUED\r\n"
 
 
 class Later(msgspec.Struct, frozen=True):
-    """The words of a command behind an EXEC that may select another database, or not."""
+    """An unparsed command after an EXEC that may or may not select another database."""
 
     words: list[bytes]
 
 
 class Write(_Asking):
-    """To be replicated; its result is the reply."""
+    """A command that goes through the log."""
 
     packed: bytes
-    """The operation, as the log has it."""
+    """The encoded operation."""
 
     @property
     def command(self) -> bytes:
-        """What goes into the log."""
+        """The command for the log."""
         return self.packed
 
 
@@ -100,10 +100,10 @@ class Grow(Write):
 
 
 class Read(_Asking):
-    """To be asked of the state machine; its result is the reply."""
+    """A command that queries the state machine."""
 
     query: Operation
-    """What ``KeyValueStore.query`` takes."""
+    """The argument of ``KeyValueStore.query``."""
 
     @property
     def is_cheap(self) -> bool:
@@ -114,40 +114,39 @@ class Read(_Asking):
         return False
 
 
-class Told(Read):
-    """What the store has at a key, told in another way; nil if there is nothing."""
+class DerivedRead(Read):
+    """A read whose reply is derived from a value; nil if the key does not exist."""
 
     tell: Callable[[bytes], object]
 
     def render(self, result: Result) -> bytes:
-        """The reply for the value."""
         told = self.tell(result) if isinstance(result, bytes) else result
         return encode(told, self.protocol)
 
 
-class Between(Write):
-    """A read that stands between writes: it goes through the log with them, and costs no round."""
+class LoggedRead(Write):
+    """A read between writes, which goes through the log with them and so costs no round."""
 
     read: Read
 
     def render(self, result: Result) -> bytes:
-        """The reply for the result, which is that of a transaction."""
+        """Return the reply for the result, which is that of a transaction."""
         return self.read.render(result[0] if isinstance(result, list) else result)
 
 
 Watched: TypeAlias = dict[tuple[int, bytes], tuple[int, int]]
-"""By database and key: the revision of the key, and that of the store when WATCH came, else -1."""
+"""By database and key: the key's revision, and the store's at the time of WATCH, or else -1."""
 NOT_KNOWN = (-1, -1)
 
 
 class Watch(Read):
-    """WATCH: which revisions keys have now."""
+    """WATCH, which reads the revisions of keys."""
 
     keys: list[tuple[int, bytes]]
     watched: Watched
 
     def render(self, result: Result) -> bytes:
-        """OK. A key that is watched twice counts from the first time on."""
+        """Record the revisions. A key that is watched twice counts from the first time."""
         if not isinstance(result, list):
             return super().render(result)
         revisions, now = cast(tuple[list[int], int], result)
@@ -158,7 +157,7 @@ class Watch(Read):
 
 
 Step: TypeAlias = Operation | bytes | Queued
-"""Of a transaction: an operation of the store, or the reply to a command that needs none."""
+"""A step of a transaction: an operation of the store, or the reply to a command that needs none."""
 
 
 class Execute(Write):
@@ -168,12 +167,12 @@ class Execute(Write):
     steps: list[Step]
     call: tuple[int, int, int] | None
     settle: Callable[[bool], None]
-    """Is told whether the transaction was carried out."""
+    """Called with whether the transaction was executed."""
     max_value: int
 
     @property
     def command(self) -> bytes:
-        """What goes into the log: the revisions of the keys are known by now."""
+        """The command for the log. The revisions of the watched keys are known by now."""
         watched = self.watched.items()
         condition = [unchanged(*key, revision) for key, (revision, _) in watched]
         operations = [step for step in self.steps if isinstance(step, tuple)]
@@ -186,7 +185,7 @@ class Execute(Write):
         return pack(operation if self.call is None else ("session_call", *self.call, operation))
 
     def render(self, result: Result) -> bytes:
-        """The replies to all commands, or nil if a watched key has changed."""
+        """Return the replies to all commands, or nil if a watched key has changed."""
         self.settle(isinstance(result, list))
         if not isinstance(result, list):
             is_nil = result is None and self.protocol == 2
@@ -209,11 +208,11 @@ class ReadChanges(Read):
     xread: Xread
 
     def render(self, result: Result) -> bytes:
-        """The changes by stream, or nil if there are none."""
+        """Return the changes by stream, or nil if there are none."""
         return self.take(result) or self.nothing()
 
     def take(self, result: Result) -> bytes | None:
-        """The reply, or None if there are no changes yet."""
+        """Return the reply, or ``None`` if there are no changes yet."""
         if not isinstance(result, list):
             return super().render(result)
         changes = found(self.xread, result)
@@ -223,7 +222,7 @@ class ReadChanges(Read):
         return encode(changes, self.protocol) if changes else None
 
     def nothing(self) -> bytes:
-        """The reply when no change came."""
+        """Return the reply for no changes."""
         return NO_ARRAY if self.protocol == 2 else b"_\r\n"
 
 

@@ -1,6 +1,6 @@
-"""Who a client is: its number, its name, its password, and the version of RESP that it speaks.
+"""A client's identity: its ID, its name, its authentication and its version of RESP.
 
-The answers to AUTH, HELLO, CLIENT SETNAME and CLIENT SETINFO, as Redis gives them.
+AUTH, HELLO, CLIENT SETNAME and CLIENT SETINFO reply as in Redis.
 """
 
 from __future__ import annotations
@@ -21,34 +21,34 @@ _WRONG_PASSWORD = Failure("WRONGPASS", "invalid username-password pair or user i
 
 
 class Identity:
-    """See the module."""
+    """The identity of one connection."""
 
     def __init__(self, password: str | None) -> None:
         self._password = password
         self.number = next(_ids)
         self.address = ""
-        """Where the client comes from."""
+        """The client's address."""
         self.local_address = ""
-        """Where it has connected to."""
+        """The address that it has connected to."""
         self.library = {"lib-name": "", "lib-ver": ""}
-        """What the client says of its library."""
+        """The name and version of its library, from CLIENT SETINFO."""
         self.library_bytes = 0
         self.reset()
 
     def reset(self) -> None:
-        """Be as new."""
+        """Return to the state of a new connection."""
         self.protocol = 2
         self.name = b""
         self.is_known = self._password is None
-        """Has the client given the password, if there is one?"""
+        """Whether the client has authenticated, or need not."""
 
     @property
     def host(self) -> str:
-        """Where the client runs."""
+        """The client's host."""
         return self.address.rpartition(":")[0]
 
     def auth(self, words: list[bytes]) -> str:
-        """``AUTH [user] password``."""
+        """Handle ``AUTH [user] password``."""
         if len(words) > 3:
             raise Refused(SYNTAX)
         self._check_password(*words[1:])
@@ -69,7 +69,7 @@ class Identity:
         self.is_known = True
 
     def hello(self, words: list[bytes]) -> dict[bytes, object]:
-        """``HELLO [version [AUTH user password] [SETNAME name]]``."""
+        """Handle ``HELLO [version [AUTH user password] [SETNAME name]]``."""
         protocol, name = self.protocol, self.name
         rest: Iterator[bytes] = iter(words[1:])
         if (version := next(rest, None)) is not None:
@@ -105,12 +105,12 @@ class Identity:
         }
 
     def rename(self, name: bytes) -> str:
-        """``CLIENT SETNAME name``."""
+        """Handle ``CLIENT SETNAME name``."""
         self.name = _checked("Client names", name)
         return "OK"
 
     def set_info(self, attribute: bytes, value: bytes) -> str:
-        """``CLIENT SETINFO attribute value``."""
+        """Handle ``CLIENT SETINFO attribute value``."""
         name = shown(attribute).lower()
         if name not in self.library:
             raise Refused(Failure("ERR", f"Unrecognized option '{shown(attribute)}'"))
@@ -120,7 +120,7 @@ class Identity:
 
 
 def _checked(what: str, name: bytes) -> bytes:
-    """A name, if it can stand in CLIENT LIST."""
+    """Return a name if CLIENT LIST can show it; otherwise raise ``Refused``."""
     if not all(33 <= byte <= 126 for byte in name):
         text = f"{what} cannot contain spaces, newlines or special characters."
         raise Refused(Failure("ERR", text))

@@ -1,4 +1,4 @@
-"""CLIENT LIST, KILL, PAUSE and UNBLOCK: for an operator who looks after the clients of a node."""
+"""The registry of a node's clients: CLIENT LIST, KILL, PAUSE and UNBLOCK."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ _FIELDS = (
     *("multi", "qbuf", "qbuf-free", "argv-mem", "multi-mem", "rbs", "rbp", "obl", "oll", "omem"),
     *("tot-mem", "events", "cmd", "user", "redir", "resp", "lib-name", "lib-ver"),
 )
-"""In the order of Redis; 0 stands for what a node has not."""
+"""In Redis' order; fields that a node lacks are 0."""
 _TYPES = (b"normal", b"pubsub", b"master", b"replica", b"slave")
 _NOBODY = Failure("ERR", "No such client")
 _UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
 
 
-class Roster:
+class ClientRegistry:
     """All clients of a node."""
 
     def __init__(self, clients: Collection[Client] = (), now: Callable[[], float] = float) -> None:
         self._clients = clients
         self._now = now
         self.followers: set[Client] = set()
-        """Those that want to be told when the leader changes."""
+        """The clients that are notified when the leader changes."""
         self.is_paused = False
         self._stops_reads = False
         self._ends_at = 0.0
@@ -44,7 +44,7 @@ class Roster:
     # --- Looking --------------------------------------------------------------------------------
 
     def info(self, session: Session) -> bytes:
-        """``CLIENT INFO``: a line about the client that asks."""
+        """Handle ``CLIENT INFO``."""
         return self._line(session, self.find(session.identity.number))
 
     def _line(self, session: Session, client: Client | None) -> bytes:
@@ -52,7 +52,7 @@ class Roster:
         return " ".join(f"{name}={found.get(name, 0)}" for name in _FIELDS).encode() + b"\n"
 
     def listed(self, given: Options) -> bytes:
-        """``CLIENT LIST``: a line for each client."""
+        """Handle ``CLIENT LIST``."""
         if len(given) > 1:
             raise Refused(SYNTAX)
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
@@ -60,7 +60,7 @@ class Roster:
         return b"".join(self._line(c.session, c) for c in self._matching(given))
 
     def _matching(self, given: Options) -> list[Client]:
-        """The clients that meet all filters, in the order in which they came."""
+        """Return the clients that pass all filters, oldest first."""
         kind = given.get(b"TYPE", [b""])[-1].lower()
         if kind and kind not in _TYPES:
             raise Refused(Failure("ERR", f"Unknown client type '{shown(kind)}'"))
@@ -84,19 +84,19 @@ class Roster:
         return sorted(filter(matches, self._clients), key=lambda c: c.session.identity.number)
 
     def find(self, number: int) -> Client | None:
-        """The client with a number."""
+        """Return the client with an ID."""
         return next((c for c in self._clients if c.session.identity.number == number), None)
 
     @property
     def asking_hosts(self) -> set[str]:
-        """From where clients speak to this node as to a sentinel."""
+        """The hosts from which clients use this node as a sentinel."""
         asking = (c.session.identity for c in self.followers if c.session.takes_for_sentinel)
         return {identity.host for identity in asking}
 
     # --- Ending and waking ----------------------------------------------------------------------
 
     def kill(self, words: Sequence[bytes], given: Options, asker: Session) -> object:
-        """``CLIENT KILL ip:port``, or with filters: then the one that asks is spared."""
+        """Handle ``CLIENT KILL ip:port``, or its form with filters, which spares the caller."""
         is_old = len(words) == 3
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
             raise Refused(Failure("ERR", "client-id should be greater than 0"))
@@ -115,7 +115,7 @@ class Roster:
         return "OK" if is_old else len(found)
 
     def unblock(self, words: Sequence[bytes]) -> int:
-        """``CLIENT UNBLOCK id [TIMEOUT | ERROR]``: end the XREAD of a client."""
+        """Handle ``CLIENT UNBLOCK id [TIMEOUT | ERROR]``, which ends a client's XREAD."""
         wanted, how = number(words[2]), b"".join(words[3:]).upper() or b"TIMEOUT"
         if how not in (b"TIMEOUT", b"ERROR"):
             text = "CLIENT UNBLOCK reason should be TIMEOUT or ERROR"
@@ -127,7 +127,7 @@ class Roster:
     # --- Pausing --------------------------------------------------------------------------------
 
     def pause(self, words: Sequence[bytes]) -> str:
-        """``CLIENT PAUSE``: commands on data wait; a second one neither shortens nor weakens it."""
+        """Handle ``CLIENT PAUSE``. A second pause neither shortens nor weakens the first."""
         how, timeout_ms = b"".join(words[3:]).upper() or b"ALL", integer(words[2])
         if how not in (b"WRITE", b"ALL"):
             raise Refused(Failure("ERR", "CLIENT PAUSE mode must be WRITE or ALL"))
@@ -144,17 +144,17 @@ class Roster:
         return "OK"
 
     def stops(self, action: Action | Later) -> bool:
-        """Does this command have to wait?"""
+        """Return whether a pause holds this command back."""
         is_change = isinstance(action, Write | Script | Later)
         return self.is_paused and (is_change or (self._stops_reads and isinstance(action, Read)))
 
     @property
     def waiting(self) -> int:
-        """How many clients have to wait."""
+        """The number of clients that a pause holds back."""
         return sum(client.must_wait for client in self._clients) if self.is_paused else 0
 
     def resume(self) -> str:
-        """``CLIENT UNPAUSE``."""
+        """Handle ``CLIENT UNPAUSE``."""
         if self._end is not None:
             self._end.cancel()
         if self.is_paused:

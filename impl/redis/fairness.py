@@ -1,11 +1,11 @@
-"""Clients that ask for much take turns, so that the others need not wait behind them.
+"""Fair scheduling: demanding clients take turns, so that the others need not wait behind them.
 
-``LoopTurns``: an event loop serves everybody, so nobody may keep it busy for long. Long input is
-parsed, and many replies are made, a slice at a time and one client after another.
+``LoopTurns``: one event loop serves all clients, so none may keep it busy for long. Long input is
+parsed, and many replies are built, a slice at a time and one client after another.
 
-``LogTurns``: the log takes commands in the order in which they come to it. If ten clients could put
-40 MB each into it at once, everybody else would wait for seconds. So only a little of what large
-requests ask for is under way at one time.
+``LogTurns``: the log takes commands in their order of arrival. If ten clients could each put 40 MB
+into it at once, all others would wait for seconds. So only a little of the large requests is in
+flight at a time.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ from collections.abc import Callable
 
 SLICE_BYTES = 16 << 10
 """Input that is parsed in one go: a few hundred commands, about a millisecond."""
-STRANGERS_SLICE_BYTES = 4 << 10
-"""The same of a client that has not authenticated: each command is refused, which takes longer."""
+UNAUTHENTICATED_SLICE_BYTES = 4 << 10
+"""The same before authentication: each command is refused, which takes longer."""
 SLICE_S = 0.001
-"""For so long one client gets replies before the others have a turn."""
+"""How long one client gets replies before the others have a turn."""
 LARGE = 64 << 10
-"""The cost from which on a request to the log is large."""
-MOST_UNDER_WAY = 2 << 20
-"""The cost of all large requests that are under way, unless a single one has a larger one."""
+"""The cost above which a write request is large."""
+MAX_IN_FLIGHT = 2 << 20
+"""The limit on the cost of all large requests in flight; a single one may exceed it."""
 COMMAND_COST = 100
 """The cost of a command beside its bytes."""
 
 
 class LoopTurns:
-    """See the module."""
+    """A queue of work, of which each iteration of the event loop does one piece."""
 
     def __init__(self) -> None:
         self._waiting: deque[Callable[[], None]] = deque()
         self.is_busy = False
 
     def add(self, work: Callable[[], None]) -> None:
-        """Call ``work`` in a later turn of the loop, in which no other such work is done."""
+        """Call ``work`` in a later iteration of the loop."""
         self._waiting.append(work)
         self._schedule()
 
@@ -54,7 +54,7 @@ class LoopTurns:
 
 
 class LogTurns:
-    """See the module."""
+    """A queue of large write requests."""
 
     def __init__(self) -> None:
         self._under_way = 0
@@ -66,15 +66,13 @@ class LogTurns:
         self._go_on()
 
     def end(self, cost: int) -> None:
-        """A large request was answered."""
+        """Note that a large request was answered."""
         self._under_way -= cost
         self._go_on()
 
     def _go_on(self) -> None:
         waiting = self._waiting
-        while waiting and (
-            not self._under_way or self._under_way + waiting[0][0] <= MOST_UNDER_WAY
-        ):
+        while waiting and (not self._under_way or self._under_way + waiting[0][0] <= MAX_IN_FLIGHT):
             cost, begin = waiting.popleft()
             self._under_way += cost
             begin()

@@ -1,7 +1,7 @@
-"""What clients make a node hold, in bytes: bounded over all connections together.
+"""A limit on the memory that all client connections hold together.
 
-A connection that holds little is not counted. When the others hold more than there is room for, the
-one that holds most is closed, as Redis does with ``maxmemory-clients``.
+A connection that holds little is not counted. When the others exceed the limit, the one that holds
+most is closed, as Redis does with ``maxmemory-clients``.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ UNCOUNTED = 64 << 10
 
 
 class ClientMemory:
-    """See the module."""
+    """The memory of each connection that is counted."""
 
     def __init__(self, most: int) -> None:
         self.most = most
         self.total = 0
         self._sizes: dict[Callable[[int], None], int] = {}
-        """By what closes a connection: it gets the number of bytes that were too many."""
+        """Keyed by the function that closes the connection, which is called with the limit."""
 
     def note(self, close: Callable[[int], None], size: int) -> int:
-        """A connection holds so much now; how much of it is counted."""
+        """Record what a connection holds, and return how much of it is counted."""
         before = self._sizes.pop(close, 0)
         if size <= UNCOUNTED:
             size = 0

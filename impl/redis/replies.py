@@ -37,7 +37,7 @@ _HEADS = [b"$%d\r\n" % size for size in range(1 << 12)]
 
 
 def error(code: str, text: str = "") -> bytes:
-    """An error reply, of one line whatever ``text`` is."""
+    """Encode an error reply, on one line whatever ``text`` is."""
     line = " ".join((f"{code} {text}" if text else code).split("\r"))
     return b"-%b\r\n" % " ".join(line.split("\n")).encode()
 
@@ -49,7 +49,7 @@ def code_of(reply: bytes) -> str:
 
 
 def encode(value: object, protocol: int = 2) -> bytes:
-    """A reply in RESP2 or RESP3: a result of the state machine, or a mapping."""
+    """Encode a result of the state machine, or a mapping, in RESP2 or RESP3."""
     if type(value) is bytes:
         size = len(value)
         head = _HEADS[size] if size < len(_HEADS) else b"$%d\r\n" % size
@@ -80,7 +80,7 @@ def encode(value: object, protocol: int = 2) -> bytes:
 
 
 def failure_of(outcome: NotDone | Unknown) -> Failure:
-    """What clients are told when the node has no results."""
+    """Return the error for a request without results."""
     match outcome:
         case NotDone(reason=reason, code=("NOLEADER" | "SHUTDOWN") as code):
             return Failure(RETRIED, f"{code} {reason}")

@@ -1,11 +1,11 @@
-"""EVAL and related commands: Lua scripts whose effects are one entry of the log.
+"""EVAL and related commands: Lua scripts whose effects are one log entry.
 
-The node that gets a script reads the values at its keys and runs it in a separate process
-(``impl/scripting/lua.py``). The changes that the script makes are one command, like a transaction.
-This is carried out if the keys have not changed meanwhile; otherwise the script is run again. So no
-replica runs scripts, and a script whose process ends early has changed nothing.
+The node that receives a script reads its keys and runs it in a worker process
+(``impl.scripting.lua``). The script's changes become one command, like a transaction, which takes
+effect if the keys have not changed meanwhile; otherwise the script runs again. So no replica runs
+scripts, and a script whose process ends early has changed nothing.
 
-A script may use keys that its call does not name. The process asks for what is there, and waits.
+A script may use undeclared keys: the worker then queries the node, and waits.
 """
 
 from __future__ import annotations
@@ -39,22 +39,22 @@ log = logging.getLogger(__name__)
 MAX_SECONDS = 2.0
 """How long a script may run."""
 ATTEMPTS = 100
-"""How often it is run again because others have changed its keys."""
+"""How often a script runs again because other clients have changed its keys."""
 LONG_S = 0.05
-"""What takes longer is kept apart from the other scripts."""
+"""A script that takes longer runs in a separate worker the next time."""
 WAIT_FOR_KEY_S = 5.0
-"""How long it waits for others that use the same key."""
+"""How long a script waits for others that use the same key."""
 LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
-"""Of ``redis.log``."""
+"""The levels of ``redis.log``."""
 FLAGS = {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
-"""What a script can say of itself in its first line."""
+"""The flags that a script may declare in its first line."""
 MAX_KNOWN = 1000
 MAX_KNOWN_BYTES = 16 << 20
-"""How many scripts a node knows; of more, those not used for the longest time are forgotten."""
+"""The limits of the script cache, which evicts the least recently used."""
 
 
 Ask: TypeAlias = Callable[[Operation], Result]
-"""Asks the store of the node something while a script runs, or for the reply to a command."""
+"""Queries the node's store while a script runs, or asks for the reply to a local command."""
 
 
 class Job(msgspec.Struct, array_like=True):
@@ -66,29 +66,29 @@ class Job(msgspec.Struct, array_like=True):
     may_write: bool
     max_value: int
     name: bytes = b""
-    """As EVALSHA takes it."""
+    """Its SHA-1 digest."""
     database: int = 0
     protocol: int = 2
-    """The one of the client."""
+    """The client's version of RESP."""
     found: list[tuple[int, list[bytes], Any]] = []
-    """What ``what_is_at`` has found: database, keys, result."""
+    """The results of ``key_query``: database, keys, result."""
     time_us: int = 0
     """The time in the cluster."""
 
 
 class Computed(msgspec.Struct, array_like=True):
-    """What a script has come to."""
+    """The outcome of a script."""
 
     reply: bytes
     """As ``encode_result`` makes it; for clients of RESP3, their reply."""
     changes: list[msgspec.Raw]
     """Operations of ``KeyValueStore``, in order."""
     condition: list[Any]
-    """The keys that it has read, each as ``unchanged`` has it."""
+    """The keys that it has read, each in the form of ``unchanged``."""
     notes: list[tuple[int, bytes]]
-    """For the log: levels as ``redis.log`` has them, and lines."""
+    """The levels and lines of its calls to ``redis.log``."""
     question: tuple[Any, ...] | None = None
-    """If there is one, the rest means nothing: the script waits for what the store answers."""
+    """If set, the other fields mean nothing: the script waits for the result of this query."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -96,12 +96,12 @@ _decode = msgspec.msgpack.Decoder(Computed).decode
 
 
 def digest(source: bytes) -> bytes:
-    """The name of a script."""
+    """Return the SHA-1 digest by which a script is known."""
     return hashlib.sha1(source, usedforsecurity=False).hexdigest().encode()
 
 
 class Process:
-    """Where scripts are computed, one after the other; begins with the first one."""
+    """A worker that runs one script at a time. It starts with the first one."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
@@ -109,7 +109,7 @@ class Process:
         self._writer: asyncio.StreamWriter
         self._turn = asyncio.Lock()
         self.took_s = 0.0
-        """The time of the last script."""
+        """The duration of the last script."""
 
     async def _start(self) -> None:
         ours, theirs = socket.socketpair()
@@ -120,7 +120,7 @@ class Process:
         self._reader, self._writer = await asyncio.open_connection(sock=ours)
 
     async def compute(self, job: Job, ask: Ask) -> Computed | Failure:
-        """What a script comes to; a failure, if it was ended before."""
+        """Run a script; return a failure if the worker ends first."""
         async with self._turn:
             try:
                 if self._process is None:
@@ -152,7 +152,7 @@ class Process:
         return _decode(await self._reader.readexactly(size))
 
     def close(self) -> int | None:
-        """End the process, if there is one; its exit code."""
+        """Kill the worker, if there is one, and return its exit code."""
         if self._process is None:
             return None
         self._writer.close()
@@ -162,9 +162,9 @@ class Process:
 
 
 class Lanes:
-    """Two processes: scripts that took long the last time have their own.
+    """Two workers, one of them for scripts that were slow the last time.
 
-    So whoever gives back a lock, which is a short script, does not wait for somebody's statistics.
+    So a short script, such as the release of a lock, does not wait behind a long one.
     """
 
     def __init__(self, quick: Process | None = None, slow: Process | None = None) -> None:
@@ -173,7 +173,7 @@ class Lanes:
         self._long: set[bytes] = set()
 
     async def compute(self, job: Job, ask: Ask) -> Computed | Failure:
-        """See ``Process``."""
+        """Run a script in the worker that suits it."""
         name = digest(job.source)
         process = self._slow if name in self._long else self._quick
         computed = await process.compute(job, ask)
@@ -191,12 +191,12 @@ class Lanes:
 
 
 Request: TypeAlias = Callable[[Sequence[Any], Answer], None]
-"""As ``Node.read`` and ``Node.write`` are called."""
+"""The signature of ``Node.read`` and ``Node.write``."""
 
 
 @dataclass(eq=False)
 class Scripts:
-    """The scripts that a node knows, and those that it runs."""
+    """Caches and runs the scripts of one node."""
 
     process: Process | Lanes
     read: Request
@@ -207,10 +207,10 @@ class Scripts:
     def __post_init__(self) -> None:
         self._known: dict[bytes, bytes] = {}
         self._turns: WeakValueDictionary[bytes, asyncio.Lock] = WeakValueDictionary()
-        """Of scripts that name the same thing first: they would make each other run again."""
+        """Serialises scripts with the same first argument, which would make each other retry."""
 
     async def run(self, action: Script) -> Outcome:
-        """Carry out SCRIPT, EVAL or a related command."""
+        """Handle SCRIPT, EVAL or a related command."""
         words, call = action.words, action.call
         try:
             if words[0].upper() == b"SCRIPT":
@@ -233,7 +233,7 @@ class Scripts:
             turn.release()
 
     async def _evaluate(self, job: Job, action: Script) -> Outcome:
-        """Run a script until what it has read was still so when its changes were made."""
+        """Run a script until the keys that it read are unchanged when its changes are applied."""
         call = action.call
 
         def ask(question: Operation) -> Result:
@@ -244,7 +244,7 @@ class Scripts:
 
         known = {job.database: job.keys}
         for _ in range(ATTEMPTS):
-            looks = [what_is_at(number, keys) for number, keys in known.items()]
+            looks = [key_query(number, keys) for number, keys in known.items()]
             found = await outcome_of(partial(self.read, looks))
             if not isinstance(found, Done):
                 return found
@@ -284,7 +284,7 @@ class Scripts:
         return NotDone("others kept changing the keys of the script", "TRYAGAIN")
 
     def _job(self, words: list[bytes]) -> Job:
-        """What EVAL or a related command asks for."""
+        """Parse EVAL or a related command."""
         name = words[0].lower()
         if len(words) < 3:
             raise Refused(wrong_number(name.decode()))
@@ -300,13 +300,13 @@ class Scripts:
         else:
             source = words[1]
         name = self._learn(source)
-        source, only_reads = without_head(source)
+        source, only_reads = without_shebang(source)
         keys, arguments = words[3 : 3 + count], words[3 + count :]
         may_write = not (only_reads or words[0].lower().endswith(b"_ro"))
         return Job(source, keys, arguments, may_write, self.max_value, name)
 
     def _learn(self, source: bytes) -> bytes:
-        """Know a script, and that it was used last; its name."""
+        """Cache a script as the most recently used, and return its digest."""
         name, known = digest(source), self._known
         known.pop(name, None)
         known[name] = source
@@ -315,11 +315,13 @@ class Scripts:
         return name
 
     async def _manage(self, words: list[bytes]) -> Result:
-        """SCRIPT LOAD, EXISTS and FLUSH: of this node, as clients load what another one lacks."""
+        """Handle SCRIPT LOAD, EXISTS and FLUSH for this node; clients reload after NOSCRIPT."""
         match words[1].upper():
             case b"LOAD":
                 source = words[2]
-                check = b"do return end " + without_head(source)[0]  # understood, not carried out
+                check = (
+                    b"do return end " + without_shebang(source)[0]
+                )  # understood, not carried out
                 computed = await self.process.compute(Job(check, [], [], False, 0), self.query)
                 if isinstance(computed, Failure):
                     return computed
@@ -330,8 +332,8 @@ class Scripts:
         return "OK"
 
 
-def without_head(source: bytes) -> tuple[bytes, bool]:
-    """A script without its ``#!lua flags=...``, and whether that says that it only reads."""
+def without_shebang(source: bytes) -> tuple[bytes, bool]:
+    """Return a script without its ``#!lua flags=...``, and whether that makes it read-only."""
     if not source.startswith(b"#!"):
         return source, False
     head, end, rest = source.partition(b"\n")
@@ -350,15 +352,15 @@ def without_head(source: bytes) -> tuple[bytes, bool]:
     return end + rest, b"no-writes" in flags  # the numbers of the lines stay
 
 
-def what_is_at(database: int, keys: Sequence[bytes]) -> Operation:
-    """The question for all that a script may want to know of keys."""
+def key_query(database: int, keys: Sequence[bytes]) -> Operation:
+    """Return the query for all that a script may need to know of these keys."""
     left: Operation = ("exec", [], [within(database, ("pttl", key)) for key in keys])
     revisions, values = (within(database, (name, *keys)) for name in ("revisions", "mget"))
     return ("exec", [], [revisions, left, values])
 
 
 def _reply(job: Job, reply: bytes) -> Done:
-    """The reply of a script, for its client."""
+    """Return a script's reply as an outcome."""
     result: Any = decode_result(reply)
     return _done(Rendered(result) if job.protocol == 3 else result)
 

@@ -9,30 +9,30 @@ from impl.redis.actions import Step
 from impl.redis.commands.data import Command, Convert, Operation, Refused
 
 MAX_QUEUED_BYTES = 16 << 20
-"""How much one transaction may ask for, with ``STEP_COST`` for each command."""
+"""The limit on one transaction, with ``STEP_COST`` for each command."""
 STEP_COST = 100
-"""Bytes of a command beside its words."""
+"""The bytes that a command counts besides its arguments."""
 ABORTED = Failure("EXECABORT", "Transaction discarded because of previous errors.")
 TOO_LARGE = Failure("ERR", f"the transaction is too large: at most {MAX_QUEUED_BYTES} bytes")
 
 Delayed: TypeAlias = list[bytes]
-"""The words of a command on the connection, which is carried out when the transaction is."""
+"""A command on the connection, which runs at EXEC."""
 
 
 class Transaction:
-    """See the module."""
+    """The queued commands of one transaction."""
 
     def __init__(self, database: int) -> None:
         self.database_before = database
-        """Selected when the transaction began."""
+        """The database that was selected at MULTI."""
         self.is_aborted = False
-        """Was one of the commands refused?"""
+        """Whether one of the commands was refused."""
         self.steps: list[Step | Delayed] = []
         self.size = 0
         """Bytes that it keeps."""
 
     def add(self, step: Step | Delayed, size: int) -> None:
-        """One more command; raises ``Refused`` if it is one too many."""
+        """Queue a command. Raise ``Refused`` if the transaction becomes too large."""
         self.size += size + STEP_COST
         if self.size > MAX_QUEUED_BYTES:
             self.steps.clear()
@@ -41,7 +41,7 @@ class Transaction:
 
 
 def operation_in_queue(command: Command[Convert], words: list[bytes]) -> Operation:
-    """In a transaction a wrong argument fails when its turn comes; the others are carried out."""
+    """Return a command's operation; a wrong argument becomes a step that fails at EXEC."""
     try:
         return command.operation(words)
     except Refused as refused:

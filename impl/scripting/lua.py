@@ -41,8 +41,8 @@ from impl.redis.commands.data import (
 )
 from impl.redis.commands.server import KNOWN
 from impl.redis.replies import Rendered, encode
-from impl.redis.scripts import MAX_SECONDS, Ask, Computed, Job, digest, what_is_at
-from impl.scripting.lua_code import NotUnderstood, compiled
+from impl.redis.scripts import MAX_SECONDS, Ask, Computed, Job, digest, key_query
+from impl.scripting.lua_code import CompileError, compiled
 from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
 from impl.store.dry_run import too_long
@@ -51,16 +51,16 @@ from impl.store.store import DATABASES, KeyValueStore
 MAX_BYTES = 64 << 20
 """How much memory a script's own data may take."""
 MAX_PROCESS_BYTES = 1 << 30
-"""How much everything may take, what is at the keys too."""
+"""The limit on the whole worker, including the values of the keys."""
 MAX_CHANGES = 10_000
 MAX_CHANGED_BYTES = 16 << 20
 """How much a script may change, as a transaction."""
 MAX_NOTES, MAX_NOTE_BYTES = 100, 1024
 """How many lines a script may write to the log of its node, and how long they are."""
 MAX_DEPTH = 100
-"""Of tables in tables, in a reply."""
+"""The deepest nesting of tables in a reply."""
 DRAWS = 20
-"""How often a random key is drawn, to find one that the script has not touched."""
+"""How often RANDOMKEY tries to find a key that the script has not touched."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Job).decode
@@ -72,13 +72,13 @@ _EMPTY = KeyValueStore()
 
 
 class Interpreter:
-    """Runs one script after the other, none of which sees anything of those before."""
+    """Runs scripts one at a time, isolated from each other."""
 
     def __init__(self) -> None:
         self._store = KeyValueStore()
 
     def run(self, job: Job, time_ms: int, ask: Ask) -> Computed:
-        """What a script comes to. It may take any time."""
+        """Run a script, without a time limit."""
         calls = _Calls(self._store, job, time_ms, ask)
         is_known = all(calls.learn(*found) for found in job.found)
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
@@ -94,10 +94,10 @@ class _Calls:
         self._store, self._job, self._time_ms, self._ask = store, job, time_ms, ask
         self._database = job.database
         self._flushed: set[int] = set()
-        """Databases of which the script has removed everything."""
+        """The databases that the script has flushed."""
         self._room = MAX_CHANGED_BYTES
         self.protocol = 2
-        """How it wants to see replies."""
+        """The version of RESP in which the script sees replies."""
         self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
         """By database, the keys that ``store`` holds, and whether the node has them."""
         self.condition: list[tuple[object, ...]] = []
@@ -105,7 +105,7 @@ class _Calls:
         self.notes: list[tuple[int, bytes]] = []
 
     def learn(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
-        """Have what is at some keys, as ``what_is_at`` finds it; False, if that is too much."""
+        """Load keys from the result of ``key_query``; return ``False`` if they are too large."""
         revisions, left_ms, values = found
         if not isinstance(values, list):
             return False
@@ -120,7 +120,7 @@ class _Calls:
         return True
 
     def call(self, *given: Any) -> Result:
-        """The reply to a command."""
+        """Execute a command, and return its result."""
         if not given:
             return _error("Please specify at least one argument for this redis lib call")
         if not {type(word) for word in given} <= {bytes, int, float}:
@@ -158,14 +158,14 @@ class _Calls:
         return self._apply(command.operation(words))
 
     def _look(self, keys: list[bytes]) -> bool:
-        """Learn what is at further keys."""
+        """Fetch further keys from the node."""
         if self._database in self._flushed:
             self.known[self._database] |= dict.fromkeys(keys, False)
             return True
-        return self.learn(self._database, keys, self._ask(what_is_at(self._database, keys)))
+        return self.learn(self._database, keys, self._ask(key_query(self._database, keys)))
 
     def _on_all_keys(self, command: Command[Convert], words: list[bytes]) -> Any:
-        """What the node finds, with what the script has made of the keys it knows."""
+        """Run a command on a whole database: merge the node's result with the script's changes."""
         number, operation = self._database, command.operation(words)
         if command.writes:
             flushed = {number} if command.name == "flushdb" else {*range(DATABASES)}
@@ -195,7 +195,7 @@ class _Calls:
         return found
 
     def _other(self, words: list[bytes]) -> Result:
-        """A command that is not on data."""
+        """Execute a command that is not on data."""
         match [words[0].lower(), *words[1:]]:
             case [b"ping"]:
                 return "PONG"
@@ -223,19 +223,19 @@ class _Calls:
         return result
 
     def note(self, level: float, text: bytes) -> None:
-        """``redis.log``: the node puts it into its log."""
+        """Handle ``redis.log``; the node writes the line to its log."""
         if len(self.notes) < MAX_NOTES:
             self.notes.append((int(level), text[:MAX_NOTE_BYTES]))
 
     def set_protocol(self, protocol: int) -> None:
-        """``redis.setresp``."""
+        """Handle ``redis.setresp``."""
         self.protocol = protocol
 
     def _query(self, operation: Operation) -> Any:
         return self._store.query(self._time_ms, within(self._database, operation))
 
     def _apply(self, operation: Operation, *, always: bool = False) -> Result:
-        """The result of an operation, which is noted if it changes anything."""
+        """Run an operation, and record it if it changes anything."""
         packed = _encode(within(self._database, operation))
         self._room -= len(packed)
         if self._room < 0 or len(self.changes) == MAX_CHANGES:
@@ -248,7 +248,7 @@ class _Calls:
 
 
 def _run(job: Job, calls: _Calls) -> bytes:
-    """The reply of a script, encoded."""
+    """Run a script, and return its encoded reply."""
     lua = LuaRuntime(
         encoding=None,
         register_eval=False,
@@ -280,7 +280,7 @@ def _run(job: Job, calls: _Calls) -> bytes:
         tables = map(lua.table_from, (job.keys, job.arguments, node))
         value, bare = lua.execute(_FILES["sandbox.lua"], script, job.name, *tables)
         reply = _Reply(calls.protocol, job.protocol, bare).of(value)
-    except NotUnderstood as problem:
+    except CompileError as problem:
         reply = _error(f"Error compiling script (new function): {problem}")
     except (LuaError, MemoryError) as error:
         reply = _error(str(error) or "not enough memory")
@@ -288,7 +288,7 @@ def _run(job: Job, calls: _Calls) -> bytes:
 
 
 def _refuse(value: object, name: object, is_setting: bool) -> object:
-    """No attribute of a Python object is for scripts, should they ever get hold of one."""
+    """Deny scripts the attributes of Python objects, should they ever obtain one."""
     raise AttributeError(name)
 
 
@@ -297,7 +297,7 @@ def _error(text: str) -> Failure:
 
 
 def _to_lua(lua: LuaRuntime, result: Result, protocol: int) -> object:
-    """What a command is answered with, as a script sees it."""
+    """Convert a command's result to a Lua value."""
     match result:
         case None:
             return False if protocol == 2 else None
@@ -312,17 +312,17 @@ def _to_lua(lua: LuaRuntime, result: Result, protocol: int) -> object:
 
 @dataclass
 class _Reply:
-    """Makes a reply of what a script returns."""
+    """Converts what a script returns to a reply."""
 
     protocol: int
-    """The one that the script has chosen."""
+    """The version of RESP that the script has chosen."""
     client: int
-    """The one of the client."""
+    """The client's version of RESP."""
     bare: Callable[[Any], Any]
     """Takes the metatable away from a table, so that its fields are read as they are."""
 
     def of(self, value: Any, depth: int = 0) -> Any:
-        """The reply, or a part of it."""
+        """Convert a value, or a part of one."""
         if isinstance(value, bytes):
             return value
         if isinstance(value, bool):
@@ -354,7 +354,7 @@ class _Reply:
         return Rendered(b"%b%d\r\n" % (mark, size) + b"".join(encode(x, 3) for x in content))
 
     def _typed(self, value: Any, depth: int) -> tuple[bytes, bytes | list[Any]] | None:
-        """A type that RESP2 has not: how RESP3 marks it, and what clients of RESP2 get."""
+        """Return the RESP3 marker and the RESP2 form of a type that only RESP3 has."""
         double = value[b"double"]
         if isinstance(double, int | float) and not isinstance(double, bool):
             return b",", text_of(double)

@@ -27,12 +27,12 @@ end
 """)
 
 
-class NotUnderstood(Exception):
-    """A script is no Lua; the argument says where."""
+class CompileError(Exception):
+    """A script does not compile; the argument says where."""
 
 
 def compiled(source: bytes, name: bytes) -> bytes:
-    """The code of a script, or of one of our own files."""
+    """Compile a script, or one of this package's Lua files."""
     return (_compiled if len(source) <= CACHED_BYTES else _compiled.__wrapped__)(source, name)
 
 
@@ -40,12 +40,12 @@ def compiled(source: bytes, name: bytes) -> bytes:
 def _compiled(source: bytes, name: bytes) -> bytes:
     code, problem = _dump(source, name)
     if code is None:
-        raise NotUnderstood(problem.decode(errors="replace"))
+        raise CompileError(problem.decode(errors="replace"))
     return _without_tail_calls(code)
 
 
 def _without_tail_calls(code: bytes) -> bytes:
-    """Compiled Lua is 12 bytes about the sizes of numbers, and a function with those inside it."""
+    """Rewrite the tail calls in bytecode, which is a header of 12 bytes and nested functions."""
     stream = BytesIO(code)
 
     def skip(size: int) -> None:

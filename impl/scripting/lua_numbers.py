@@ -14,7 +14,7 @@ EXACT = 1 << 62
 
 
 def text_of(number: float) -> bytes:
-    """The shortest text that reads back as the same number, in the form that Redis 7.2 gives it."""
+    """Format a number as Redis 7.2 does: the shortest text that parses to the same value."""
     if abs(number) <= EXACT and number == int(number):
         return b"%d" % number
     sign = "-" if math.copysign(1, number) < 0 else ""
@@ -36,7 +36,7 @@ def text_of(number: float) -> bytes:
 
 
 def bytes_of(form: bytes, number: float) -> bytes:
-    """A number as ``struct`` packs it, the lowest byte first; an integer has 8 bytes."""
+    """Pack a number as ``struct`` does, little-endian; an integer has 8 bytes."""
     if form in b"fd":
         try:
             return struct.pack("<" + form.decode(), number)
@@ -47,19 +47,19 @@ def bytes_of(form: bytes, number: float) -> bytes:
 
 
 def number_from(form: bytes, data: bytes) -> float:
-    """The opposite of ``bytes_of``, for integers of any length."""
+    """Unpack what ``bytes_of`` returns, for integers of any length."""
     if form in b"fd":
         return float(struct.unpack("<" + form.decode(), data)[0])
     return float(int.from_bytes(data[:8], "little", signed=form == b"q"))
 
 
 def _word(number: float) -> int:
-    """A number, rounded to a whole one, as 32 bits."""
+    """Round a number to a 32-bit integer."""
     return round(number) & 0xFFFFFFFF if math.isfinite(number) else 0
 
 
 def _on_words(operate: Callable[..., int]) -> Callable[..., int]:
-    """An operation on words; its result has a sign."""
+    """Wrap an operation on 32-bit integers; its result is signed."""
     return lambda *numbers: (operate(*map(_word, numbers)) + (1 << 31)) % (1 << 32) - (1 << 31)
 
 

@@ -1,8 +1,7 @@
 """The replicated key-value store: a deterministic state machine, without I/O.
 
-Begin with ``store``. ``database`` has the keys and the operations on them, ``revisions`` the time
-in the log, revisions and changes, ``sessions`` the results of retried commands, and ``cow_map`` a
+Begin with ``store``. ``database`` has the keys and the operations on them, ``revisions`` the log's
+time, revisions and changes, ``sessions`` the results of retried commands, and ``cow_map`` a
 copy-on-write map for snapshots; ``glob`` and ``floats`` behave as in Redis. The leader checks
-``preconditions`` before a command enters the log, and ``dry_run`` finds commands that would make a
-value too long.
+``preconditions`` before a command enters the log, with the help of a ``dry_run``.
 """

@@ -10,17 +10,17 @@ from fractions import Fraction
 
 PRECISION = 64
 MAX_EXPONENT = 4932
-"""Of ten; about where a ``long double`` ends."""
+"""The decimal exponent at which a ``long double`` ends, roughly."""
 DECIMALS = 17
-"""Digits behind the point in an answer, at most."""
+"""The most digits after the decimal point in a result."""
 TOO_LARGE = 10 ** (4300 - DECIMALS)
-"""Python writes no longer numbers, unless its environment says so: no node may depend on that."""
+"""Python's limit on printing longer numbers depends on its environment, and no node may."""
 
 _parts = re.compile(rb"([+-]?)(\d+\.?\d*|\.\d+)(?:[eE]([+-]?\d{1,5}))?").fullmatch
 
 
 def parse(word: bytes) -> Fraction | None:
-    """The number that a word of a client or a value stands for, if it does."""
+    """Parse a number; return ``None`` if it is none."""
     found = _parts(word) if len(word) <= MAX_EXPONENT else None
     if found is None or abs(int(found[3] or 0)) > MAX_EXPONENT:
         return None
@@ -28,7 +28,7 @@ def parse(word: bytes) -> Fraction | None:
 
 
 def rounded(number: Fraction) -> Fraction:
-    """The nearest number that has ``PRECISION`` bits."""
+    """Round to the nearest number with ``PRECISION`` bits."""
     if not number:
         return number
     spare = number.numerator.bit_length() - number.denominator.bit_length() - PRECISION
@@ -39,7 +39,7 @@ def rounded(number: Fraction) -> Fraction:
 
 
 def text(number: Fraction) -> bytes:
-    """The number with as many decimals as it needs and ``DECIMALS`` at most."""
+    """Format a number with the decimals that it needs, ``DECIMALS`` at most."""
     digits = b"%0*d" % (DECIMALS + 1, abs(round(number * 10**DECIMALS)))
     sign = b"-" if number < 0 and digits.strip(b"0") else b""
     return sign + (digits[:-DECIMALS] + b"." + digits[-DECIMALS:]).rstrip(b"0").rstrip(b".")

@@ -1,4 +1,4 @@
-"""Redis' patterns for keys: ``*``, ``?``, ``[a-z]``, ``[^a]``; a backslash takes their meaning."""
+"""Redis' glob patterns: ``*``, ``?``, ``[a-z]``, ``[^a]``, and a backslash to escape them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ LONG = 200
 
 
 def matcher(pattern: bytes) -> Callable[[bytes], object]:
-    """``matches`` for many texts, and much quicker."""
+    """Return a faster ``matches`` for one pattern and many texts."""
     found = _is_plain(pattern)
     head = found[0] if found else b""
     if pattern == head + b"*":
@@ -25,10 +25,10 @@ def matcher(pattern: bytes) -> Callable[[bytes], object]:
 
 @lru_cache
 def _compiled(pattern: bytes) -> Callable[[bytes], object]:
-    """The same as a regular expression.
+    """Compile a pattern to a regular expression.
 
-    What stands between two stars is taken where it is first found, for good: so no pattern takes
-    longer than ``matches`` would.
+    The part between two stars matches at its first occurrence, without backtracking, so no pattern
+    takes longer than ``matches`` would.
     """
     parts = [b""]
     place = 0
@@ -47,7 +47,7 @@ def _compiled(pattern: bytes) -> Callable[[bytes], object]:
 
 
 def matches(pattern: bytes, text: bytes) -> bool:
-    """Does the whole of ``text`` match? In time proportional to the two lengths' product."""
+    """Return whether all of ``text`` matches, in at most ``len(pattern) * len(text)`` steps."""
     place = at = 0
     after_star, covered = -1, 0
     while at < len(text):
@@ -67,7 +67,7 @@ def matches(pattern: bytes, text: bytes) -> bool:
 
 
 def _matches_one(pattern: bytes, place: int, byte: int) -> tuple[bool, int]:
-    """Does the element of the pattern at ``place`` match ``byte``; where the next one begins."""
+    """Return whether the element at ``place`` matches ``byte``, and where the next one begins."""
     if place >= len(pattern):
         return False, place
     match pattern[place]:
@@ -81,7 +81,7 @@ def _matches_one(pattern: bytes, place: int, byte: int) -> tuple[bool, int]:
 
 
 def _matches_class(pattern: bytes, place: int, byte: int) -> tuple[bool, int]:
-    """A class that begins behind its bracket; without another one, the pattern's end ends it."""
+    """Match a class that begins after its bracket, and ends at the next one or with the pattern."""
     is_negated = pattern[place : place + 1] == b"^"
     place += is_negated
     is_met = False

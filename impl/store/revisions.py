@@ -1,7 +1,7 @@
-"""What happens to a store, in order: the time in the log, revisions, and events.
+"""The history of a store: the log's time, revisions, and events.
 
-Every command that changes something has a *revision*, one more than the last one. The last changes
-are kept as events, so that a watcher can go on where it was, on any node.
+Every command that changes something gets the next *revision*. Recent changes are kept as events, so
+that a watcher can resume from its position on any node.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ import msgspec
 from impl.machine import Failure, Result
 
 MAX_EVENTS = 10_000
-"""How many of the last changes are kept, about."""
+"""The approximate number of recent changes that are kept."""
 HISTORY_BYTES = 16 << 20
-"""How many bytes they have at most, about, unless the settings say otherwise."""
+"""The default limit on their size."""
 MAX_CHANGES = 1000
 """How many events one query returns at most."""
 FORMAT = 1
-"""Of the snapshots of a state that only the first operations have made."""
+"""The snapshot format of a state that only operations of the first version have changed."""
 ALL = 1 << 62
-"""As the number in a position: behind all events of the revision."""
+"""The number in a position that follows all events of its revision."""
 MAX_QUIET, MAX_QUIET_BYTES = 10_000, 1024
-"""For how many watched prefixes it is known how long nothing has changed, and how long they are."""
+"""For how many prefixes, and up to which length, quiet periods are remembered."""
 
 
 class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -37,7 +37,7 @@ class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     revision: int
     number: int
-    """Which one of those of its revision, from 0 on."""
+    """Its position within the revision, from 0."""
     key: bytes
     value: bytes | None
     database: int = 0
@@ -72,53 +72,53 @@ _decode = msgspec.msgpack.Decoder(list[Event]).decode
 
 
 class Timeline:
-    """See the module."""
+    """The time, the revision and the recent changes, shared by all databases."""
 
     def __init__(self, history_bytes: int) -> None:
         self.history_bytes = history_bytes
-        """How many bytes of the last changes are kept, about."""
+        """The approximate limit on the size of the recent changes."""
         self.time_ms = 0
-        """As the log tells it."""
+        """The log's time."""
         self.clock_ms = 0.0
-        """The time in the cluster when a query is answered."""
+        """The cluster time of the current query."""
         self.revision = 0
-        """Of the last change."""
+        """The revision of the last change."""
         self.version = FORMAT
-        """That of the latest operation that was carried out, if it came later than the first."""
+        """The newest version of any applied operation, or else ``FORMAT``."""
         self.number = 0
-        """Of the next event within its revision: 0 lets a new one begin."""
+        """The number of the next event within its revision; 0 begins a new revision."""
         self._quiet: dict[tuple[int, bytes, Position], Position] = {}
-        """By database, prefix and position: until where no such key has changed since."""
+        """For a database, prefix and position: up to where no such key has changed."""
         self.forget((0, 0))
 
     @property
     def now_ms(self) -> int:
-        """The time now; it is never before that of the log."""
+        """The present time, which is never before the log's."""
         return int(max(self.clock_ms, self.time_ms))
 
     def forget(self, position: Position) -> None:
-        """No event is kept, up to the one at this position."""
+        """Drop all events; ``position`` is that of the last one."""
         self.dropped = position
-        """Of the last event that is not kept any more."""
+        """The position of the last event that was dropped."""
         self._events: deque[_Piece] = deque()
         self._event_count = self._event_bytes = 0
         self._newest: list[Event] = []
-        """Those after the pieces."""
+        """The events that are in no piece yet."""
         self._newest_bytes = 0
 
     def note(self, database: int, key: bytes, value: bytes | None) -> int:
-        """Keep a change; its revision."""
+        """Record a change, and return its revision."""
         number, newest = self.number, self._newest
         revision = self.revision if number else self.revision + 1
         size = self._newest_bytes + len(key) + len(value or b"")
         newest.append(Event(revision, number, key, value, database))
         self.revision, self.number, self._newest_bytes = revision, number + 1, size
         if 100 * len(newest) >= MAX_EVENTS or 100 * size >= self.history_bytes:
-            self._put_away_newest()
+            self._encode_newest()
         return revision
 
-    def _put_away_newest(self) -> None:
-        """Many events become one object, and no more of them are kept than there is room for."""
+    def _encode_newest(self) -> None:
+        """Encode the newest events as a piece, and drop old pieces beyond the limits."""
         if not self._newest:
             return
         last, data = self._newest[-1], _encode(self._newest)
@@ -133,12 +133,12 @@ class Timeline:
             self._event_bytes -= len(dropped.data)
 
     def pieces(self) -> list[bytes]:
-        """All events that are kept, for a snapshot."""
+        """Return all kept events, encoded for a snapshot."""
         return [*(piece.data for piece in self._events), _encode(self._newest)]
 
     def add(self, piece: bytes) -> None:
-        """Keep later events out of a snapshot too."""
-        self._put_away_newest()
+        """Append events from a snapshot."""
+        self._encode_newest()
         self._newest = _decode(piece)
         self._newest_bytes = sum(len(e.key) + len(e.value or b"") for e in self._newest)
 
@@ -160,11 +160,11 @@ class Timeline:
     def changes(
         self, database: int, prefix: bytes, position: Position | None, count: int
     ) -> Result:
-        """The first changes after ``position`` of keys of a database that begin with ``prefix``.
+        """Return the first changes after ``position`` of the keys with a prefix.
 
-        [the position from which to go on, the changes, each [revision, number, key, value]].
-        ``None`` stands for now, revision 0 for the oldest change that is kept. The failure TRIMMED,
-        if some of the changes are not kept any more.
+        The result is ``[position to resume from, [[revision, number, key, value], ...]]``, or the
+        failure TRIMMED if changes were dropped. ``None`` means now, and revision 0 the oldest
+        change that is kept.
         """
         if position is None:
             return [[self.revision, ALL], []]
@@ -182,10 +182,10 @@ class Timeline:
         return [list(end), [[e.revision, e.number, e.key, e.value] for e in found]]
 
     def was_quiet(self, database: int, prefix: bytes, since: Position, until: int) -> None:
-        """No key with this prefix has changed after ``since``, up to the revision ``until``.
+        """Remember that no key with a prefix changed after ``since`` up to revision ``until``.
 
-        So whoever asks from there again misses nothing, however many other keys have changed. This
-        is no part of the state: it only saves clients the failure TRIMMED.
+        A watcher that resumes from there misses nothing, however many other keys have changed. This
+        is not replicated state: it only spares clients the failure TRIMMED.
         """
         if len(prefix) <= MAX_QUIET_BYTES:
             self._quiet.pop((database, prefix, since), None)

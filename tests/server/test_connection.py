@@ -357,7 +357,7 @@ def test_no_limit_stops_the_clients_of_a_node_for_good(monkeypatch):
         monkeypatch.setattr(module, "LARGE", 300)
     for module in (connection, memory):
         monkeypatch.setattr(module, "UNCOUNTED", 100)
-    monkeypatch.setattr(turns, "MOST_UNDER_WAY", 1000)
+    monkeypatch.setattr(turns, "MAX_IN_FLIGHT", 1000)
     random = Random(1)
 
     async def live():

@@ -19,8 +19,8 @@ from impl.machine import Failure
 from impl.redis import parser as resp_parser
 from impl.redis import transactions
 from impl.redis.actions import Admin, Local, Read, Write
-from impl.redis.client_registry import Roster
-from impl.redis.fairness import MOST_UNDER_WAY, LogTurns, LoopTurns
+from impl.redis.client_registry import ClientRegistry
+from impl.redis.fairness import MAX_IN_FLIGHT, LogTurns, LoopTurns
 from impl.redis.memory import UNCOUNTED, ClientMemory
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
@@ -218,11 +218,11 @@ def test_the_client_that_holds_most_is_closed() -> None:
 def test_large_writes_take_turns() -> None:
     turns, begun = LogTurns(), list[str]()
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
-        turns.take(cost * MOST_UNDER_WAY // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
+        turns.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
     assert begun == ["a"], "it is larger than all room, and alone"
-    turns.end(3 * MOST_UNDER_WAY // 2)
+    turns.end(3 * MAX_IN_FLIGHT // 2)
     assert begun == ["a", "b", "c"]
-    turns.end(MOST_UNDER_WAY // 2)
+    turns.end(MAX_IN_FLIGHT // 2)
     assert begun == ["a", "b", "c", "d"]
 
 
@@ -717,7 +717,7 @@ def four(server: Server) -> tuple[list[Connection], list[int]]:
         )
         for place, connection in enumerate(connections)
     ]
-    roster = Roster(clients, lambda: 100.0)
+    roster = ClientRegistry(clients, lambda: 100.0)
     for place, connection in enumerate(connections):
         connection.session.roster = roster
         connection.session.identity.number = place + 1

@@ -6,7 +6,7 @@ from functools import partial
 
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
-from impl.redis.batching import ENOUGH, Gathering
+from impl.redis.batching import ENOUGH, Batcher
 from impl.redis.fairness import LARGE
 from spec.log import last_index
 from tests.simulation.scripted import ScriptedCluster, command
@@ -29,12 +29,12 @@ class Client:
 
 
 class Asked:
-    """A leader, whose clients ask by a ``Gathering``."""
+    """A leader, whose clients ask by a ``Batcher``."""
 
     def __init__(self):
         self.cluster = ScriptedCluster(limits=Limits())
         self.leader, self.node = next((i, n) for i, n in self.cluster.nodes.items() if n.leads)
-        self.writes = Gathering(self.node.write, self.node.clock)
+        self.writes = Batcher(self.node.write, self.node.clock)
 
     @property
     def entries(self):
@@ -102,7 +102,7 @@ def test_nobody_waits_for_clients_that_will_not_ask_again_at_once():
 def test_long_requests_do_not_wait():
     requests = []
     asked = Asked()
-    writes = Gathering(lambda commands, answer: requests.append(commands), asked.node.clock)
+    writes = Batcher(lambda commands, answer: requests.append(commands), asked.node.clock)
     writes.add(Client(), [b"a"], cost=1, idle_s=0.0)
     assert requests == []
     writes.add(Client(), [b"b"], cost=LARGE, idle_s=0.0)
@@ -112,7 +112,7 @@ def test_long_requests_do_not_wait():
 def test_each_client_gets_what_it_asked_for():
     requests = []
     asked = Asked()
-    writes = Gathering(lambda commands, answer: requests.append(answer), asked.node.clock)
+    writes = Batcher(lambda commands, answer: requests.append(answer), asked.node.clock)
     clients = [Client() for _ in range(ENOUGH)]
     for number, client in enumerate(clients):
         writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)

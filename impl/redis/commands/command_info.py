@@ -23,7 +23,7 @@ _GROUPS = {"keyspace": "generic", "transaction": "transactions"}
 
 
 def find(known: Known, words: Sequence[bytes]) -> Command[Any] | None:
-    """The command, or the subcommand, that begins with these words."""
+    """Return the command or subcommand that begins with these arguments."""
     first, *rest = (word.lower().decode(errors="replace") for word in words[:2])
     command = known.get(first)
     if command is None or not command.subcommands or not rest:
@@ -32,7 +32,7 @@ def find(known: Known, words: Sequence[bytes]) -> Command[Any] | None:
 
 
 def _named(known: Known, names: Sequence[bytes]) -> Iterator[Command[Any] | None]:
-    """The commands with these names, as ``client|list``; without names all."""
+    """Return the commands with these names, such as ``client|list``; all, without names."""
     if not names:
         yield from known.values()
     for name in names:
@@ -41,17 +41,17 @@ def _named(known: Known, names: Sequence[bytes]) -> Iterator[Command[Any] | None
 
 
 def rows(known: Known, names: Sequence[bytes]) -> list[object]:
-    """COMMAND and COMMAND INFO."""
+    """Handle COMMAND and COMMAND INFO."""
     return [command and _row(command) for command in _named(known, names)]
 
 
 def documented(known: Known, names: Sequence[bytes]) -> dict[bytes, object]:
-    """COMMAND DOCS."""
+    """Handle COMMAND DOCS."""
     return {c.name.encode(): _documented(c) for c in _named(known, names) if c}
 
 
 def listed(known: Known, words: list[bytes]) -> list[object]:
-    """COMMAND LIST, and its filters."""
+    """Handle COMMAND LIST and its filters."""
     each = every(known.values())
     match [word.upper() for word in words[2:4]], words[4:]:
         case [], []:
@@ -67,14 +67,14 @@ def listed(known: Known, words: list[bytes]) -> list[object]:
 
 
 def every(commands: Iterable[Command[Any]]) -> Iterator[Command[Any]]:
-    """Commands, each before its subcommands."""
+    """Return all commands, each before its subcommands."""
     for command in commands:
         yield command
         yield from command.subcommands.values()
 
 
 def add_help(command: Command[T], saying: Callable[[Callable[..., object]], T]) -> None:
-    """Give a command with subcommands one more, which lists them."""
+    """Add the subcommand HELP, which lists the others."""
     lines: list[object] = [
         f"{command.name.upper()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
     ]
@@ -89,7 +89,7 @@ def add_help(command: Command[T], saying: Callable[[Callable[..., object]], T]) 
 
 
 def keys(known: Known, words: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
-    """COMMAND GETKEYSANDFLAGS: the keys among the words of a command, and what becomes of them."""
+    """Handle COMMAND GETKEYSANDFLAGS: find a command's keys, and how it accesses them."""
     command = find(known, words)
     if command is None or command.subcommands:
         raise Refused(Failure("ERR", "Invalid command specified"))
@@ -111,7 +111,7 @@ def keys(known: Known, words: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
 
 
 def _categories(command: Command[Any]) -> list[str]:
-    """Those that Redis derives from its flags, and its own."""
+    """Return the categories that Redis derives from a command's flags, and its own."""
     flags = {*command.flags}
     found = flags | {*command.groups} | {_IMPLIED[flag] for flag in flags & _IMPLIED.keys()}
     found.add("fast" if "fast" in flags else "slow")
@@ -120,7 +120,7 @@ def _categories(command: Command[Any]) -> list[str]:
 
 @cache
 def _row(command: Command[Any]) -> list[object]:
-    """Tips and key specifications are left empty."""
+    """Describe a command, without tips and key specifications."""
     arity = command.least if command.least == command.most else -command.least
     about = [command.name.encode(), arity, command.flags, *command.keys]
     categories = [f"@{category}" for category in _categories(command)]

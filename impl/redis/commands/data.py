@@ -19,21 +19,21 @@ from impl.store.database import INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, integer
 Operation: TypeAlias = tuple[object, ...]
 """A name and arguments, as ``KeyValueStore`` takes them."""
 Convert: TypeAlias = Callable[[list[bytes]], Operation]
-"""Finds the operation that words ask for; raises ``Refused``."""
+"""Converts a command's arguments to an operation; raises ``Refused``."""
 T = TypeVar("T")
 MANY = 1 << 30
-"""Words of a command that has no bound of its own."""
+"""The most arguments of a command without a limit of its own."""
 
 SYNTAX = Failure("ERR", "syntax error")
 INVALID_CURSOR = Failure("ERR", "invalid cursor")
 
 _MAX_TIME_MS = (1 << 63) - 1
 _MAX_NOW_MS = 1 << 45
-"""No clock is beyond it, so that now and a duration make a time."""
+"""No clock exceeds it, so the present time plus a duration cannot overflow."""
 
 
 class Refused(Exception):
-    """The command is wrong by itself; ``failure`` is the reply."""
+    """The command is invalid whatever the data; ``failure`` is the reply."""
 
     def __init__(self, failure: Failure) -> None:
         super().__init__(str(failure))
@@ -42,27 +42,27 @@ class Refused(Exception):
 
 @dataclass(slots=True, eq=False)
 class Command(Generic[T]):
-    """A command, and all that COMMAND tells of it. Flags and categories are those of Redis 7."""
+    """A command with all that COMMAND reports of it. Flags and categories are those of Redis 7."""
 
     name: str
-    """In small letters; ``client|id`` is a subcommand."""
+    """In lower case; ``client|id`` is a subcommand."""
     usage: str
     """What follows the name, in the notation of ``impl/redis/commands/syntax.py``."""
     operation: T
-    """What carries it out."""
+    """Its handler."""
     summary: str
     flags: Sequence[str]
     groups: Sequence[str]
     """The categories that do not follow from its flags."""
     access: Sequence[Sequence[str]]
-    """What becomes of its keys; if there are two, of each."""
+    """How it accesses its keys; with two keys, each of them."""
     subcommands: dict[str, Command[T]] = field(default_factory=dict)
     parts: tuple[syntax.Part, ...] = field(init=False)
     least: int = field(init=False)
     most: int = field(init=False)
-    """Words that it has, with its name."""
+    """The bounds on the number of its arguments, including its name."""
     keys: tuple[int, int, int] = field(init=False)
-    """Where the first key stands, and the last one, and the step from one to the next."""
+    """The positions of the first and the last key, and the step between keys."""
     writes: bool = field(init=False)
     options: syntax.OptionReader = field(init=False)
 
@@ -76,7 +76,7 @@ class Command(Generic[T]):
         self.writes = "write" in self.flags
 
     def given(self, words: list[bytes]) -> syntax.Options:
-        """The options among its words; raises ``Refused``."""
+        """Parse the options among the arguments. Raise ``Refused``."""
         found = self.options.read(words)
         if found is None:
             raise Refused(SYNTAX)
@@ -84,9 +84,9 @@ class Command(Generic[T]):
 
 
 def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
-    """Commands by their names, below a line with their flags, categories and use of keys.
+    """Build a table of commands, each below a line with its flags, categories and key access.
 
-    A subcommand stands behind its command, which is made here if it does nothing by itself.
+    A subcommand follows its command, which is created here if it does nothing by itself.
     """
     found: dict[str, Command[T]] = {}
     flags, groups, access = list[str](), list[str](), list[list[str]]()
@@ -109,17 +109,17 @@ def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
 
 
 def within(database: int, operation: T) -> T | Operation:
-    """An operation as the store takes it: about database 0, unless it says another one."""
+    """Address an operation to a database."""
     return ("in", database, operation) if database else operation
 
 
 def unchanged(database: int, key: bytes, revision: int) -> tuple[object, ...]:
-    """A watched key as EXEC takes it: of database 0, unless it says another one."""
+    """Return a watched key in the form that the operation ``exec`` takes."""
     return (key, revision, database) if database else (key, revision)
 
 
 def number(word: bytes) -> int:
-    """A word that must be a 64-bit number."""
+    """Parse a 64-bit integer. Raise ``Refused``."""
     found = integer(word)
     if found is None:
         raise Refused(NOT_AN_INTEGER)
@@ -127,7 +127,7 @@ def number(word: bytes) -> int:
 
 
 def _time(word: bytes, kind: str, unit: int, name: str) -> int:
-    """A time (kind "at") or a duration ("in") in milliseconds, given in units of so many."""
+    """Parse a time (kind "at") or a duration ("in"), given in ``unit`` milliseconds."""
     found = number(word) * unit
     if not -_MAX_TIME_MS - 1 <= found <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
         raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
@@ -149,16 +149,16 @@ _EXPIRIES = {
     b"EXAT": ("at", 1000),
     b"PXAT": ("at", 1),
 }
-"""Kind, and milliseconds each if there is a time."""
+"""The kind of expiry, and the milliseconds per unit if it takes a time."""
 
 
 def _named(words: Sequence[bytes]) -> Command[Convert]:
-    """The command on data that begins with these words."""
+    """Return the data command that begins with these arguments."""
     return COMMANDS[words[0].decode().lower()]
 
 
 def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
-    """Kind and milliseconds, as options of SET and GETEX give them."""
+    """Return the kind and the milliseconds of the expiry option of SET or GETEX."""
     for option, arguments in given.items():
         if option in _EXPIRIES:
             kind, unit = _EXPIRIES[option]
@@ -284,17 +284,17 @@ def _getset(words: list[bytes]) -> Operation:
 
 
 def _same(name: str) -> Convert:
-    """An operation that takes the words as they are."""
+    """Return a converter that passes the arguments on unchanged."""
     return lambda words: (name, *words[1:])
 
 
 def shown(word: bytes) -> str:
-    """A word of a client within an error."""
+    """Return a client's argument as an error shows it."""
     return word[:128].partition(b"\0")[0].decode(errors="replace")
 
 
 def wrong_number(name: str) -> Failure:
-    """The reply to a command with too few or too many words."""
+    """Return the error for too few or too many arguments."""
     return Failure("ERR", f"wrong number of arguments for '{name}' command")
 
 
@@ -378,4 +378,4 @@ COMMANDS: Mapping[str, Command[Convert]] = table(
     "loading,stale,fast - -",
     ("time", _same("time"), "Seconds since 1970, and microseconds"),
 )
-"""All commands on data, by their names in small letters."""
+"""All commands on data, by their names in lower case."""

@@ -1,5 +1,6 @@
-"""The commands that are not about data: on the connection and its transaction, on other clients,
-and on the node. Clients send most of them when they connect, or look around.
+"""The commands that are not on data: those on the connection, on other clients, and on the node.
+
+Clients send most of them when they connect or inspect the server.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from time import time
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
-from impl.redis.actions import Action, Admin, Local, ReadChanges, Script, Told
+from impl.redis.actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
 from impl.redis.change_stream import parse
 from impl.redis.commands import command_info
 from impl.redis.commands.data import (
@@ -29,8 +30,8 @@ from impl.store.database import KEY_BYTES, integer
 if TYPE_CHECKING:
     from impl.redis.session import Session
 
-Carry: TypeAlias = Callable[["Session", list[bytes]], Action]
-"""What a command asks for; raises ``Refused``."""
+Handler: TypeAlias = Callable[["Session", list[bytes]], Action]
+"""Returns the action of a command; raises ``Refused``."""
 Find: TypeAlias = Callable[["Session", list[bytes]], object]
 _NO_SLOTS = "This instance has cluster support disabled"
 
@@ -38,24 +39,24 @@ _NO_SLOTS = "This instance has cluster support disabled"
 # --- How commands are answered ------------------------------------------------------------------
 
 
-def _tell(find: Find) -> Carry:
-    """With what is found when the reply is due."""
+def _tell(find: Find) -> Handler:
+    """Return a handler whose reply is computed when it is due."""
     return lambda session, words: session.tell(lambda: find(session, words))
 
 
-def _say(find: Find) -> Carry:
-    """With what is found when the command comes."""
+def _say(find: Find) -> Handler:
+    """Return a handler whose reply is computed when the command arrives."""
     return lambda session, words: session.reply(find(session, words))
 
 
-def _look(tell: Callable[[bytes], object]) -> Carry:
-    """With what there is to tell of the value at a key."""
-    return lambda session, words: Told(
+def _look(tell: Callable[[bytes], object]) -> Handler:
+    """Return a handler whose reply is derived from the value of a key."""
+    return lambda session, words: DerivedRead(
         session.identity.protocol, within(session.database, ("get", words[2])), tell
     )
 
 
-def _refuse(text: str, code: str = "ERR") -> Carry:
+def _refuse(text: str, code: str = "ERR") -> Handler:
     def refuse(session: Session, words: list[bytes]) -> NoReturn:
         raise Refused(Failure(code, text))
 
@@ -63,7 +64,7 @@ def _refuse(text: str, code: str = "ERR") -> Carry:
 
 
 def _accept(session: Session, words: list[bytes]) -> Action:
-    """With OK, if the options are right."""
+    """Reply OK if the options are valid."""
     session.latest.given(words)
     return Local(OK)
 
@@ -83,7 +84,7 @@ def _reset(session: Session, words: list[bytes]) -> Action:
     session.reset()
 
     def reply() -> bytes:
-        session.unheard = 0
+        session.suppressed_replies = 0
         return b"+RESET\r\n"
 
     return Local(reply)
@@ -102,11 +103,15 @@ def _hello(session: Session, words: list[bytes]) -> Action:
 
 
 def _choose_replies(session: Session, words: list[bytes]) -> Action:
-    """CLIENT REPLY, which has no reply itself unless it is ON."""
+    """Handle CLIENT REPLY, which itself has no reply unless it is ON."""
     (how,) = session.latest.given(words)
 
     def reply() -> bytes:
-        session.unheard = {b"ON": 0, b"OFF": inf, b"SKIP": max(2, session.unheard)}[how]
+        session.suppressed_replies = {
+            b"ON": 0,
+            b"OFF": inf,
+            b"SKIP": max(2, session.suppressed_replies),
+        }[how]
         return OK
 
     return Local(reply)
@@ -126,7 +131,7 @@ def _kill_clients(session: Session, words: list[bytes]) -> Action:
 
 
 def _track(session: Session, words: list[bytes]) -> Action:
-    """CLIENT TRACKING: hear of changed keys, to keep values until then."""
+    """Handle CLIENT TRACKING; see ``impl.redis.tracking``."""
     given = session.latest.given(words)
     if b"REDIRECT" in given and session.roster.find(number(given[b"REDIRECT"][-1])) is None:
         text = "The client ID you want redirect to does not exist"
@@ -136,7 +141,7 @@ def _track(session: Session, words: list[bytes]) -> Action:
 
 
 def _cache(session: Session, words: list[bytes]) -> Action:
-    """CLIENT CACHING, which only some clients may ask."""
+    """Handle CLIENT CACHING, which is valid only in the modes OPTIN and OPTOUT."""
     modes, text = (
         {*(session.tracking.flags if session.tracking else ())} & {b"OPTIN", b"OPTOUT"},
         "",
@@ -152,7 +157,7 @@ def _cache(session: Session, words: list[bytes]) -> Action:
 
 
 def _redirection(session: Session) -> int:
-    """Who hears of changes in the place of the client: nobody is -1, the client itself 0."""
+    """Return the ID that invalidations go to: -1 for nobody, 0 for the client itself."""
     return -1 if session.tracking is None else session.tracking.redirect
 
 
@@ -171,11 +176,11 @@ def _tracking_info(session: Session, words: list[bytes]) -> object:
 
 
 def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> bool:
-    """Does INFO call this node a master?
+    """Return whether INFO calls this node a master.
 
-    A follower is none, though it takes every command. Two libraries refuse to write to a replica,
-    so that with one address they need a master: Valkey GLIDE, and StackExchange.Redis, unless it
-    also speaks to this node as to a sentinel, to follow the leader.
+    A follower is none, though it takes every command. But two libraries refuse to write to a
+    replica, so with one address they need a master: Valkey GLIDE, and StackExchange.Redis unless it
+    also uses this node as a sentinel to follow the leader.
     """
     is_glide = session.identity.library["lib-name"].startswith("Glide")
     knows_one = "sentinel" in session.said and session.identity.host not in asking_hosts
@@ -183,7 +188,7 @@ def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> b
 
 
 def _find(session: Session, words: list[bytes]) -> object:
-    """SENTINEL and ROLE."""
+    """Handle SENTINEL and ROLE."""
     if session.sentinel is None:
         raise Refused(Failure("ERR", "this node does not know where clients reach the others"))
     is_role = words[0].lower() == b"role"
@@ -196,7 +201,7 @@ def _find_leader(session: Session, words: list[bytes]) -> Action:
 
 
 def _info(session: Session, words: list[bytes]) -> Action:
-    """INFO. Who asks for the leader, too, notes the answer until the connection is closed."""
+    """Handle INFO. A client that also asks for the leader keeps the role until it reconnects."""
     sections = {word.lower().decode(errors="replace") for word in words[1:]}
     is_whole = not sections or sections & {"all", "default", "everything"}
     follows = "sentinel" in session.said
@@ -222,7 +227,7 @@ def _info(session: Session, words: list[bytes]) -> Action:
 
 
 def _wait(session: Session, words: list[bytes]) -> object:
-    """WAIT and WAITAOF: what was answered is on the disks of a majority."""
+    """Handle WAIT and WAITAOF: every acknowledged write is on the disks of a majority."""
     for word in words[1:]:
         number(word)
     others = len(session.sentinel.members().everyone) // 2 if session.sentinel else 0
@@ -239,25 +244,25 @@ def _script(session: Session, words: list[bytes]) -> Action:
 
 
 def _encoding(value: bytes) -> bytes:
-    """How Redis would keep it."""
+    """Return the encoding that Redis would use for a value."""
     return b"int" if integer(value) is not None else b"embstr" if len(value) < 45 else b"raw"
 
 
 def _list_keys(session: Session, words: list[bytes]) -> object:
-    """COMMAND GETKEYS and GETKEYSANDFLAGS."""
+    """Handle COMMAND GETKEYS and GETKEYSANDFLAGS."""
     found = command_info.keys(KNOWN, words[2:])
     return found if words[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in found]
 
 
-_COMMANDS: Mapping[str, Command[Carry]] = table(
+_COMMANDS: Mapping[str, Command[Handler]] = table(
     "fast connection -",
     ("ping [message]", _ping, "Answer PONG, or the word"),
     "loading,stale,fast connection -",
     ("echo message", _say(lambda _, words: words[1]), "Answer the word"),
-    ("select index", lambda s, w: s.select(w), "Go on with another database"),
+    ("select index", lambda s, w: s.select(w), "Select a database"),
     "noscript,loading,stale,fast,no_auth,allow_busy connection -",
     ("quit [arg...]", lambda *_: Local(OK, close=True), "Close the connection"),
-    ("reset", _reset, "Begin the connection anew"),
+    ("reset", _reset, "Reset the connection"),
     ("auth [username] password", _auth, "Give the password"),
     (
         "hello [protover] [AUTH (username password)] [SETNAME clientname]",
@@ -265,7 +270,7 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
         "Choose the protocol",
     ),
     "loading,stale dangerous -",
-    ("info [section...]", _info, "How the node is"),
+    ("info [section...]", _info, "The state of the node"),
     "noscript,loading,stale connection -",
     ("client|id", _say(lambda s, _: s.identity.number), "The number of this connection"),
     ("client|getname", _say(lambda s, _: s.identity.name or None), "The connection's name"),
@@ -281,11 +286,15 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
         "client|tracking (ON | OFF) [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] "
         "[OPTOUT] [NOLOOP]",
         _track,
-        "Hear of all keys that change",
+        "Receive invalidations for all keys that change",
     ),
-    ("client|caching (YES | NO)", _cache, "Without effect: all changes are told"),
-    ("client|getredir", _tell(lambda s, _: _redirection(s)), "Who hears of changed keys"),
-    ("client|trackinginfo", _tell(_tracking_info), "Does this connection hear of them?"),
+    ("client|caching (YES | NO)", _cache, "Without effect: all changes are reported"),
+    (
+        "client|getredir",
+        _tell(lambda s, _: _redirection(s)),
+        "The client that receives the invalidations",
+    ),
+    ("client|trackinginfo", _tell(_tracking_info), "The tracking options"),
     ("client|no-touch (ON | OFF)", _accept, "Without effect: reads leave no trace"),
     "admin,noscript,loading,stale connection -",
     ("client|no-evict (ON | OFF)", _accept, "Without effect"),
@@ -296,15 +305,15 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
         _kill_clients,
         "End connections",
     ),
-    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.roster.pause(w)), "Let clients wait"),
-    ("client|unpause", _tell(lambda s, _: s.roster.resume()), "Let clients wait no longer"),
+    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.roster.pause(w)), "Pause clients"),
+    ("client|unpause", _tell(lambda s, _: s.roster.resume()), "Resume clients"),
     (
         "client|unblock client-id [TIMEOUT | ERROR]",
         _tell(lambda s, w: s.roster.unblock(w)),
         "End the XREAD of a client",
     ),
     "admin,noscript,loading,stale - -",
-    ("config|get parameter...", _tell(lambda s, w: s.configuration.get(w[2:])), "Tell settings"),
+    ("config|get parameter...", _tell(lambda s, w: s.configuration.get(w[2:])), "Get settings"),
     ("config|set (name value)...", _tell(lambda s, w: s.configuration.set(w[2:])), "Set settings"),
     ("config|resetstat", _accept, "Without effect"),
     ("config|rewrite", _refuse("the settings of a node are not changed here"), "Refused"),
@@ -333,9 +342,9 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
     ("discard", lambda s, w: s.discard(w), "Forget the transaction"),
     ("unwatch", lambda s, w: s.unwatch(w), "Watch no key any more"),
     "noscript,loading,stale,skip_slowlog transaction -",
-    ("exec", lambda s, w: s.execute(w), "Carry out the transaction"),
+    ("exec", lambda s, w: s.execute(w), "Execute the transaction"),
     "noscript,loading,stale,fast,allow_busy transaction RO",
-    ("watch key...", lambda s, w: s.watch(w), "Let EXEC do nothing if these keys change"),
+    ("watch key...", lambda s, w: s.watch(w), "Abort EXEC if these keys change"),
     "readonly,no_multi keyspace RO",
     ("object|encoding key", _look(_encoding), "How Redis would keep a value"),
     ("object|refcount key", _look(lambda _: 1), "One, if the key is there"),
@@ -355,10 +364,10 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
     ("eval_ro script numkeys [key...] [arg...]", _script, "Run one that only reads"),
     ("evalsha_ro sha1 numkeys [key...] [arg...]", _script, "Run one that only reads"),
     "noscript scripting -",
-    ("script|load script", _script, "Let the node know a script; its name"),
-    ("script|exists sha1...", _script, "Does the node know scripts?"),
+    ("script|load script", _script, "Cache a script and return its digest"),
+    ("script|exists sha1...", _script, "Check the script cache"),
     ("script|kill", _refuse("No scripts in execution right now.", "NOTBUSY"), "Refused"),
-    ("script|flush [ASYNC | SYNC]", _script, "Let the node forget all scripts"),
+    ("script|flush [ASYNC | SYNC]", _script, "Empty the script cache"),
     "noscript connection -",
     ("wait numreplicas timeout", _tell(_wait), "On how many other nodes all writes are"),
     ("waitaof numlocal numreplicas timeout", _tell(_wait), "The same, with this node"),
@@ -378,10 +387,10 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
     ("cluster|slots", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
     ("acl|whoami", _say(lambda *_: b"default"), "The only user"),
     "pubsub,noscript,loading,stale,no_multi - -",
-    ("subscribe channel...", lambda s, w: s.subscribe(w), "Hear of another leader"),
-    ("unsubscribe [channel...]", lambda s, w: s.subscribe(w), "Hear no more of it"),
-    ("psubscribe pattern...", lambda s, w: s.subscribe(w), "Hear of another leader"),
-    ("punsubscribe [pattern...]", lambda s, w: s.subscribe(w), "Hear no more of it"),
+    ("subscribe channel...", lambda s, w: s.subscribe(w), "Subscribe to leader changes"),
+    ("unsubscribe [channel...]", lambda s, w: s.subscribe(w), "Unsubscribe"),
+    ("psubscribe pattern...", lambda s, w: s.subscribe(w), "Subscribe to leader changes"),
+    ("punsubscribe [pattern...]", lambda s, w: s.subscribe(w), "Unsubscribe"),
     "admin,noscript,loading,stale - -",
     ("sentinel|get-master-addr-by-name name", _find_leader, "Where the leader is"),
     ("sentinel|masters", _tell(_find), "About the leader, by each of its names"),
@@ -394,10 +403,10 @@ _COMMANDS: Mapping[str, Command[Carry]] = table(
     "admin,noscript,loading,stale,no_multi - -",
     ("raft subcommand [arg...]", lambda _, w: Admin(w[1:]), "Operate the cluster"),
     "noscript - -",
-    ("session subcommand [arg...]", lambda s, w: s.call_once(w), "Carry out a command once"),
+    ("session subcommand [arg...]", lambda s, w: s.call_once(w), "Execute a command exactly once"),
 )
 KNOWN: Mapping[str, Command[Any]] = {**COMMANDS, **_COMMANDS}
-"""All commands, by their names in small letters."""
+"""All commands, by their names in lower case."""
 for _command in _COMMANDS.values():
     if _command.subcommands:
         command_info.add_help(_command, _say)

@@ -23,7 +23,7 @@ _TYPES = {
     **dict.fromkeys(("seconds", "milliseconds", "increment", "decrement", "count"), "integer"),
     **dict.fromkeys(("offset", "start", "end", "index", "numkeys", "client-id"), "integer"),
 }
-"""Of arguments, by their names; the others are strings."""
+"""The types of arguments by name; all others are strings."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,12 +31,12 @@ class Part:
     """An argument, an option, a choice, or several parts that belong together."""
 
     name: str = ""
-    """Of what the client has to give."""
+    """The name of its argument."""
     token: str = ""
     """The word that begins it."""
     parts: tuple[Part, ...] = ()
     is_choice: bool = False
-    """Is only one of its parts given?"""
+    """Whether only one of its parts is given."""
     is_optional: bool = False
     repeats: bool = False
 
@@ -61,16 +61,16 @@ class Part:
 
     @property
     def is_open(self) -> bool:
-        """May it have more words?"""
+        """Whether it may have more words."""
         return self.is_optional or self.repeats or any(part.is_open for part in self.parts)
 
     @property
     def is_plain(self) -> bool:
-        """Is it one word that must be given?"""
+        """Whether it is one required word."""
         return bool(self.name) and not (self.token or self.is_optional or self.repeats)
 
     def options(self, rivals: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
-        """The tokens in it: for each its part, and the choice that it belongs to."""
+        """Return the tokens in it, each with its part and the choice that it belongs to."""
         if self.token:
             yield self.token.encode(), (self, rivals)
         else:
@@ -78,7 +78,7 @@ class Part:
                 yield from part.options(self if self.is_choice else part)
 
     def described(self) -> dict[bytes, object]:
-        """For COMMAND DOCS."""
+        """Describe it for COMMAND DOCS."""
         flags = {"optional": self.is_optional, "multiple": self.repeats}
         found: dict[bytes, object] = {
             b"name": (self.name or self.token.lower() or self.type).encode(),
@@ -92,12 +92,12 @@ class Part:
 
 
 def parse(text: str) -> tuple[Part, ...]:
-    """The parts of a syntax."""
+    """Parse a syntax into its parts."""
     return _sequence(deque(_WORDS(text)))
 
 
 def _sequence(words: deque[str]) -> tuple[Part, ...]:
-    """The parts up to a closing bracket; alternatives are one part."""
+    """Parse the parts up to a closing bracket; alternatives are one part."""
     choices: list[list[Part]] = [[]]
     while words and (word := words.popleft()) not in ("]", ")"):
         if word == "|":
@@ -110,7 +110,7 @@ def _sequence(words: deque[str]) -> tuple[Part, ...]:
 
 
 def _part(word: str, rest: deque[str]) -> Part:
-    """The part that begins with a word."""
+    """Parse the part that begins with a word."""
     token = ""
     if word[0].isupper():
         if not rest or not (rest[0] == "(" or rest[0][0].islower()):
@@ -141,7 +141,7 @@ class OptionReader:
         }
 
     def read(self, words: list[bytes]) -> Options | None:
-        """The options, the last one of a kind last; None if they do not fit together."""
+        """Return the options in their order, or ``None`` if they conflict."""
         found: Options = {}
         chosen: dict[int, bytes] = {}
         at = self._begin
@@ -159,7 +159,7 @@ class OptionReader:
 
 
 def places_of_keys(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
-    """Where the first key stands, the last one, and the step between; the parts begin ``at``."""
+    """Return the positions of the first and last key, and the step; the parts begin ``at``."""
     firsts = [(part.parts or (part,))[0] for part in parts]
     places = [
         place
