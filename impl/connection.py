@@ -6,7 +6,7 @@ import asyncio
 import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Self, cast
+from typing import Any, Self, cast
 
 import hiredis
 
@@ -36,7 +36,11 @@ class Connection(asyncio.Protocol):
         """Connect to ``host:port``. Raises ``OSError``."""
         host, port = place_of(address)
         loop = asyncio.get_running_loop()
-        _, connection = await loop.create_connection(cls, host, port, ssl=tls)
+        # A name may have an address that drops packets. Only asyncio's own loop can race them.
+        is_name = ":" not in host and not host.replace(".", "").isdigit()
+        races = is_name and isinstance(loop, asyncio.BaseEventLoop)
+        more: dict[str, Any] = {"happy_eyeballs_delay": 0.25} if races else {}
+        _, connection = await loop.create_connection(cls, host, port, ssl=tls, **more)
         connection.address = address
         return connection
 
@@ -68,7 +72,7 @@ class Connection(asyncio.Protocol):
         """What waits for a reply gets none."""
         self.is_open = False
         if isinstance(error, ssl.SSLError):
-            self._loss = ConnectionAbortedError(tls_failure(error))
+            self._loss = ConnectionAbortedError(why_unreachable(error))
         while self._waiting:
             future = self._waiting.popleft()
             if not future.done():
@@ -81,6 +85,17 @@ class Connection(asyncio.Protocol):
         futures = [loop.create_future() for _ in range(replies)]
         self._waiting.extend(futures)
         return futures
+
+    async def ask(self, *words: Word) -> Any:
+        """Send a command and return its reply. Raises ``ConnectionError``, or an error reply."""
+        (reply,) = await self.ask_all([words])
+        if isinstance(reply, hiredis.ReplyError):
+            raise reply
+        return reply
+
+    async def ask_all(self, commands: Sequence[Sequence[Word]]) -> list[Any]:
+        """Send commands in one piece, and return their replies, including errors."""
+        return await asyncio.gather(*self.request(b"".join(map(encode, commands)), len(commands)))
 
     def send(self, data: bytes) -> None:
         """Send bytes. Raises ``ConnectionError``."""
@@ -95,11 +110,22 @@ class Connection(asyncio.Protocol):
             self._transport.abort()
 
 
-def tls_failure(error: ssl.SSLError) -> str:
-    """What is wrong, by this end or by an alert of the other one, in words."""
-    reason = error.reason or "handshake failed"
-    _, alert, text = reason.rpartition("_ALERT_")
-    return f"TLS: {'the node refuses: ' if alert else ''}{text.lower().replace('_', ' ')}"
+def why_unreachable(error: OSError) -> str:
+    """Return the cause of a failed connection in a few words."""
+    match error:
+        case TimeoutError():
+            return "it does not answer in time"
+        case ConnectionRefusedError():
+            return "connection refused"
+        case ssl.SSLCertVerificationError():
+            return f"TLS: {error.verify_message}"
+        case ssl.SSLError(reason="WRONG_VERSION_NUMBER" | "RECORD_LAYER_FAILURE"):
+            return "TLS: it does not speak TLS"
+        case ssl.SSLError():
+            _, alert, text = (error.reason or "handshake failed").rpartition("_ALERT_")
+            return f"TLS: {'the node refuses: ' if alert else ''}{text.lower().replace('_', ' ')}"
+        case _:
+            return error.strerror or str(error)
 
 
 def cause_of(error: str) -> str:

@@ -6,6 +6,7 @@ import asyncio
 import random
 import time
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 import click
@@ -18,13 +19,13 @@ from impl.cli.connection import (
     Refused,
     Row,
     ask_any,
+    ask_one,
     reaches_cluster,
     show,
     shows_rows,
-    why_unreachable,
 )
 from impl.config.address import Address
-from impl.connection import Connection, encode
+from impl.connection import Connection, encode, why_unreachable
 
 WARM_UP_S = 0.5
 """Time before the measurement."""
@@ -176,7 +177,7 @@ def bench(
 
 
 async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None:
-    targets = access.endpoints if spread else (await _leader(access),)
+    targets = await _reachable(access) if spread else [await _leader(access)]
     if load.reads:
         await _prepare(access, load.keys, load.value)
     load.begins = time.perf_counter() + WARM_UP_S
@@ -215,6 +216,15 @@ async def _remove(access: Access, keys: list[bytes]) -> None:
 
 def _parts(keys: list[bytes], size: int) -> list[list[bytes]]:
     return [keys[start : start + size] for start in range(0, len(keys), size)]
+
+
+async def _reachable(access: Access) -> Sequence[Address]:
+    """Return the endpoints that know a leader, or all if none does."""
+    found = await asyncio.gather(
+        *(ask_one(access, at, "RAFT", "STATUS") for at in access.endpoints)
+    )
+    pairs = zip(access.endpoints, found, strict=True)
+    return [at for at, it in pairs if isinstance(it, dict) and it["leader"]] or access.endpoints
 
 
 async def _leader(access: Access) -> Address:

@@ -5,29 +5,28 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import click
-import hiredis
 
 from impl.cli.connection import (
-    FAILURES,
     Access,
-    Endpoint,
     Refused,
     Row,
-    Unreachable,
     ask_any,
     ask_one,
-    raise_refusal,
+    exit_codes,
     reaches_cluster,
     show,
     shows_rows,
     usage,
 )
 from impl.config.address import Address, ConfigError, parse_members
-from impl.connection import cause_of
+from impl.connection import Connection
+from impl.errors import Unavailable
 
 WATCH_MS = 10_000
 CATCH_UP_S = 600.0
@@ -295,42 +294,33 @@ async def _watch(access: Access, prefix: str, after: str) -> None:
     """Print changes; go on at another node if one fails."""
     if after == "$":  # a position that stays, whatever happens before the first change
         after = str(await ask_any(access, "REVISION"))
-    said = ""
-    while True:
-        causes: list[str] = []
-        for address in access.endpoints:
+    reported = ""
+    with exit_codes(), contextlib.closing(access.failover()) as failover:
+        while True:
             try:
-                with contextlib.closing(await Endpoint.open(access, address)) as node:
-                    while True:
-                        after = await _watch_once(node, prefix, after)
-                        said, causes = "", []
-            except Unreachable as error:
-                causes.append(f"{address}: {error}")
-            except hiredis.ReplyError as error:
-                if cause_of(str(error)).partition(" ")[0] not in FAILURES:
-                    raise_refusal(str(error))
-                causes.append(f"{address}: {error}")
-        if "; ".join(causes) != said:
-            said = "; ".join(causes)
-            click.echo(f"no endpoint answers, trying again ({said})", err=True)
-        await asyncio.sleep(0.5)
+                poll = partial(_watch_once, os.fsencode(f"watch:{prefix}"), after)
+                after, lines = await failover.run(poll, extra_s=WATCH_MS / 1000)
+                reported = ""
+                for line in lines:
+                    click.echo(line)
+            except Unavailable as error:
+                if str(error) != reported:
+                    click.echo(f"{error}; trying again", err=True)
+                reported = str(error)
+                await asyncio.sleep(0.5)
 
 
-async def _watch_once(node: Endpoint, prefix: str, after: str) -> str:
-    """Wait for changes and print them; return the revision to go on after."""
-    now = str(await node.ask("REVISION"))
-    reply = await node.ask(
-        *("XREAD", "COUNT", "1000", "BLOCK", str(WATCH_MS)),
-        *("STREAMS", f"watch:{prefix}", after),
-        extra_s=WATCH_MS / 1000,
-    )
+async def _watch_once(stream: bytes, after: str, node: Connection) -> tuple[str, list[str]]:
+    """Wait for changes; return the revision to go on after, and a line for each change."""
+    now, lines = str(await node.ask("REVISION")), []
+    reply = await node.ask("XREAD", "COUNT", 1000, "BLOCK", WATCH_MS, "STREAMS", stream, after)
     for _, entries in reply or ():
         for revision, fields in entries:
             after = revision.decode()
             change = dict(zip(fields[::2], fields[1::2], strict=True))
             line = {name.decode(): _text(value) for name, value in change.items()}
-            click.echo(json.dumps({"revision": after, **line}))
-    return after if reply else now  # other keys may have changed very often meanwhile
+            lines.append(json.dumps({"revision": after, **line}))
+    return after if reply else now, lines  # other keys may have changed very often meanwhile
 
 
 def _text(data: bytes) -> str:

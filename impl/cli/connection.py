@@ -6,7 +6,6 @@ can be reached, and nothing was changed; 4 the outcome is not known: it may have
 
 from __future__ import annotations
 
-import asyncio
 import json
 import os
 import ssl
@@ -15,19 +14,15 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import reduce, wraps
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, TypeVar
 
 import click
-import hiredis
 
-from impl.client import NOT_DONE
+from impl import errors
 from impl.conditions import printable
 from impl.config.address import Address, ConfigError
 from impl.config.settings import read_password
-from impl.connection import Connection, Word, cause_of, encode, tls_failure
-
-MAX_HOPS = 3
-"""How many times a command follows a leader that has changed."""
+from impl.failover import Failover, Unreachable
 
 
 class Refused(click.ClickException):
@@ -41,32 +36,11 @@ class NotReached(click.ClickException):
 
     exit_code = 3
 
-    @classmethod
-    def of(cls, causes: list[str]) -> NotReached:
-        """No endpoint answers, each for its cause."""
-        return cls(f"no endpoint answers ({'; '.join(causes)})")
-
 
 class OutcomeUnknown(click.ClickException):
     """It may have been done, or may still be done."""
 
     exit_code = 4
-
-
-FAILURES: Mapping[str, type[click.ClickException]] = {
-    "NOLEADER": NotReached,
-    "SHUTDOWN": NotReached,
-    "UNKNOWN": OutcomeUnknown,
-}
-"""The meaning of an error reply by its first word; any other one is a refusal."""
-
-
-class Unreachable(Exception):
-    """A node does not answer; the message has the reason."""
-
-
-class _NoAnswer(Unreachable):
-    """It disconnected or sent an invalid reply."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,159 +56,62 @@ class Access:
     """How somebody asks for TLS."""
     timeout_s: float = 5.0
 
+    def failover(self, *addresses: Address) -> Failover:
+        """Return a loop that tries each endpoint once, or each of the given addresses.
 
-class Endpoint:
-    """A connection to one node, for commands one after another."""
-
-    def __init__(self, access: Access, connection: Connection) -> None:
-        self._access = access
-        self._connection = connection
-        self.address = connection.address
-
-    @classmethod
-    async def open(cls, access: Access, address: Address) -> Endpoint:
-        """Connect, authenticate, and see that a node answers.
-
-        Raises ``Unreachable``, or ``hiredis.ReplyError`` if the node refuses.
+        A node must answer a greeting before it is sent a change, whose outcome would be unknown.
         """
-        try:
-            async with asyncio.timeout(access.timeout_s):
-                connection = await Connection.open(str(address), access.tls)
-        except (OSError, TimeoutError) as error:
-            raise Unreachable(why_unreachable(error)) from None
-        node = cls(access, connection)
-        try:
-            who = [word for word in (access.user, access.password) if word is not None]
-            await node.ask("AUTH" if who else "PING", *who)
-        except _NoAnswer:
-            connection.close()
-            raise Unreachable(
-                f"it does not answer as a node does: is this its client port{_doubt(access)}?"
-            ) from None
-        except BaseException:
-            connection.close()
-            raise
-        return node
-
-    async def ask(self, *words: bytes | str, extra_s: float = 0.0) -> Any:
-        """Send one command and wait for its reply; ``extra_s`` beyond the usual timeout.
-
-        Raises ``Unreachable`` if the connection fails, ``hiredis.ReplyError`` for an error reply.
-        """
-        (reply,) = await self.ask_all([words], extra_s=extra_s)
-        if isinstance(reply, hiredis.ReplyError):
-            raise reply
-        return reply
-
-    async def ask_all(
-        self, commands: Sequence[Sequence[Word]], *, extra_s: float = 0.0
-    ) -> list[Any]:
-        """Send commands at once; their replies, errors too. Raises ``Unreachable``."""
-        data = b"".join(encode([_bytes(word) for word in words]) for words in commands)
-        try:
-            async with asyncio.timeout(self._access.timeout_s + extra_s):
-                return await asyncio.gather(*self._connection.request(data, len(commands)))
-        except ConnectionResetError:
-            raise _NoAnswer("it closed the connection") from None
-        except (OSError, TimeoutError) as error:
-            raise Unreachable(why_unreachable(error)) from None
-
-    def close(self) -> None:
-        self._connection.close()
+        who = [word for word in (self.user, self.password) if word is not None]
+        hint = "it does not answer as a node does: is this its client port"
+        if self.tls is None:
+            hint += f", and does it want TLS ({self.tls_option})"
+        elif not self.has_certificate:
+            hint += ", and does it want a certificate (--cert and --key)"
+        return Failover(
+            [str(address) for address in addresses or self.endpoints],
+            attempt_s=self.timeout_s,
+            greeting=[("AUTH" if who else "PING", *who)],
+            tls=self.tls,
+            hint=f"{hint}?",
+        )
 
 
-def _bytes(word: Word) -> bytes:
-    return word if isinstance(word, bytes) else os.fsencode(str(word))
-
-
-def _doubt(access: Access) -> str:
-    """Options that may be missing."""
-    if access.tls is None:
-        return f", and does it want TLS ({access.tls_option})"
-    return "" if access.has_certificate else ", and does it want a certificate (--cert and --key)"
-
-
-def why_unreachable(error: OSError) -> str:
-    """The cause in a few words."""
-    match error:
-        case TimeoutError():
-            return "it does not answer in time"
-        case ConnectionRefusedError():
-            return "connection refused"
-        case ssl.SSLCertVerificationError():
-            return f"TLS: {error.verify_message}"
-        case ssl.SSLError(reason="WRONG_VERSION_NUMBER" | "RECORD_LAYER_FAILURE"):
-            return "TLS: it does not speak TLS"
-        case ssl.SSLError():
-            return tls_failure(error)
-        case _:
-            return error.strerror or str(error)
+@contextmanager
+def exit_codes() -> Iterator[None]:
+    """End the command with the message and the exit code that a failed request calls for."""
+    try:
+        yield
+    except errors.OutcomeUnknown as error:
+        hint = "" if str(error).startswith("UNKNOWN") else "; whether it was done is not known"
+        raise OutcomeUnknown(f"{error}{hint}") from None
+    except errors.Unavailable as error:
+        raise (Refused if str(error).startswith("DISKFULL") else NotReached)(str(error)) from None
+    except errors.CommandFailed as error:
+        text = str(error).removeprefix("ERR ").removeprefix("REFUSED ")
+        raise Refused(text + " Give --password-file." * (error.code == "NOAUTH")) from None
 
 
 async def ask_any(
     access: Access, *words: bytes | str, changes: bool = False, extra_s: float = 0.0
 ) -> Any:
-    """Ask the endpoints in turn until one answers; follow it to the leader if it names one.
+    """Ask the endpoints in turn until one answers, or end the command with an exit code.
 
-    A command that ``changes`` something is sent again only if it was certainly not carried out.
-    Ends the process with an exit code if no endpoint answers.
+    A command that ``changes`` something is sent again only if it was certainly not executed.
     """
-    causes: list[str] = []
-    refusals, waiting, hops = [], list(access.endpoints), MAX_HOPS
-    while node := await open_next(access, waiting, causes):
-        try:
-            return await node.ask(*words, extra_s=extra_s)
-        except Unreachable as error:
-            if changes:
-                text = f"{node.address}: {error}; whether it was done is not known"
-                raise OutcomeUnknown(text) from None
-            causes.append(f"{node.address}: {error}")
-        except hiredis.ReplyError as error:
-            text = cause_of(str(error))
-            code, _, leader = text.partition(" ")
-            if code in NOT_DONE:
-                refusals.append(text)
-            elif code != "NOTLEADER" or not hops:
-                raise_refusal(text)
-            else:
-                hops -= 1
-                waiting.insert(0, Address.parse(leader))
-        finally:
-            node.close()
-    if refusals:
-        raise_refusal(refusals[0])
-    raise NotReached.of(causes)
-
-
-async def open_next(access: Access, waiting: list[Address], causes: list[str]) -> Endpoint | None:
-    """The first of the ``waiting`` that answers. Why those before it do not goes to ``causes``."""
-    while waiting:
-        address = waiting.pop(0)
-        try:
-            return await Endpoint.open(access, address)
-        except Unreachable as error:
-            causes.append(f"{address}: {error}")
-        except hiredis.ReplyError as error:
-            raise_refusal(str(error))
-    return None
+    with exit_codes(), closing(access.failover()) as failover:
+        how = {"is_write": changes, "is_repeatable": not changes, "extra_s": extra_s}
+        return await failover.ask(*map(os.fsencode, words), **how)
 
 
 async def ask_one(access: Access, address: Address, *words: str, extra_s: float = 0.0) -> Any:
-    """The JSON with which one node answers, or in words why it does not."""
+    """Return the JSON with which one node answers, or as text why it does not."""
     try:
-        with closing(await Endpoint.open(access, address)) as node:
-            return json.loads(await node.ask(*words, extra_s=extra_s))
-    except (Unreachable, hiredis.ReplyError) as error:
+        with closing(access.failover(address)) as failover:
+            return json.loads(await failover.ask(*words, extra_s=extra_s))
+    except Unreachable as error:
+        return error.causes[str(address)]
+    except errors.ClientError as error:
         return str(error)
-
-
-def raise_refusal(text: str) -> NoReturn:
-    """End the process as the error reply requires."""
-    text = cause_of(text)
-    word, _, rest = text.partition(" ")
-    if word == "NOAUTH":
-        text += " Give --password-file."
-    raise FAILURES.get(word, Refused)(rest if word in ("ERR", "REFUSED") else text)
 
 
 # --- How answers are shown ----------------------------------------------------------------------

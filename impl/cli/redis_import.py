@@ -1,7 +1,7 @@
-"""``python -m impl import``: from a running Redis into a cluster, as often as it takes.
+"""``raftctl import``: copy the strings of a running Redis into a cluster.
 
-Whatever is sent twice does no harm, so it is sent until it is answered. A value is written only if
-the cluster has another one: the last run, while the program stands still, takes little time.
+Every command here can be repeated without harm, so it is sent until it is answered. A value is
+written only if the cluster has another one, which keeps the last run before the switch short.
 """
 
 from __future__ import annotations
@@ -11,33 +11,32 @@ import ssl
 import sys
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NoReturn
-from urllib.parse import unquote, urlsplit
+from urllib.parse import parse_qsl, unquote_to_bytes, urlsplit
 
 import click
 import hiredis
 
 from impl.cli.connection import (
     Access,
-    Endpoint,
     NotReached,
     OutcomeUnknown,
     Refused,
     Row,
-    Unreachable,
     reaches_cluster,
     show,
     shows_rows,
     tls_context,
     usage,
 )
-from impl.client import NOT_DONE
 from impl.config.address import Address, ConfigError, whole
 from impl.config.settings import read_password
-from impl.connection import Word, cause_of
+from impl.connection import Connection, Word
+from impl.errors import CommandFailed, Unavailable
 from impl.store.database import MAX_VALUE_BYTES
 from impl.store.store import DATABASES
 
@@ -46,77 +45,79 @@ BYTES_AT_ONCE = 4 << 20
 """Of values that are under way together."""
 AWAY_S = 60.0
 """How long Redis or the cluster may be away."""
-SAME_TIME_MS = 2_000
-"""Keys that expire so shortly one after the other are taken for equal."""
+EARLIER_MS, LATER_MS = 100, 2_000
+"""A copy counts as unchanged if it seems to expire at most this much earlier or later. Earlier is
+only what the time between the two readings can explain, because a lock must not end early."""
 LEFT_OUT = 5
 """The exit code if there are keys that a cluster cannot have."""
 
 
-@dataclass(slots=True)
-class Place:
-    """One database of Redis or of the cluster."""
+class Server:
+    """Redis or the cluster. Commands go to the database with the number ``database``."""
 
-    name: str
-    access: Access
-    database: int
-    node: Endpoint | None = None
-    was_reached: bool = False
+    def __init__(self, name: str, access: Access) -> None:
+        self.database = 0
+        self.connections = 0
+        """How many have been used. Each may lead to another process."""
+        self._name = name
+        self._connection: Connection | None = None
+        self._selected = 0
+        self._failover = access.failover()
+        self.close = self._failover.close
 
-    async def ask(self, commands: Sequence[tuple[Word, ...]], may_be: str = "-") -> list[Any]:
-        """The replies to commands, all of which may be carried out more than once.
+    async def ask(self, commands: Sequence[Sequence[Word]], may_be: str = "-") -> list[Any]:
+        """Return the replies to commands, which may be executed more than once.
 
-        Raises ``hiredis.ReplyError``, unless the error ``may_be`` one with this code.
+        Errors that begin with ``may_be`` are returned; others raise ``CommandFailed``.
         """
-        deadline = time.monotonic() + AWAY_S
-        while commands:
-            try:
-                if self.node is None:
-                    await self._open()
-                assert self.node is not None, "it is open"
-                replies = await self.node.ask_all(commands, extra_s=AWAY_S)
-                errors = [reply for reply in replies if isinstance(reply, hiredis.ReplyError)]
-                wrong = [error for error in errors if not str(error).startswith(may_be)]
-                if not wrong:
-                    return replies
-                problem = cause_of(str(wrong[0]))
-                if problem.partition(" ")[0] not in NOT_DONE | {"UNKNOWN"}:
-                    raise wrong[0]
-            except Unreachable as error:
-                problem = str(error)
-            self.close()
-            if not self.was_reached or time.monotonic() > deadline:
-                raise Unreachable(f"{self.name}: {problem}")
-            await asyncio.sleep(0.2)
-        return []
 
-    async def _open(self) -> None:
-        """Connect to an endpoint. Raises ``hiredis.ReplyError`` if there is no such database."""
-        problems = []
-        for address in self.access.endpoints:
-            try:
-                self.node = await Endpoint.open(self.access, address)
-                if self.database:
-                    await self.node.ask("SELECT", str(self.database))
-                self.was_reached = True
+        async def attempt(connection: Connection) -> list[Any]:
+            if connection is not self._connection:
+                self._connection, self._selected = connection, 0
+                self.connections += 1
+            if self._selected != self.database:
+                await connection.ask("SELECT", self.database)
+                self._selected = self.database
+            replies = await connection.ask_all(commands)
+            for reply in replies:
+                if isinstance(reply, hiredis.ReplyError) and not str(reply).startswith(may_be):
+                    raise reply
+            return replies
+
+        try:
+            if self._connection is None:  # a wrong address fails at once
+                await self._failover.run(lambda _: asyncio.sleep(0))
+                self._failover.timeout_s = AWAY_S
+            return await self._failover.run(attempt, extra_s=AWAY_S) if commands else []
+        except Unavailable as error:
+            raise Unavailable(f"{self._name}: {error}") from None
+
+    async def scan(self) -> AsyncIterator[list[bytes] | None]:
+        """Yield all keys in batches, and ``None`` if the scan starts over.
+
+        A cursor is valid in one process only, since each has its own hash seed.
+        """
+        cursor, connections = b"0", self.connections
+        while True:
+            ((following, keys),) = await self.ask([("SCAN", cursor, "COUNT", KEYS_AT_ONCE)])
+            if cursor != b"0" and connections != self.connections:
+                cursor = b"0"
+                yield None
+                continue
+            cursor, connections = following, self.connections
+            if keys:
+                yield keys
+            if cursor == b"0":
                 return
-            except Unreachable as error:
-                problems.append(f"{address}: {error}")
-                self.close()
-        raise Unreachable("; ".join(problems))
-
-    def close(self) -> None:
-        """End the connection."""
-        if self.node is not None:
-            self.node.close()
-        self.node = None
 
 
 @dataclass(slots=True)
 class Copy:
-    """From one database to that with the same number."""
+    """The transfer of one database to the one with the same number."""
 
-    redis: Place
-    store: Place
+    number: int
+    redis: Server
+    store: Server
     copied: int = 0
     unchanged: int = 0
     deleted: int = 0
@@ -124,20 +125,31 @@ class Copy:
     """How many keys, by the reason."""
     examples: dict[str, bytes] = field(default_factory=dict)
 
-    async def run(self, size: int, deletes: bool) -> None:
-        """Copy all strings; then delete what Redis does not have, if that is wanted."""
-        label = f"database {self.redis.database}"
+    async def run(self, size: int) -> None:
+        """Copy all strings. ``size`` is the number of keys that Redis had at the start."""
+        self.redis.database = self.store.database = self.number
+        label = f"database {self.number}"
         with click.progressbar(length=size, label=label, file=sys.stderr) as bar:
-            async for keys in _scan(self.redis):
-                await self._take(keys)
-                bar.update(len(keys))
-        if deletes:
-            async for keys in _scan(self.store):
-                types = await self.redis.ask([("TYPE", key) for key in keys])
-                gone = [key for key, kind in zip(keys, types, strict=True) if kind != b"string"]
-                if gone:
-                    (count,) = await self.store.ask([("DEL", *gone)])
-                    self.deleted += count
+            async for keys in self.redis.scan():
+                if keys is None:
+                    self.unchanged = 0
+                    self.left_out.clear()
+                else:
+                    await self._take(keys)
+                    bar.update(len(keys))
+
+    async def delete(self) -> None:
+        """Delete the keys that Redis does not have as strings."""
+        self.redis.database = self.store.database = self.number
+        async for keys in self.store.scan():
+            types = await self.redis.ask([("TYPE", key) for key in keys or ()])
+            gone = [key for key, kind in zip(keys or (), types, strict=True) if kind != b"string"]
+            if gone:
+                await _check_source(self.redis, deletes=True)
+                if self.redis.connections > 1:
+                    raise Refused("the connection to Redis broke, so it may have lost keys")
+                (count,) = await self.store.ask([("DEL", *gone)])
+                self.deleted += count
 
     async def _take(self, keys: list[bytes]) -> None:
         looks = [look for key in keys for look in (("TYPE", key), ("STRLEN", key))]
@@ -165,14 +177,16 @@ class Copy:
         for place, key in enumerate(keys):
             value, left_ms = theirs[2 * place : 2 * place + 2]
             there, there_ms = ours[2 * place : 2 * place + 2]
-            if not isinstance(value, bytes) or left_ms == -2 or 0 <= left_ms <= passed_ms:
-                continue  # it has expired, or is no string any more
-            is_near = abs(left_ms - there_ms) < SAME_TIME_MS + passed_ms
+            if isinstance(value, hiredis.ReplyError):
+                self._leave_out(key, "whose type has changed meanwhile")
+                continue
+            if value is None or left_ms in (-2, 0):
+                continue  # it has expired or was deleted
+            is_near = -min(passed_ms, EARLIER_MS) <= there_ms - left_ms < LATER_MS
             if value == there and (left_ms < 0) == (there_ms < 0) and is_near:
                 self.unchanged += 1
             else:
-                lasts = ("PX", left_ms - passed_ms) if left_ms >= 0 else ()
-                sets.append(("SET", key, value, *lasts))
+                sets.append(("SET", key, value, *(("PX", left_ms) if left_ms > 0 else ())))
         for (_, key, *_), reply in zip(sets, await self.store.ask(sets, "ERR"), strict=True):
             if isinstance(reply, hiredis.ReplyError):
                 self._leave_out(key, f"refused: {reply}")
@@ -185,13 +199,13 @@ class Copy:
 
     @property
     def has_keys(self) -> bool:
-        """Was there anything to do?"""
+        """Whether there was anything to do."""
         return bool(self.copied or self.unchanged or self.deleted or self.left_out)
 
     def row(self) -> Row:
-        """What was done."""
+        """Return what was done."""
         return {
-            "database": self.redis.database,
+            "database": self.number,
             "copied": self.copied,
             "unchanged": self.unchanged,
             "deleted": self.deleted,
@@ -199,39 +213,65 @@ class Copy:
         }
 
 
-async def _scan(place: Place) -> Any:
-    """All keys, many at once."""
-    cursor = b"0"
-    while True:
-        ((cursor, keys),) = await place.ask([("SCAN", cursor, "COUNT", KEYS_AT_ONCE)])
-        if keys:
-            yield keys
-        if cursor == b"0":
-            return
+async def _check_source(redis: Server, *, deletes: bool) -> None:
+    """Refuse a Redis that may lack keys. A deletion needs proof that it does not.
+
+    HELLO needs no permission, and INFO also works before Redis 6.
+    """
+    hello, *infos = await redis.ask(
+        [("HELLO", 2), ("INFO", "replication"), ("INFO", "cluster")], ""
+    )
+    facts = dict(zip(hello[::2], hello[1::2], strict=True)) if isinstance(hello, list) else {}
+    for info in infos:
+        if isinstance(info, bytes):
+            facts |= dict(line.partition(b":")[::2] for line in info.splitlines())
+    link = facts.get(b"master_link_status")
+    if link not in (None, b"up"):
+        raise Refused("Redis is a replica whose link is down, so it may lack keys: give its master")
+    if deletes and (facts.get(b"mode") == b"cluster" or facts.get(b"cluster_enabled") == b"1"):
+        raise Refused("a node of a Redis Cluster has only some of the keys: leave out --delete")
+    if deletes and facts.get(b"role") != b"master" and link is None:
+        raise Refused("--delete needs to know that Redis is up to date: allow its user INFO")
+
+
+async def _survey(redis: Server, number: int | None, deletes: bool) -> dict[int, int]:
+    """Check the source, and return the number of keys in each database that is to be copied."""
+    sizes = {}
+    for redis.database in range(1 << 16) if number is None else (number,):
+        try:
+            (sizes[redis.database],) = await redis.ask([("DBSIZE",)])
+        except CommandFailed as error:
+            if not sizes:
+                raise
+            if "out of range" in str(error) or "not allowed in cluster mode" in str(error):
+                break
+            raise CommandFailed(f"{error}; to copy only database 0, add /0 to the URL") from None
+    redis.database = min(sizes)
+    await _check_source(redis, deletes=deletes)
+    if deletes and not any(sizes.values()):
+        raise Refused("Redis is empty, so --delete would remove everything: use FLUSHDB for that")
+    return sizes
 
 
 async def _import(
     source: Access, target: Access, number: int | None, deletes: bool, copies: list[Copy]
 ) -> None:
-    """Copy one database, or all that Redis has; ``copies`` tell how far this is."""
-    for database in range(1 << 16) if number is None else (number,):
-        copy = Copy(Place("Redis", source, database), Place("the cluster", target, database))
-        try:
-            (size,) = await copy.redis.ask([("DBSIZE",)])
-            if database < DATABASES:
-                copies.append(copy)
-                if size or deletes:
-                    await copy.run(size, deletes)
+    """Copy one database, or all that Redis has; ``copies`` records the progress."""
+    with closing(Server("Redis", source)) as redis, closing(Server("the cluster", target)) as store:
+        sizes = await _survey(redis, number, deletes)
+        for database, size in sizes.items():
+            copies.append(copy := Copy(database, redis, store))
+            if size and database < DATABASES:
+                await copy.run(size)
             elif size:
-                copies.append(copy)
-                copy.left_out[f"in a database beyond {DATABASES - 1}"] += size
-        except hiredis.ReplyError:
-            if copy.redis.was_reached or number is not None or not database:
-                raise
-            return  # there is no such database
-        finally:
-            copy.redis.close()
-            copy.store.close()
+                copy.left_out[f"in a database beyond {DATABASES - 1}"] = size
+        if redis.connections > 1:
+            sizes_now = await _survey(redis, number, deletes)
+            if any(sizes_now.get(database, 0) < size for database, size in sizes.items()):
+                raise Refused("the connection to Redis broke, and it has fewer keys than before")
+        for copy in copies:
+            if deletes and copy.number < DATABASES:
+                await copy.delete()
 
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -262,6 +302,9 @@ def import_command(
     Run it while the program still uses Redis, and again: only what has changed is written. Then
     stop the program, run it a last time with --delete, and start the program with the new address.
 
+    --delete is refused if Redis is empty, is part of a Redis Cluster, is a replica whose link is
+    not known to be up, or if the connection to it breaks.
+
     Exit code 5: all is copied but the keys that are listed, which a cluster cannot have.
     """
     copies: list[Copy] = []
@@ -276,9 +319,11 @@ def import_command(
             raise ConfigError("certificates are for TLS: begin the address with rediss://")
     try:
         asyncio.run(_import(redis, access, number, delete, copies))
-    except hiredis.ReplyError as error:
+    except CommandFailed as error:
         _stop(copies, f"refused: {error}", Refused)
-    except Unreachable as error:
+    except Refused as error:
+        _stop(copies, error.message, Refused)
+    except Unavailable as error:
         _stop(copies, str(error), NotReached)
     except KeyboardInterrupt:
         _stop(copies, "interrupted", Refused)
@@ -288,13 +333,13 @@ def import_command(
         example = copy.examples.get(reason, b"").decode(errors="backslashreplace")
         such_as = f", such as {example!r}" if example else ""
         text = f"left out: {copy.left_out[reason]} keys {reason}{such_as}"
-        click.echo(f"database {copy.redis.database}: {text}", err=True)
+        click.echo(f"database {copy.number}: {text}", err=True)
     if left_out:
         raise SystemExit(LEFT_OUT)
 
 
 def _stop(copies: list[Copy], reason: str, if_nothing: type[click.ClickException]) -> NoReturn:
-    """End the command before all is copied."""
+    """End the command before everything is copied."""
     copied = sum(copy.copied + copy.deleted for copy in copies)
     if not copied:
         raise if_nothing(reason)
@@ -302,19 +347,30 @@ def _stop(copies: list[Copy], reason: str, if_nothing: type[click.ClickException
 
 
 def _read_url(text: str) -> tuple[Access, int | None]:
-    """Where Redis is, and the database if one is named. Raises ``ValueError``."""
-    url = urlsplit(text if "://" in text else f"redis://{text}")
-    database = url.path.strip("/")
-    if url.scheme not in ("redis", "rediss") or not url.hostname:
+    """Return where Redis is, and the database if one is named. Raises ``ConfigError``.
+
+    No message quotes the URL, since any part of a malformed one may belong to the password.
+    """
+    try:
+        url = urlsplit(text if "://" in text else f"redis://{text}")
+        if url.scheme not in ("redis", "rediss") or "@" in url.path + url.query + url.fragment:
+            raise ValueError
+        address = Address.parse(f"{url.hostname or ''}:{url.port or 6379}")
+    except (ValueError, ConfigError):
         raise ConfigError(
-            f"{url.scheme}://{url.hostname or ''} is no Redis: give redis://HOST:PORT"
-        )
-    if database and whole(database) is None:
-        raise ConfigError(f"{database!r} is no number of a database")
+            "this is no URL of Redis: give redis://[USER:PASSWORD@]HOST:PORT, and in a password "
+            "write %2F for /, %3F for ?, %23 for # and %5B for ["
+        ) from None
+    query = parse_qsl(url.query, keep_blank_values=True)
+    if url.fragment or any(name != "db" for name, _ in query):
+        raise ConfigError("the URL has an option other than db=NUMBER: leave it out")
+    numbers = {*map(whole, [*filter(None, [url.path.strip("/")]), *(db for _, db in query)])}
+    if None in numbers or len(numbers) > 1:
+        raise ConfigError("the URL must name at most one database, by its number")
     return Access(
-        endpoints=(Address(url.hostname, url.port or 6379),),
+        endpoints=(address,),
         tls=ssl.create_default_context() if url.scheme == "rediss" else None,
-        user=unquote(url.username).encode() if url.username else None,
-        password=unquote(url.password).encode() if url.password else None,
+        user=unquote_to_bytes(url.username) if url.username else None,
+        password=unquote_to_bytes(url.password) if url.password else None,
         tls_option="rediss://",
-    ), int(database) if database else None
+    ), next(iter(numbers), None)

@@ -5,12 +5,11 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import IO
 
 import click
-import hiredis
 import msgspec
 
 from impl.backup.restore import restore, save_directory
@@ -18,11 +17,8 @@ from impl.backup.saved_snapshots import About, Verified, head, new_file, verify
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
-    NotReached,
     Refused,
-    Unreachable,
-    open_next,
-    raise_refusal,
+    exit_codes,
     reaches_cluster,
     show,
     shows_rows,
@@ -30,9 +26,12 @@ from impl.cli.connection import (
 )
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.config.settings import parse_cluster
-from impl.storage.files import StorageError
+from impl.connection import Connection
+from impl.storage.files import StorageError, disk_errors
 from spec.state import ServerId
 
+DOWNLOAD_S = 86_400.0
+"""The longest that one node may take to send a snapshot, while pieces keep coming."""
 _FILE = click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 
 
@@ -73,7 +72,7 @@ def _refusing() -> Iterator[None]:
 def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Access) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
-    The first endpoint that can be reached is asked, and goes on serving. The file has every write
+    The first endpoint that can answer is asked, and goes on serving. The file has every write
     that was acknowledged before the command began, as of one moment. It is checked at the end; if
     anything fails, no file is left.
     """
@@ -88,29 +87,27 @@ def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Acc
 
 
 async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
-    """Take a snapshot and fetch it in pieces, all from one node."""
-    causes: list[str] = []
-    if (node := await open_next(access, list(access.endpoints), causes)) is None:
-        raise NotReached.of(causes)
-    try:
-        words = ["RAFT", "SNAPSHOT", "TAKE", *(["SERIAL"] if serial else [])]
-        answer = await node.ask(*words, extra_s=CATCH_UP_S)
-        about = _about(answer)
-        file.write(head(about))
+    """Take a snapshot and fetch it in pieces. If the node fails, start over with the next one."""
+
+    async def attempt(node: Connection) -> None:
+        async with asyncio.timeout(CATCH_UP_S):
+            about = _about(await node.ask("RAFT", "SNAPSHOT", "TAKE", *["SERIAL"] * serial))
+        with disk_errors(Path(file.name)):  # an OSError would count as a failure of the node
+            file.seek(0)
+            file.truncate()
+            file.write(head(about))
         offset = 0
         while offset < about.size:
-            read = ("RAFT", "SNAPSHOT", "READ", about.sha256, str(offset))
-            piece = await node.ask(*read)
+            async with asyncio.timeout(access.timeout_s):
+                piece = await node.ask("RAFT", "SNAPSHOT", "READ", about.sha256, offset)
             if not piece or len(piece) > about.size - offset:
-                raise Refused("the node sends something else than it said: try again")
-            file.write(piece)
+                raise Refused("the node sends something other than it announced: try again")
+            with disk_errors(Path(file.name)):
+                file.write(piece)
             offset += len(piece)
-    except Unreachable as error:
-        raise NotReached(f"the node went away: {error}; try again") from None
-    except hiredis.ReplyError as error:
-        raise_refusal(str(error))
-    finally:
-        node.close()
+
+    with exit_codes(), closing(access.failover()) as failover:
+        await failover.run(attempt, extra_s=DOWNLOAD_S)
 
 
 def _about(answer: bytes) -> About:

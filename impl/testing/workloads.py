@@ -140,11 +140,14 @@ class Cache:
                 async with asyncio.timeout(REPLY_S):
                     if not self._connection.is_open:
                         self._connection = await _TrackingConnection.open(f"127.0.0.1:{self._port}")
-                        await self._connection.ask((b"HELLO", b"3"))
-                        if await self._connection.ask((b"CLIENT", b"TRACKING", b"ON")) != b"OK":
+                        await self._connection.pipeline((b"HELLO", b"3"))
+                        if (
+                            await self._connection.pipeline((b"CLIENT", b"TRACKING", b"ON"))
+                            != b"OK"
+                        ):
                             raise ConnectionError("tracking was refused")
                     write = [(b"SET", b"cache", b"busy")] * between_writes
-                    await self._connection.ask(*write, (b"GET", key), *write)
+                    await self._connection.pipeline(*write, (b"GET", key), *write)
             except OSError:
                 self._connection.close()
 
@@ -157,7 +160,7 @@ class _TrackingConnection(Connection):
         self.values: dict[bytes, object] = {}
         self._requests: deque[tuple[bytes, ...]] = deque()
 
-    async def ask(self, *commands: tuple[bytes, ...]) -> object:
+    async def pipeline(self, *commands: tuple[bytes, ...]) -> object:
         """Send commands in one write, and return the last reply."""
         self._requests += commands
         replies = self.request(b"".join(map(encode, commands)), len(commands))

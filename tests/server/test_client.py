@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from types import SimpleNamespace
 from typing import TypeVar
 
 import pytest
@@ -20,6 +19,7 @@ from impl.client import (
     Unavailable,
     WatchTrimmed,
 )
+from impl.connection import Connection as ClientConnection
 from impl.machine import Failure
 from impl.redis.actions import Admin, Local, Read, ReadChanges, Write
 from impl.redis.change_stream import Watchers
@@ -372,12 +372,11 @@ def test_a_watcher_is_told_of_changes_that_are_gone(monkeypatch: pytest.MonkeyPa
 def test_a_watcher_is_cancelled_even_while_its_connection_is_lost() -> None:
     async def test() -> None:
         lost = asyncio.get_running_loop().create_future()
-        node = SimpleNamespace(
-            is_open=True, request=lambda data, replies: [lost, lost], close=lambda: None
-        )
+        node = ClientConnection()
+        node.is_open, node.request = True, lambda data, replies: [lost, lost]
         client = Client(["127.0.0.1:1"])
 
-        async def connect() -> object:
+        async def connect(*_: object) -> object:
             return node
 
         async def watch() -> None:
@@ -385,7 +384,7 @@ def test_a_watcher_is_cancelled_even_while_its_connection_is_lost() -> None:
                 pass
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(client, "_connect_anywhere", connect)
+            patch.setattr(ClientConnection, "open", connect)
             watching = asyncio.create_task(watch())
             await asyncio.sleep(0.01)
             lost.set_exception(ConnectionResetError())
@@ -397,7 +396,8 @@ def test_a_watcher_is_cancelled_even_while_its_connection_is_lost() -> None:
 
 
 def test_a_slip_in_an_argument_is_named_at_once() -> None:
-    assert Client("localhost:1, localhost:2")._addresses == ["localhost:1", "localhost:2"]
+    with pytest.raises(Unavailable, match=r"\(localhost:[12]: .*; localhost:[12]: "):
+        asyncio.run(Client("localhost:1, localhost:2", timeout_s=1).get("a"))
     with pytest.raises(ValueError, match="'localhost' is no address: give host:port"):
         Client(["localhost"])
 

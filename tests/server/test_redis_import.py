@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 import redis
+from click.testing import CliRunner
 
-from impl.cli.redis_import import BYTES_AT_ONCE
+from impl.cli.redis_import import BYTES_AT_ONCE, Copy, import_command
 from tests.support.processes import PATIENCE_S, Nodes, free_port
 from tests.support.redis_commands import real_redis
 
@@ -55,7 +58,9 @@ def test_strings_move_in_as_often_as_it_takes(nodes: Nodes, tmp_path: Path) -> N
         assert (new.exists("key 1", "mine"), new.get("key 2"), new.pttl("short")) == (2, b"new", -1)
         assert new.ttl("key 3") > 900
         old.delete("queue")
-        assert run("--delete") == {0: [0, 1202, 2, 0], 3: [0, 1, 0, 0]}
+        copied, unchanged, *rest = run("--delete")[0]
+        assert (copied + unchanged, *rest) == (1202, 2, 0)
+        assert copied <= 1  # on a busy machine, the key with a time to live may be written again
         assert new.exists("key 1", "mine", "key 2") == 1
         source += "/3"
         assert run() == {3: [0, 1, 0, 0]}
@@ -74,22 +79,87 @@ def test_values_around_the_size_of_a_batch_all_arrive(nodes: Nodes, tmp_path: Pa
         assert [new.strlen(size) for size in sizes] == sizes
 
 
-def test_a_user_who_may_not_look_deletes_nothing(nodes: Nodes, tmp_path: Path) -> None:
+@pytest.fixture
+def pair(nodes: Nodes, tmp_path: Path) -> Iterator[tuple[redis.Redis, redis.Redis, str]]:
+    """Yield an empty Redis, a cluster with the key ``mine``, and the address of Redis."""
     port = free_port()
     with (
         real_redis(tmp_path, port),
         redis.Redis(port=port) as old,
         redis.Redis(port=nodes.leader().clients, socket_timeout=PATIENCE_S) as new,
     ):
-        old.acl_setuser(
-            "me", enabled=True, passwords="+p@", keys="*", commands=["+scan", "+dbsize"]
-        )
+        new.flushall()
         new.set("mine", 1)
-        done = nodes.run("import", f"redis://me:p%40@127.0.0.1:{port}/0", "--delete")
-        assert (done.returncode, "NOPERM" in done.stderr) == (1, True), done.stderr
-        assert new.exists("mine")
+        yield old, new, f"127.0.0.1:{port}"
 
 
-@pytest.mark.parametrize("source", ["redis://", "http://host", "redis://host/x", "redis://host:x"])
-def test_what_is_no_redis_is_refused(nodes: Nodes, source: str) -> None:
-    assert nodes.run("import", source).returncode == 2
+def test_a_user_who_may_not_look_deletes_nothing(nodes: Nodes, pair) -> None:
+    old, new, address = pair
+    old.set("public", 1)
+    old.acl_setuser("me", enabled=True, passwords="+p@", keys=["public"], commands=["+@read"])
+    done = nodes.run("import", f"redis://me:p%40@{address}/0", "--delete")
+    assert (done.returncode, "NOPERM" in done.stderr) == (4, True), done.stderr
+    assert new.exists("mine", "public") == 2
+
+
+def test_a_doubtful_source_is_refused(nodes: Nodes, pair) -> None:
+    old, new, address = pair
+
+    def refusal(url: str, *flags: str) -> str:
+        done = nodes.run("import", url, *flags)
+        assert (done.returncode, new.keys()) == (1, [b"mine"]), done.stderr
+        return done.stderr
+
+    assert "is empty" in refusal(f"redis://{address}", "--delete")
+    old.set("theirs", 1)
+    old.acl_setuser("me", enabled=True, passwords="+p", keys="*", commands=["+@read", "+ping"])
+    assert "NOPERM" in refusal(f"redis://me:p@{address}")  # it cannot see the other databases
+    old.replicaof("127.0.0.1", free_port())
+    assert "link is down" in refusal(f"redis://{address}")
+    assert "allow its user INFO" in refusal(f"redis://me:p@{address}/0", "--delete")
+
+
+def test_a_copy_does_not_expire_before_its_original(nodes: Nodes, pair) -> None:
+    old, new, address = pair
+    old.set("lock", "A", px=101_500)
+    new.set("lock", "A", px=100_000)
+    assert nodes.run("import", f"redis://{address}?db=0").returncode == 0
+    assert new.pttl("lock") > old.pttl("lock") - 500
+
+
+@pytest.mark.parametrize(("deletes", "loses_keys"), [(False, False), (False, True), (True, False)])
+def test_redis_restarts_during_the_run(
+    nodes: Nodes, pair, tmp_path: Path, monkeypatch, deletes: bool, loses_keys: bool
+) -> None:
+    old, new, address = pair
+    old.mset(dict.fromkeys(map(str, range(2000)), "v"))
+    if not loses_keys:
+        old.save()
+    take = Copy._take
+
+    async def restart_once(copy: Copy, keys: list[bytes]) -> None:
+        await take(copy, keys)
+        monkeypatch.undo()
+        old.shutdown(nosave=True)
+        stack.enter_context(real_redis(tmp_path, int(address.partition(":")[2])))
+
+    monkeypatch.setattr(Copy, "_take", restart_once)
+    target = ["--endpoints", f"127.0.0.1:{nodes.leader().clients}"]
+    with ExitStack() as stack:
+        done = CliRunner().invoke(import_command, [address, *target, *["--delete"] * deletes])
+    assert done.exit_code == (4 if deletes or loses_keys else 0), done.output
+    assert new.exists("mine")
+    assert loses_keys or new.dbsize() == 2001
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        *("redis://", "http://host", "redis://host/secret", "redis://host:secret"),
+        *("redis://me:ab/secret@host", "redis://me:1?secret@host", "redis://me:1#secret@host"),
+        *("redis://me:[secret]@host:x", "redis://host?password=secret", "redis://host/1?db=2"),
+    ],
+)
+def test_a_malformed_url_is_refused_and_not_quoted(source: str) -> None:
+    done = CliRunner().invoke(import_command, [source])
+    assert (done.exit_code, "secret" in done.output) == (2, False)

@@ -18,10 +18,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.cli.connection import Access, Endpoint, Unreachable
+from impl.cli.connection import Access
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files, Paper, names_member
+from impl.failover import Unreachable
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)
@@ -134,9 +135,9 @@ async def refused(server: ssl.SSLContext, client: ssl.SSLContext) -> str:
     port = listener.sockets[0].getsockname()[1]
     access = Access(endpoints=(), tls=client)
     with pytest.raises(Unreachable) as raised:
-        await Endpoint.open(access, Address("127.0.0.1", port))
+        await access.failover(Address("127.0.0.1", port)).ask("PING")
     listener.close()
-    return str(raised.value)
+    return raised.value.causes[f"127.0.0.1:{port}"]
 
 
 def copied(certificates: Path, directory: Path, name: str) -> Files:
