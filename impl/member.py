@@ -192,7 +192,7 @@ class Member:
         """The state is in memory. A new snapshot must cover one entry more than the last one."""
         if self.node.applied_index > base_index(self.node.server.log):
             if not self.node.snapshot_trouble:
-                self.node.compact()
+                self.node.compact(is_damaged=True)
         elif self._book is not None and not self.node.queued:
             self.node.write([NOTHING], lambda _: None)
         elif self.node.leads and not self.node.queued:

@@ -11,7 +11,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, mkdtemp
 from typing import IO, cast
@@ -181,25 +181,17 @@ def restore(
     """
     for directory in directories.values():
         _must_be_free(directory)
-    machine = _state_for(saved, members)
-    begun: list[Path] = []
-    try:
-        for member, directory in directories.items():
-            draft = _draft_of(directory)
-            begun.append(draft)
+    machine = _state_for(saved, members, cluster)
+    with ExitStack() as undo:
+        drafts = {member: _draft_in(directory, undo) for member, directory in directories.items()}
+        for member, draft in drafts.items():
             _fill(draft, machine, saved, cluster, frozenset(members), member)
-        for draft, directory in zip(tuple(begun), directories.values(), strict=True):
-            with disk_errors(directory):
-                draft.rename(directory)  # fails if it is no longer free
-                begun.append(directory)
-                sync_directory(directory.parent)
-    except BaseException:
-        for directory in begun:
-            shutil.rmtree(directory, ignore_errors=True)
-        raise
+        for draft in drafts.values():
+            _move_up(draft, undo)
+        undo.pop_all()
 
 
-def _state_for(saved: Verified, members: Mapping[ServerId, Address]) -> StateMachine:
+def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: str) -> StateMachine:
     """Return the saved state as a new cluster with these members starts with it."""
     if saved.about.application:
         opaque = cast(StateMachine, _Opaque())
@@ -210,7 +202,7 @@ def _state_for(saved: Verified, members: Mapping[ServerId, Address]) -> StateMac
     else:
         machine = read_state(saved)
         try:
-            cast(KeyValueStore, machine.machine).begin_anew(saved.about.saved_at_ms)
+            cast(KeyValueStore, machine.machine).begin_anew(saved.about.saved_at_ms, cluster)
         except ValueError:
             text = f"{saved.path}: saved_at is no time: {saved.about.saved_at}"
             raise StorageDamaged(text) from None
@@ -232,14 +224,43 @@ class _Opaque:
 
 def _must_be_free(directory: Path) -> None:
     with disk_errors(directory):
-        if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
-            raise StorageError(f"{directory} is not empty: nothing is overwritten")
+        if directory.exists():
+            found = sorted({path.name for path in directory.iterdir()} - {"lost+found"})
+            if found:
+                raise StorageError(f"{directory} is not empty ({found[0]}): nothing is overwritten")
 
 
-def _draft_of(directory: Path) -> Path:
+def _draft_in(directory: Path, undo: ExitStack) -> Path:
+    """Create a draft inside the directory, which may be a mount point or a link and must stay."""
     with disk_errors(directory):
-        make_directory(directory.parent)
-        return Path(mkdtemp(prefix=f".{directory.name}.", dir=directory.parent))
+        directory = directory.resolve()
+        if not directory.exists():
+            make_directory(directory, 0o700)
+            undo.callback(shutil.rmtree, directory, ignore_errors=True)
+        draft = Path(mkdtemp(prefix="unfinished-restore.", dir=directory))
+    undo.callback(shutil.rmtree, draft, ignore_errors=True)
+    return draft
+
+
+def _move_up(draft: Path, undo: ExitStack) -> None:
+    """Move the contents of a draft into its directory, and give them to that directory's owner.
+
+    The journal comes last. A node refuses snapshots without one, so a crash leaves nothing usable.
+    """
+    directory = draft.parent
+    with disk_errors(directory):
+        if os.geteuid() == 0:
+            owner = directory.stat()
+            for path in draft.rglob("*"):
+                with suppress(PermissionError):  # as on NFS, which maps root to another user
+                    os.chown(path, owner.st_uid, owner.st_gid)
+        (draft / "lock").unlink()
+        for path in sorted(draft.iterdir(), key=lambda path: path.name == "store"):
+            path.rename(directory / path.name)  # fails if a node has begun to use the directory
+            undo.callback((directory / path.name).rename, path)
+            sync_directory(directory)
+        undo.callback(draft.mkdir, exist_ok=True)
+        draft.rmdir()
 
 
 def _fill(

@@ -21,12 +21,12 @@ from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.cli.local_page import LocalPage
 from impl.config.address import ConfigError
 from impl.config.dev_certificates import make_development_certificates
-from impl.config.settings import Configured, Settings, configure, parse_cluster
+from impl.config.settings import Configured, Settings, configure, parse_cluster, read_password
 from impl.config.settings import show as shown
 from impl.config.tls import for_clients, for_members
 from impl.health.logging_setup import start_logging
 from impl.server.server import serve
-from impl.storage.files import DirectoryInUse, StorageDamaged, StorageError
+from impl.storage.files import DirectoryInUse, StorageDamaged, StorageError, WrongOwner
 
 GC_THRESHOLDS = (5_000, 5, 1_000_000)
 """New objects before a collection, and how often older generations are collected."""
@@ -83,6 +83,17 @@ def prepare_process() -> None:
     gc.freeze()
 
 
+def _checked(read: Callable[[], Configured]) -> Configured:
+    """Read the settings and the files that they name, or end the command with exit code 2."""
+    with usage():
+        configuration = read()
+        settings = configuration.settings
+        for_members(settings), for_clients(settings)
+        if settings.password_file is not None:
+            read_password(settings.password_file)
+    return configuration
+
+
 @click.command("serve")
 @settings_options
 def serve_command(config: Path | None, **flags: str | None) -> None:
@@ -91,14 +102,14 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     A flag wins over the environment (as RAFT_DATA_DIR), the environment over the file, the file
     over the default; `config check` takes the same flags and prints the result. At SIGHUP the
     certificates, the password and the log level are read again. SIGTERM hands over leadership and
-    ends with exit code 0; 1 means that the node could not start, or that its disk failed.
+    ends with exit code 0; 1 means that the node could not start, or that its disk failed; 2 that a
+    setting, a certificate or the password file is wrong.
     """
 
     def read() -> Configured:
         return configure(flags, os.environ, config)
 
-    with usage():
-        configuration = read()
+    configuration = _checked(read)
     settings = configuration.settings
     start_logging(settings.member, settings.log_format, settings.log_level)
     logging.getLogger("impl.admin.settings").info("settings: %s", "; ".join(configuration.lines()))
@@ -106,6 +117,8 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     try:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             failure = runner.run(serve(settings, lambda: read().settings))
+    except WrongOwner as error:
+        raise click.ClickException(str(error)) from error
     except StorageDamaged as error:
         raise click.ClickException(f"{error}: {WHEN_DAMAGED}") from error
     except (StorageError, ConfigError, OSError) as error:
@@ -123,10 +136,7 @@ def config_group() -> None:
 @settings_options
 def config_check(config: Path | None, **flags: str | None) -> None:
     """Print every setting as `serve` would use it, and its source."""
-    with usage():
-        configuration = configure(flags, os.environ, config)
-        for_members(configuration.settings), for_clients(configuration.settings)
-    for line in configuration.lines():
+    for line in _checked(lambda: configure(flags, os.environ, config)).lines():
         click.echo(line)
 
 

@@ -53,6 +53,11 @@ class Address:
         except ValueError:
             return False
 
+    @property
+    def bind_host(self) -> str:
+        """The host to listen on. ``[::]`` means IPv4 too, and works where IPv6 is missing."""
+        return "" if self.is_anywhere and ":" in self.host else self.host
+
     def __str__(self) -> str:
         """The text that ``parse`` reads."""
         host = f"[{self.host}]" if ":" in self.host else self.host

@@ -12,6 +12,7 @@ import logging
 import os
 import re
 import tomllib
+import unicodedata
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
@@ -309,10 +310,16 @@ def _check_tls(settings: Settings) -> None:
                 f"{_flag(have[0])} needs {' and '.join(map(_flag, missing))} beside it"
             )
         for name, path in given.items():
-            if path is not None and not path.is_file():
-                raise ConfigError(f"{_flag(name)}: there is no file {path}")
-    if settings.password_file is not None and not settings.password_file.is_file():
-        raise ConfigError(f"--password-file: there is no file {settings.password_file}")
+            _check_file(name, path)
+    _check_file("password_file", settings.password_file)
+
+
+def _check_file(name: str, path: Path | None) -> None:
+    try:
+        if path is not None and not path.is_file():
+            raise ConfigError(f"{_flag(name)}: there is no file {path}")
+    except OSError as error:
+        raise ConfigError(f"{_flag(name)} {path}: {error.strerror}") from None
 
 
 def _check_membership(settings: Settings) -> None:
@@ -479,15 +486,25 @@ def _is_of_a_service(name: str, text: str) -> bool:
 
 
 def _of_file(path: Path) -> dict[str, str]:
+    text = read_text(path, "configuration file")
     try:
-        table = tomllib.loads(read_text(path, "configuration file"))
+        table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(f"configuration file {path}: {error}") from None
+        raise ConfigError(f"configuration file {path}: {error}{_lookalike(text, error)}") from None
     given = {}
     for key, value in table.items():
         name = _known(key.replace("-", "_"), f"{key!r} in {path}", _key)
         given[name] = _text_of(key, value, str(path))
     return given
+
+
+def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
+    """Name the character at the place of a syntax error, if it is not ASCII."""
+    if place := re.search(r"line (\d+), column (\d+)", str(error)):
+        found = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1]
+        if not found.isascii():
+            return f": U+{ord(found):04X} {unicodedata.name(found, '')} stands there; retype it"
+    return ""
 
 
 def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:

@@ -249,7 +249,7 @@ def of_membership(member: Monitored) -> Problem | None:
             text += f"; no member can be reached: {', '.join(missing.values())}"
             return Problem(kind="no-quorum", text=text, is_ready=False)
         if not member.settings.join:
-            text += "; a new member needs --join, and member add"
+            text += "; run member add to make it a member"
         return Problem(kind="not-voter", text=text, is_ready=False)
     if (leader := node.removed_by) is not None:
         text = (

@@ -247,6 +247,6 @@ async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRun
         return server()
 
     loop = asyncio.get_running_loop()
-    listeners.append(await loop.create_server(accept, address.host, address.port))
+    listeners.append(await loop.create_server(accept, address.bind_host, address.port))
     port: int = listeners[0].sockets[0].getsockname()[1]
     return runner, port

@@ -134,9 +134,11 @@ class Monitor:
         is_stalled = node.server.commit_index == self._commit_index and stalled_s > max(
             node.disk_timeout_s, 2 * node.timing.election_timeout_s[1]
         )
-        if is_stalled or (node.leads and node.is_log_full and node.snapshot_trouble):
+        is_behind = self._reads_wait_since is not None and now - self._reads_wait_since > LASTS_S
+        is_blocked = node.leads and node.is_log_full and node.snapshot_trouble
+        if is_blocked or (is_stalled and (node.leads or not is_behind)):
             return Problem(kind="no-commit", text=self._why_no_commit(), is_ready=False)
-        if self._reads_wait_since is not None and now - self._reads_wait_since > LASTS_S:
+        if is_behind:
             return Problem(kind="behind", text=self._why_reads_wait(), is_ready=False)
         if not is_voter(node.server):
             text = f"{self._name} is no member of a committed configuration yet"

@@ -179,6 +179,9 @@ class Fetching:
             log.info("received a snapshot of n%d", member_of(fetch.source))
             message = replace(fetch.message, snapshot=fetch.snapshot)
             self.install(message.leader_id, message)
+        else:
+            sender = f"n{member_of(fetch.source)}"
+            self._fail(StorageError(f"the snapshot of {sender} arrived damaged or was not stored"))
 
     def _give_up(self) -> None:
         if self._fetch is not None:

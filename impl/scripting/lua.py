@@ -18,6 +18,7 @@ import signal
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count, takewhile
 from pathlib import Path
@@ -383,7 +384,8 @@ def main() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # it ends with the node
     given = {*resource.getrlimit(resource.RLIMIT_AS)} - {resource.RLIM_INFINITY}
     most = min({MAX_PROCESS_BYTES, *given})  # a limit of the operator cannot be raised
-    resource.setrlimit(resource.RLIMIT_AS, (most, most))
+    with suppress(ValueError, OSError):  # macOS refuses; Lua's own memory limit still holds
+        resource.setrlimit(resource.RLIMIT_AS, (most, most))
     interpreter = Interpreter()
     questions, answers = sys.stdin.buffer, sys.stdout.buffer
 

@@ -421,7 +421,6 @@ async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str |
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    tls.for_members(settings), tls.for_clients(settings)  # complain before a directory is made
     loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
     server: Server = Server(settings, open_directory(settings), read_again)
     loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)

@@ -20,6 +20,10 @@ class StorageDamaged(StorageError):
     """Files are missing, changed, or of another cluster, server or format; the text names which."""
 
 
+class WrongOwner(StorageDamaged):
+    """The directory is intact, and belongs to another cluster or member."""
+
+
 class DiskFull(StorageError):
     """There was no room: nothing was written, nothing is lost, and the same may be tried again."""
 
@@ -57,11 +61,24 @@ def exists(path: Path) -> bool:
         return path.exists()
 
 
+def sync(descriptor: int) -> None:
+    """Make a file durable. On macOS, ``fsync`` alone leaves the data in the drive's cache."""
+    if (full := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
+        try:
+            fcntl.fcntl(descriptor, full)
+        except OSError as error:
+            if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):
+                raise
+        else:
+            return
+    os.fsync(descriptor)
+
+
 def sync_directory(path: Path) -> None:
     """Make the names in a directory durable: what was created, renamed or removed there."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)
 
@@ -69,7 +86,7 @@ def sync_directory(path: Path) -> None:
 def publish(draft: IO[bytes], target: Path) -> None:
     """Make a file durable, and then its name; if that fails, no new name is left."""
     draft.flush()
-    os.fsync(draft.fileno())
+    sync(draft.fileno())
     draft.close()
     is_new = not target.exists()
     Path(draft.name).rename(target)

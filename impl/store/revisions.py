@@ -169,6 +169,9 @@ class Timeline:
         if position is None:
             return [[self.revision, ALL], []]
         position = (position[0], position[1])
+        if position[0] > self.revision:  # of another cluster, such as an earlier restore
+            text = f"the last change is {self.revision}: read the keys again, then go on from now"
+            return Failure("TRIMMED", text)
         since = self._quiet.get((database, prefix, position), position)
         events = self.events_after(since if position[0] else self.dropped, (database, prefix))
         if events is None:

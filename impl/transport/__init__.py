@@ -1,5 +1,5 @@
 """Messages between members.
 
 ``wire`` encodes messages. ``links`` keeps ``connections`` to all members, each of which begins with
-a ``handshake``.
+a ``handshake``. ``resolver`` looks up their names.
 """

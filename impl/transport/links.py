@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import count
 from typing import Any, Protocol
 
@@ -24,6 +25,7 @@ from impl.conditions import SILENT
 from impl.config.address import Address, ConfigError
 from impl.transport.connections import Incoming, Outgoing
 from impl.transport.handshake import Handshake, Offer, Why
+from impl.transport.resolver import Resolver
 from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.messages import AppendEntriesMismatch
 from spec.records import replace
@@ -42,6 +44,7 @@ NO_HANDSHAKE = {
     True: "did not answer the handshake: does it accept this node's certificate?",
 }
 """The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
+TIMED_OUT = "timed out"
 ONE_WAY = "does not connect to this node"
 """The trouble with a peer that answers offers, and opens no connection of its own."""
 TWIN_S = 1.0
@@ -257,20 +260,31 @@ class Link:
             await asyncio.sleep(pause)
 
     async def _connect_once(self) -> bool:
-        """Connect, and wait for the end of the connection; did the handshake succeed?"""
-        loop = asyncio.get_running_loop()
-        security = self._peers.security
+        """Try each IP address of the host until a handshake succeeds; return whether one did."""
+        resolver, reasons = self._peers.resolver(self.address.host), []
+        for host in await resolver.addresses():
+            if (reason := await self._connect(host)) is None:
+                resolver.prefer(host)
+                return True
+            reasons.append(reason)
+        unknown = f"has a name that cannot be looked up: {resolver.error}"
+        self._fail(min(reasons, key=TIMED_OUT.__eq__, default=unknown))
+        return False
+
+    async def _connect(self, host: str) -> str | None:
+        """Connect, and wait for the end of the connection; return why no handshake succeeded."""
+        context = self._peers.security.connecting()
         try:
             async with asyncio.timeout(self._peers.limits.handshake_s):
-                _, connection = await loop.create_connection(
+                _, connection = await asyncio.get_running_loop().create_connection(
                     lambda: Outgoing(self._peers, self),
-                    self.address.host,
+                    host,
                     self.address.port,
-                    ssl=security.connecting(),
+                    ssl=context,
+                    server_hostname=self.address.host if context else None,
                 )
         except OSError as error:
-            self._fail(_why_not_connected(error))
-            return False
+            return _why_not_connected(error)
         try:
             await connection.closed
         finally:
@@ -278,12 +292,11 @@ class Link:
         was_up = self._connection is connection
         self._connection = self.answer = None
         self._peers.look_for_twins(self.peer)
-        if was_up:
-            self._fail(connection.refusal or "closed the connection")
-            self._peers.on_disconnected(self.peer)
-        else:
-            self._fail(connection.refusal or NO_HANDSHAKE[security.connecting() is not None])
-        return was_up
+        if not was_up:
+            return connection.refusal or NO_HANDSHAKE[context is not None]
+        self._fail(connection.refusal or "closed the connection")
+        self._peers.on_disconnected(self.peer)
+        return None
 
     def _fail(self, trouble: str) -> None:
         if trouble != self.trouble:
@@ -303,7 +316,7 @@ def _reachable(address: str, transport: asyncio.Transport) -> str:
 def _why_not_connected(error: OSError) -> str:
     match error:
         case TimeoutError():
-            return "timed out"
+            return TIMED_OUT
         case ConnectionRefusedError():
             return "refused"
         case ssl.SSLCertVerificationError():
@@ -362,6 +375,8 @@ class Peers:
         """The same of each peer, when it last connected."""
         self.now = now
         self._listen = listen
+        self.resolver = lru_cache(4 * limits.connections)(Resolver)
+        """Returns the resolver of a host, which outlives the links to it."""
         self.links: dict[ServerId, Link] = {}
         self._from: dict[ServerId, Incoming] = {}
         self._tasks: dict[ServerId, asyncio.Task[None]] = {}
@@ -374,7 +389,7 @@ class Peers:
         loop = asyncio.get_running_loop()
         self._listener = await loop.create_server(
             lambda: Incoming(self),
-            self._listen.host,
+            self._listen.bind_host,
             self._listen.port,
             ssl=self.security.listening,
             ssl_handshake_timeout=self.limits.handshake_s if self.security.listening else None,

@@ -152,7 +152,12 @@ def test_who_is_missing_is_shown_and_an_unwise_change_is_refused(nodes: Nodes) -
     told = {row["endpoint"]: row["problem"] for row in rows(nodes, "status")}
     assert told.pop(f"127.0.0.1:{nodes[down].clients}") == "connection refused"
     assert [*told.values()] == ["", ""]
+    assert nodes.run("health").returncode == 1
+    alone = "--endpoints", f"127.0.0.1:{leader.clients}"
+    assert nodes.run("health", *alone).returncode == 1
+    eventually(lambda: not nodes.run("health", *alone, "--endpoints-only").returncode, "healthy")
     nobody = f"127.0.0.1:{free_port()}"
+    assert nodes.run("health", "--endpoints", nobody).returncode == 3
     assert nodes.run("status", "--endpoints", nobody).returncode == 3
     assert nodes.run("get", "a", "--endpoints", nobody).returncode == 3
 
@@ -238,6 +243,10 @@ def test_tls_by_member_and_password_for_clients(tmp_path: Path) -> None:
         for program in cluster.values():
             assert "hush" not in program.log
         _a_client_cannot_speak_to_a_peer_port(cluster, certificates)
+        assert cluster.run("dev-certs", str(tmp_path / "new"), "-n", "2").returncode == 0
+        shutil.copytree(tmp_path / "new", certificates, dirs_exist_ok=True)
+        get = "get", "k", "--endpoints", endpoint, *access
+        eventually(lambda: cluster.run(*get).stdout == "v\n", "it shows the new certificate")
     finally:
         cluster.stop()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import os
 import subprocess
 import sys
 import time
@@ -241,9 +242,9 @@ def test_what_is_restored_is_what_was_saved(values: dict[bytes, bytes]) -> None:
             assert values_in(restored) == values
 
 
-def restored_state(saved: Path, directory: Path) -> WithAddresses:
+def restored_state(saved: Path, directory: Path, cluster: str = "new") -> WithAddresses:
     """The state that a new cluster begins with."""
-    restore(verify(saved), cluster="new", members=MEMBERS, directories={ONE: directory})
+    restore(verify(saved), cluster=cluster, members=MEMBERS, directories={ONE: directory})
     with stopped(directory) as (owner, storage):
         return replayed(storage, owner)[1]
 
@@ -275,6 +276,35 @@ def test_a_state_whose_clock_was_wrong_is_set_right(tmp_path: Path, ahead_s: int
     assert restored.query(0, ("pttl", b"stays")) == -1
     restored.apply(now_ms + 602_000, [])
     assert restored.query(0, ("exists", b"lock", b"stays")) == 1
+
+
+def test_a_watcher_of_another_restore_is_told_to_read_again(saved: Path, tmp_path: Path) -> None:
+    machines = [restored_state(saved, tmp_path / name, name) for name in ("first", "second")]
+    for machine in machines:
+        machine.apply(1, [setting(b"k", b"new")] * 10)
+    for one, other in (machines, machines[::-1]):
+        position = one.query(0, ("revision",)), 0
+        assert other.query(0, ("changes", b"", position, 10)).code == "TRIMMED"
+
+
+@pytest.mark.parametrize("is_link", [False, True])
+def test_a_restore_keeps_the_directory_itself(saved: Path, tmp_path: Path, is_link: bool) -> None:
+    """It may be a mount point, or systemd's link, and belong to the user of the service."""
+    volume = place = tmp_path / "volume"
+    (volume / "lost+found").mkdir(parents=True)
+    if os.geteuid() == 0:
+        os.chown(volume, 1000, 1000)
+    if is_link:
+        (place := tmp_path / "link").symlink_to(volume)
+    before = volume.stat()
+    restore(verify(saved), cluster="new", members=MEMBERS, directories={ONE: place})
+    assert (volume.stat().st_ino, place.is_symlink()) == (before.st_ino, is_link)
+    assert {path.name for path in volume.iterdir()} == {"lost+found", "snapshots", "store"}
+    assert {path.stat().st_uid for path in volume.glob("s*/**/*")} == {before.st_uid}
+    flags = ["--member", "1", "--members", "1=127.0.0.1:1", "--data-dir", str(place)]
+    command = [sys.executable, "-m", "impl", "serve", *flags]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert "give --cluster new --member 1\n" in done.stderr
 
 
 def test_nothing_is_overwritten_and_nothing_is_left_of_a_failure(

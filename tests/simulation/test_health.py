@@ -157,7 +157,7 @@ def test_node_that_never_was_a_member_is_not_called_removed(live) -> None:
         new.start()
         await asyncio.sleep(8)
         assert not new.is_ready
-        assert "--join" in " ".join(problem.text for problem in new.problems().values())
+        assert "member add" in " ".join(problem.text for problem in new.problems().values())
         assert "was removed" not in new.logged()
 
     live(scenario)
