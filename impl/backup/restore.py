@@ -47,7 +47,7 @@ EMBEDDED = "has no key-value store: save an embedded member with checked_raft.ba
 
 @contextmanager
 def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owner, SqliteStorage]]:
-    """The data directory of a node that does not run; raises ``StorageError``.
+    """Open the data directory of a node that is not running. Raises ``StorageError``.
 
     To open it changes files. If that cannot be, as on a disk that was rescued, a copy in
     ``scratch`` is opened, which has to be on another disk.
@@ -150,7 +150,7 @@ _UNREADABLE = (
 
 
 def read_state(saved: Verified) -> WithAddresses:
-    """The state in a file, which is read to its end; raises ``StorageDamaged`` if it is none."""
+    """Read the whole state in a file. Raises ``StorageDamaged`` if the contents are no state."""
     store = KeyValueStore()
     machine = WithAddresses(store)
     try:
@@ -271,7 +271,7 @@ def _fill(
     members: frozenset[ServerId],
     member: ServerId,
 ) -> None:
-    """The directory of one member that has nothing but a snapshot."""
+    """Create the directory of one member, with only a snapshot in it."""
     configuration = Configuration(old=members)
     claim(directory, saved.about.application)
     storage = open_storage(

@@ -7,8 +7,8 @@ A file is two lines of text, a line of JSON, and the contents:
     {"cluster": ..., "index": ..., "size": ..., "sha256": ..., ...}
     <the chunks of the state machine, each after its length>
 
-So ``head -3`` tells what it is, every byte is under a digest, and what is damaged can be named. The
-digests tell damage, not malice: whoever can write the file can write another one. Therefore nothing
+So ``head -3`` shows what it is, every byte is under a digest, and what is damaged can be named. The
+digests show damage, not malice: whoever can write the file can write another one. Therefore nothing
 in it is believed beyond its own size, and it is read into a state machine of its own before
 anything is made of it (``impl/backup/restore.py``).
 """
@@ -81,17 +81,17 @@ class Verified:
     size: int
     """Of the file."""
     sha256: str
-    """Of the file, as ``sha256sum`` tells it."""
+    """Of the file, as ``sha256sum`` prints it."""
 
     def chunks(self) -> Iterator[bytes]:
-        """The chunks of the state machine."""
+        """Yield the chunks of the state machine."""
         with disk_errors(self.path), open(self.path, "rb") as file:
             file.seek(self.size - self.about.size)
             yield from chunks_in(self.path, file, self.about.size)
 
 
 def head(about: About) -> bytes:
-    """What stands before the contents."""
+    """Return the header that precedes the contents."""
     line = msgspec.json.encode(about)
     return b"%b%d\n%b\n%b\n" % (_MAGIC, FORMAT, sha256(line).hexdigest().encode(), line)
 
@@ -138,7 +138,7 @@ def _read_head(path: Path, file: IO[bytes]) -> About:
 
 @contextmanager
 def new_file(path: Path) -> Iterator[IO[bytes]]:
-    """A file to be written whole, mode 0600, or not there at all; none is overwritten.
+    """Create a file of mode 0600 atomically, without overwriting an existing one.
 
     Raises ``OSError``.
     """

@@ -42,7 +42,7 @@ class _Export:
 def describe(
     snapshot: Snapshot, *, cluster: str, member: ServerId, keys: int, written: Chunked, now_ms: int
 ) -> About:
-    """What a file says of itself."""
+    """Return the metadata of a saved snapshot."""
     moment = datetime.datetime.fromtimestamp(now_ms // 1000, datetime.UTC)
     configuration = snapshot.configuration
     reference = written.reference
@@ -120,7 +120,7 @@ class Exports:
         self._open[sha256] = _Export(file, self.node.clock.now())
 
     def read(self, sha256: str, offset: int) -> bytes | None:
-        """A piece, empty at the end; ``None`` if there is no such file, or not any more."""
+        """Return a piece, which is empty at the end, or ``None`` if the file is not kept."""
         export = self._open.get(sha256)
         if export is None:
             return None

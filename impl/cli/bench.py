@@ -56,7 +56,7 @@ class Load:
     """Of each client that has begun."""
 
     def next(self) -> tuple[str, bytes]:
-        """The kind of a request, and its bytes."""
+        """Return the kind and the bytes of the next request."""
         key = random.choice(self.keys)
         if random.random() < self.reads:
             return "read", encode((b"GET", key))
@@ -98,7 +98,7 @@ class BenchClient(Connection):
             self._ask(*self._load.next())
 
     def connection_lost(self, error: Exception | None) -> None:
-        """The client has ended; if a request was under way, that is an error."""
+        """End the client; a request that was under way counts as an error."""
         super().connection_lost(error)
         if self._kind:
             self._load.errors["the connection was lost before the answer"] += 1
@@ -231,7 +231,9 @@ async def _leader(access: Access) -> Address:
     deadline = time.monotonic() + access.timeout_s
     while (answer := await ask_any(access, "RAFT", "LEADER")) is None:  # as during an election
         if time.monotonic() > deadline:
-            raise NotReached("there is no leader, or it has not told its address yet: see status")
+            raise NotReached(
+                "there is no leader, or it has not announced its address yet: see status"
+            )
         await asyncio.sleep(0.05)
     return Address.parse(answer.decode())
 
@@ -262,6 +264,6 @@ def _row(kind: str, latencies: list[float], clients: int, seconds: float) -> Row
 
 
 def _percentile(ordered: list[float], percent: float) -> float:
-    """The smallest value that at least ``percent`` percent of all values do not exceed."""
+    """Return the smallest value that at least ``percent`` percent of all values do not exceed."""
     rank = -(-len(ordered) * percent // 100)
     return ordered[max(0, int(rank) - 1)]

@@ -37,7 +37,7 @@ def _ask(access: Access, *words: bytes | str) -> Any:
     return asyncio.run(ask_any(access, *words))
 
 
-def _tell(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
+def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
     """Ask for a change, once."""
     return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
 
@@ -106,7 +106,7 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
     while waiting:
         answers = await asyncio.gather(*(ask_one(access, at, "RAFT", "STATUS") for at in waiting))
         found.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
-        told = {
+        named = {
             member["client"]
             for answer in answers
             if isinstance(answer, dict)
@@ -114,7 +114,7 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
             if member["client"] and discovers
         }
         known = {answer["client"] for answer in found.values() if isinstance(answer, dict)}
-        waiting = [Address.parse(a) for a in sorted(told - known - set(found))]
+        waiting = [Address.parse(a) for a in sorted(named - known - set(found))]
     removed = {
         member["client"]
         for answer in found.values()
@@ -133,7 +133,7 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
 
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
-    """A node that does not answer has its own row; one that does may still be out of reach."""
+    """Return the row of one endpoint. A node that answers may be unreachable for its peers."""
     silent = isinstance(answer, str)
     said = {} if isinstance(answer, str) else answer
     lags = {str(peer["member"]): peer["lag"] for peer in said.get("peers", ())}
@@ -164,20 +164,20 @@ def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) 
 
 @click.group()
 def member() -> None:
-    """See and change the members, one safe step at a time."""
+    """List and change the members, one safe step at a time."""
 
 
 @member.command("list")
 @reaches_cluster
 @shows_rows
 def member_list(form: str, access: Access) -> None:
-    """The members, and those that are catching up to become one."""
+    """List the members and the learners."""
     show(json.loads(_ask(access, "RAFT", "MEMBER", "LIST")), form)
 
 
 def _change(access: Access, words: Sequence[str], dry_run: bool, form: str) -> None:
     dry = ["DRYRUN"] if dry_run else []
-    answer = _tell(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
+    answer = _ask_once(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
     show([json.loads(answer)], form)
 
 
@@ -240,7 +240,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Acce
 @reaches_cluster
 def transfer(number: int, access: Access) -> None:
     """Hand leadership over to member N."""
-    _tell(access, "RAFT", "TRANSFER", str(number))
+    _ask_once(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} leads")
 
 
@@ -264,7 +264,7 @@ def get_command(key: str, access: Access) -> None:
 @reaches_cluster
 def set_command(key: str, value: str, access: Access) -> None:
     """Set KEY to VALUE."""
-    _tell(access, "SET", key, value)
+    _ask_once(access, "SET", key, value)
     click.echo("OK")
 
 
@@ -273,7 +273,7 @@ def set_command(key: str, value: str, access: Access) -> None:
 @reaches_cluster
 def del_command(keys: tuple[str, ...], access: Access) -> None:
     """Delete keys; print how many there were."""
-    click.echo(_tell(access, "DEL", *keys))
+    click.echo(_ask_once(access, "DEL", *keys))
 
 
 @click.command()

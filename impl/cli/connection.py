@@ -237,7 +237,7 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
 
 
 def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext | None:
-    """The TLS context, or ``None`` without TLS options. Raises ``ConfigError``."""
+    """Return the TLS context, or ``None`` without TLS options. Raises ``ConfigError``."""
     if (cert is None) != (key is None):
         raise ConfigError("--cert and --key belong together: give both or none")
     if cacert is None and cert is None:

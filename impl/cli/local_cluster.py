@@ -93,7 +93,7 @@ class LocalCluster:
 
     @classmethod
     def open(cls, directory: Path, *, size: int | None = None, port: int = PORT) -> LocalCluster:
-        """The cluster in ``directory``, or a new one of ``size`` nodes (default 3).
+        """Open the cluster in ``directory``, or create one of ``size`` nodes (default 3).
 
         Raises ``DirectoryInUse``, ``OSError``, or ``ValueError`` if it has another size or is
         damaged.
@@ -147,7 +147,7 @@ class LocalCluster:
         return self.directory / f"n{i}{suffix}"
 
     def _must_be_free(self, i: int) -> None:
-        """Raises ``DirectoryInUse`` if node ``i`` runs already, ``OSError`` if a port is taken."""
+        """Raise ``DirectoryInUse`` if node ``i`` is running, or ``OSError`` if a port is taken."""
         place = self._path(i) / "lock"
         if place.exists():
             os.close(lock(place))
@@ -194,12 +194,12 @@ class LocalCluster:
                 say(f"n{i} was removed from the cluster: it is stopped, and not started again")
 
     def _removed_now(self) -> set[int]:
-        """The running nodes that the leader does not count as members."""
+        """Return the running nodes that the leader does not count as members."""
         for i in self.processes:
-            told = ask_http(self.http[i], "/status")
-            if told.get("role") == "leader" and not told["joint"]:
-                coming = [peer["member"] for peer in told["peers"]]
-                return set(self.processes) - {*told["members"], *coming}
+            status = ask_http(self.http[i], "/status")
+            if status.get("role") == "leader" and not status["joint"]:
+                coming = [peer["member"] for peer in status["peers"]]
+                return set(self.processes) - {*status["members"], *coming}
         return set()
 
     def stop(self) -> None:
@@ -211,7 +211,7 @@ class LocalCluster:
             self._lock = -1
 
     def _stop(self, processes: list[subprocess.Popen[bytes]]) -> None:
-        """SIGTERM to each, and SIGKILL to one that does not end in time."""
+        """Send SIGTERM to each process, and SIGKILL to those that do not end in time."""
         for process in processes:
             process.terminate()
         deadline = time.monotonic() + STOP_S
@@ -224,7 +224,7 @@ class LocalCluster:
 
 
 def _read(file: Path) -> tuple[str, dict[int, Ports], frozenset[int]]:
-    """The name of a cluster, where its nodes listen, and which were removed.
+    """Read the name of a cluster, where its nodes listen, and which were removed.
 
     Raises ``ValueError``.
     """
@@ -237,7 +237,7 @@ def _read(file: Path) -> tuple[str, dict[int, Ports], frozenset[int]]:
 
 
 def ask_http(port: int, path: str) -> dict[str, Any]:
-    """The JSON with which a node answers; nothing, if it does not."""
+    """Return the JSON with which a node answers, which is empty if it does not."""
     try:
         with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
             connection.request("GET", path)
@@ -248,7 +248,7 @@ def ask_http(port: int, path: str) -> dict[str, Any]:
 
 
 def choose_ports(size: int, first: int) -> list[Ports]:
-    """Ports from ``first`` on for clients and 1000 higher for peers, whichever are free."""
+    """Choose free ports: from ``first`` on for clients, and 1000 higher for peers."""
     chosen: list[Ports] = []
     candidate = first
     while len(chosen) < size:
@@ -261,7 +261,7 @@ def choose_ports(size: int, first: int) -> list[Ports]:
 
 
 def choose_http_port(ports: Ports, above: int = 2000) -> int:
-    """So far above the port for clients if that is free, or else any other one."""
+    """Choose the port at this offset from the client port if it is free, or else any other."""
     wanted = ports.clients + above
     if wanted <= 65535 and is_free(wanted):
         return wanted
@@ -294,5 +294,5 @@ def wait_until_listening(process: subprocess.Popen[bytes], port: int) -> None:
 
 
 def describe_end(code: int) -> str:
-    """How a process ended."""
+    """Describe how a process ended."""
     return f"killed by {signal.Signals(-code).name}" if code < 0 else f"exited with {code}"

@@ -1,7 +1,7 @@
-"""The page of a local cluster: all its nodes at a glance, and buttons to trouble them.
+"""The page of a local cluster: all its nodes at a glance, and buttons to inject faults.
 
 It listens on the loopback address. Nothing but this page can press the buttons: other sites are
-told by ``Origin`` and ``Host``.
+shown by ``Origin`` and ``Host``.
 """
 
 from __future__ import annotations
@@ -46,20 +46,20 @@ class LocalPage(ThreadingHTTPServer):
         self.server_close()
 
     def overview(self) -> dict[str, Any]:
-        """What every node says of itself; the elections are those that most of them know."""
+        """Return the status of every node, and the elections that they know of."""
         with ThreadPoolExecutor(max(len(self.nodes), 1)) as pool:
             found = list(pool.map(_ask, self.nodes, self.nodes.values()))
         for node in found:
             node["trouble"] = self.troubles.get(node["member"])
-        told = [node for node in found if "elections" in node]
-        leaders = {(e["term"], e["leader"]): e for node in told for e in node["elections"]}
+        answered = [node for node in found if "elections" in node]
+        leaders = {(e["term"], e["leader"]): e for node in answered for e in node["elections"]}
         return {
             "nodes": [
                 {k: node.get(k) for k in ("member", "status", "error", "trouble")} for node in found
             ],
             "elections": [leaders[key] for key in sorted(leaders, reverse=True)][:10],
             "load": {
-                name: sum(node["load"][name] for node in told)
+                name: sum(node["load"][name] for node in answered)
                 for name in ("commands", "writes", "write_seconds")
             },
             "controls": list(self.actions),
@@ -67,7 +67,7 @@ class LocalPage(ThreadingHTTPServer):
 
 
 def _ask(member: int, port: int) -> dict[str, Any]:
-    """One node's overview, or why there is none."""
+    """Return one node's overview, or the reason why there is none."""
     if not (found := ask_http(port, "/overview")):
         return {"member": member, "error": "is starting, or has ended: its log says why"}
     return {**found, **found["nodes"][0]}
@@ -78,7 +78,7 @@ class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def do_GET(self) -> None:
-        """The page, and what it shows."""
+        """Serve the page and its data."""
         if not self._is_ours():
             self._send(HTTPStatus.FORBIDDEN, "text/plain", "only for pages of this server\n")
         elif self.path == "/":
@@ -89,7 +89,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(HTTPStatus.NOT_FOUND, "text/plain", "there is no such page\n")
 
     def do_POST(self) -> None:
-        """A button: ``/nodes/2/pause``."""
+        """Handle a button, as in ``/nodes/2/pause``."""
         _, _, member, action = (*unquote(self.path).split("/"), "", "", "")[:4]
         if not self._is_ours() or "Origin" not in self.headers:
             self._send(HTTPStatus.FORBIDDEN, "text/plain", "only for pages of this server\n")
@@ -101,7 +101,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._send(HTTPStatus.NOT_FOUND, "text/plain", "there is no such button\n")
 
     def _is_ours(self) -> bool:
-        """Does the request come from this page, not from another site in the same browser?"""
+        """Return whether the request comes from this page, and not from another site."""
         origin = self.headers.get("Origin", "http://" + self.headers.get("Host", ""))
         return {self.headers.get("Host"), origin.removeprefix("http://")} <= self.server.hosts
 
@@ -115,4 +115,4 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002 (as it is named there)
-        """Requests are not worth a line."""
+        """Do not log requests."""

@@ -62,7 +62,7 @@ def settings_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _help(setting: Field[Any]) -> str:
-    """The help of a setting, with its default."""
+    """Return the help of a setting, with its default."""
     text: str = setting.metadata["help"]
     if setting.default is MISSING:
         return f"{text}; must be given"
@@ -129,7 +129,7 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
 
 @click.group("config")
 def config_group() -> None:
-    """The settings of a node."""
+    """Check the settings of a node."""
 
 
 @config_group.command("check")
@@ -142,7 +142,7 @@ def config_check(config: Path | None, **flags: str | None) -> None:
 
 @click.group("cluster")
 def cluster_group() -> None:
-    """A cluster of real processes on this machine, to try things out."""
+    """Run a cluster of real processes on this machine, to try things out."""
 
 
 @cluster_group.command("up")
@@ -201,8 +201,8 @@ def cluster_up(size: int | None, data_dir: Path, port: int, record: bool) -> Non
                 click.echo(line)
             port = choose_http_port(cluster.ports[1], above=3000)
             with contextlib.closing(LocalPage(cluster.http, cluster.actions, port)) as page:
-                told = "open this page to watch them, and to stop one"
-                click.echo(f"all of them: {page.url} ({told})", err=True)
+                hint = "open this page to watch them, and to stop one"
+                click.echo(f"all of them: {page.url} ({hint})", err=True)
                 cluster.wait(click.echo)
     except (DirectoryInUse, OSError) as error:
         raise click.ClickException(str(error)) from error

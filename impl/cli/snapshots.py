@@ -142,10 +142,10 @@ def inspect(file: Path, form: str) -> None:
 
 
 def _show(verified: Verified, form: str) -> None:
-    told = msgspec.structs.asdict(verified.about)
-    told |= {"node": told["member"], "bytes": verified.size, "sha256": verified.sha256}
+    fields = msgspec.structs.asdict(verified.about)
+    fields |= {"node": fields["member"], "bytes": verified.size, "sha256": verified.sha256}
     names = "cluster node index term members joining keys saved_at version bytes sha256"
-    show([{name: told[name] for name in names.split()}], form)
+    show([{name: fields[name] for name in names.split()}], form)
 
 
 # --- Restoring ----------------------------------------------------------------------------------

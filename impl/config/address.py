@@ -14,7 +14,7 @@ class ConfigError(Exception):
 
 
 def whole(text: str) -> int | None:
-    """``text`` as a whole number from 0 on; ``None`` if it is none, or longer than 18 digits."""
+    """Parse a non-negative integer of at most 18 digits; return ``None`` for any other text."""
     return int(text) if text.isascii() and text.isdigit() and len(text) <= 18 else None
 
 
@@ -39,7 +39,7 @@ class Address:
 
     @property
     def is_loopback(self) -> bool:
-        """Can only this machine connect to it?"""
+        """Whether only this machine can connect to it."""
         try:
             return ipaddress.ip_address(self.host).is_loopback
         except ValueError:
@@ -47,7 +47,7 @@ class Address:
 
     @property
     def is_anywhere(self) -> bool:
-        """Does it mean all addresses of a machine, so that nobody else can connect to it?"""
+        """Whether it is a wildcard, to which no other machine can connect."""
         try:
             return ipaddress.ip_address(self.host).is_unspecified
         except ValueError:
@@ -59,7 +59,7 @@ class Address:
         return "" if self.is_anywhere and ":" in self.host else self.host
 
     def __str__(self) -> str:
-        """The text that ``parse`` reads."""
+        """Return the text that ``parse`` reads."""
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{host}:{self.port}"
 

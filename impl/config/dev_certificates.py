@@ -44,7 +44,7 @@ def make_development_certificates(directory: Path, cluster: str, members: int) -
 
 
 def _signed(name: str, authority: Signed | None = None, uri: str = "") -> Signed:
-    """A certificate with its key; without an authority, one that signs itself and others.
+    """Return a certificate and its key; without an authority, a self-signed CA certificate.
 
     Python 3.13 and later require the purpose of the key, and the identifiers of both keys (RFC
     5280, 4.2.1.1 to 3).

@@ -109,7 +109,7 @@ _MEANT_FOR_A_SHELL = re.compile(r"""^[$"'\u2018\u201c\u201e]|["']$|(?<=/)\$|\$[{
 
 
 def _parse_path(text: str) -> Path:
-    """Where no shell reads a path, what one would take away or replace stays in it.
+    """Parse a path, and refuse quotes, variables and comments that no shell has expanded.
 
     Data under such a name would lie elsewhere than meant. A file that has that very name is meant.
     """
@@ -135,7 +135,7 @@ def _parse_choice(*choices: str) -> Callable[[str], str]:
 
 
 def setting(parse: Callable[[str], Any], text: str, default: Any = MISSING, **more: Any) -> Any:
-    """One row of the table: how it is read, and its help. Without a default it must be given."""
+    """Declare a setting with its parser and its help. Without a default it is required."""
     return field(default=default, metadata={"parse": parse, "help": text, **more})
 
 
@@ -175,7 +175,7 @@ class Settings:
     )
     advertise_clients: Address | None = setting(
         Address.parse,
-        "where clients reach this node, as told to others (default: listen-clients, or for 0.0.0.0 "
+        "where clients reach this node, as it advertises (default: listen-clients, or for 0.0.0.0 "
         "its port where the members reach this node)",
         None,
     )
@@ -269,7 +269,7 @@ class Settings:
 
     @property
     def client_address(self) -> Address:
-        """Where clients reach this node, as others are told."""
+        """The address for clients that this node advertises."""
         if self.advertise_clients is not None:
             return self.advertise_clients
         if self.listen_clients.is_anywhere:
@@ -363,7 +363,7 @@ class Configured:
     """``flag``, ``environment``, ``file`` or ``default`` by the name of the setting."""
 
     def lines(self) -> tuple[str, ...]:
-        """One line for each setting, as logged at the start."""
+        """Return one line for each setting, as logged at the start."""
         return tuple(
             f"{f.name.replace('_', '-')} = {show(getattr(self.settings, f.name))}"
             f"  ({self.origin[f.name]})"
@@ -372,7 +372,7 @@ class Configured:
 
 
 def show(value: object) -> str:
-    """A setting as one would write it."""
+    """Format a value as it would be written in the settings."""
     match value:
         case None:
             return "none"
@@ -389,7 +389,7 @@ def show(value: object) -> str:
 def configure(
     flags: Mapping[str, str | None], environment: Mapping[str, str], file: Path | None = None
 ) -> Configured:
-    """The settings of a node from all sources.
+    """Merge the settings of a node from flags, environment and file.
 
     ``flags`` are by name, ``None`` where not given. Raises ``ConfigError`` with one line.
     """
@@ -427,7 +427,7 @@ def _parsed(name: str, parse: Callable[[str], Any], text: str, source: str) -> A
 
 
 def _unquoted(text: str) -> str:
-    """A value without quotes around it: where no shell reads it, as in a container, they are kept.
+    """Strip surrounding quotes, which remain where no shell is involved, as in a container.
 
     A file whose very name has quotes is still meant.
     """
@@ -437,7 +437,7 @@ def _unquoted(text: str) -> str:
 
 
 def read_text(path: Path, what: str) -> str:
-    """The text of a file that people write: UTF-8, with or without a byte-order mark.
+    """Read a UTF-8 text file, with or without a byte-order mark.
 
     Raises ``ConfigError``, which begins with ``what`` the file is.
     """
@@ -458,7 +458,7 @@ def read_text(path: Path, what: str) -> str:
 
 
 def read_password(path: Path) -> str:
-    """The password in a file, without space around it. Raises ``ConfigError``."""
+    """Read a password file, without surrounding whitespace. Raises ``ConfigError``."""
     password = read_text(path, "--password-file").strip()
     if not password:
         raise ConfigError(f"--password-file {path} is empty")
@@ -477,7 +477,7 @@ def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def _is_of_a_service(name: str, text: str) -> bool:
-    """Did Kubernetes set this variable, and not a user who means this node?
+    """Return whether Kubernetes has set this variable for a Service.
 
     ``RAFT_PORT`` may come from either. That of a Service is a URL such as ``tcp://10.0.0.1:7001``.
     """
@@ -508,7 +508,7 @@ def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
 
 
 def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
-    """Arguments as flags have them; ``None`` is none. Raises ``ConfigError`` with one line.
+    """Convert keyword arguments to flags, omitting ``None``. Raises ``ConfigError``.
 
     An unknown name is only logged unless ``is_strict``: existing programs may have one.
     """

@@ -35,12 +35,12 @@ _revocations = re.compile(b"-----BEGIN X509 CRL.*?END X509 CRL-----", re.DOTALL)
 
 
 def member_name(cluster: str, member: ServerId) -> str:
-    """The URI that a member's certificate carries."""
+    """Return the URI that a member's certificate must contain."""
     return f"raft:{cluster}/member/{member}"
 
 
 def names_member(certificate: Certificate | None, cluster: str, member: ServerId) -> bool:
-    """Does a verified certificate name this member of this cluster?"""
+    """Return whether a verified certificate names this member of this cluster."""
     names = (certificate or {}).get("subjectAltName", ())
     assert isinstance(names, tuple), "subjectAltName is a tuple of pairs"
     return ("URI", member_name(cluster, member)) in names
@@ -65,7 +65,7 @@ class Files:
 
 
 @dataclass(frozen=True, slots=True)
-class Paper:
+class Validity:
     """A certificate, an authority or a revocation list: what is valid for a while."""
 
     what: str
@@ -76,12 +76,12 @@ class Paper:
 
     @property
     def replace_by(self) -> datetime:
-        """Who replaces them by a program has done so when a tenth of their time is left."""
+        """When a tenth of its lifetime is left, by which automatic renewal has happened."""
         return self.ends - (self.ends - self.begins) / 10
 
 
 class _WithClient(ssl.SSLObject):
-    """The server's end of a connection: whoever shows no certificate that it accepts is told so.
+    """The server's end of a connection: it sends an alert if it refuses a certificate.
 
     An event loop drops a connection whose handshake fails, and with it the alert that OpenSSL has
     made. It sends that if the handshake seems to go on.
@@ -91,7 +91,7 @@ class _WithClient(ssl.SSLObject):
     _failure: ssl.SSLError | None = None
 
     def do_handshake(self) -> None:
-        """Go on with the handshake; after a failure, end it when the other side has answered."""
+        """Continue the handshake; after a failure, end it when the other side has answered."""
         if self._failure is not None:
             raise self._failure
         try:
@@ -142,12 +142,12 @@ class Contexts:
         if self._owner is not None:
             check_names(self.files.cert, *self._owner)
             check_accepted(accepting, connecting, self.files)
-        papers = list(_papers(self.files, of_clients=self._owner is None))
+        validities = list(_validities(self.files, of_clients=self._owner is None))
         self._accepting = accepting
         self.client = connecting
         """Used for each new connection to another member."""
         self._read_at, self.stamp = time.time(), stamp
-        self.papers = papers
+        self.validities = validities
         """All that this node shows and trusts."""
         # A connection has these flags from the context that it begins with.
         self.server.verify_flags = accepting.verify_flags
@@ -170,7 +170,7 @@ class Contexts:
 
 
 def _context(protocol: int, files: Files) -> ssl.SSLContext:
-    """TLS 1.2 or later. With an authority, the other side must show a certificate signed by it."""
+    """Create a context for TLS 1.2 or later. With a CA, the peer needs a certificate from it."""
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.check_hostname = False  # the name that counts is the member's, see ``names_member``
@@ -214,7 +214,7 @@ def _reason(error: OSError, *paths: Path) -> str:
 
 
 def for_members(settings: Settings) -> Contexts | None:
-    """TLS between members, if there is to be any. Raises ``ConfigError``."""
+    """Load TLS between members, if it is configured. Raises ``ConfigError``."""
     if settings.peer_cert is None or settings.peer_key is None:
         return None
     files = Files(cert=settings.peer_cert, key=settings.peer_key, cacert=settings.peer_cacert)
@@ -222,7 +222,7 @@ def for_members(settings: Settings) -> Contexts | None:
 
 
 def for_clients(settings: Settings) -> Contexts | None:
-    """TLS for clients, if there is to be any. Raises ``ConfigError``."""
+    """Load TLS for clients, if it is configured. Raises ``ConfigError``."""
     if settings.cert is None or settings.key is None:
         return None
     return Contexts(Files(cert=settings.cert, key=settings.key, cacert=settings.cacert))
@@ -232,7 +232,7 @@ def for_clients(settings: Settings) -> Contexts | None:
 
 
 def check_names(path: Path, cluster: str, member: ServerId) -> None:
-    """Raises ``ConfigError`` unless the certificate names this member."""
+    """Raise ``ConfigError`` unless the certificate names this member."""
     wanted = member_name(cluster, member)
     if wanted not in _uris(_certificates(path)[0]):
         raise ConfigError(
@@ -244,7 +244,7 @@ def check_names(path: Path, cluster: str, member: ServerId) -> None:
 def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files: Files) -> None:
     """Connect the node to itself in memory. Raises ``ConfigError`` if that fails.
 
-    So OpenSSL judges the certificate as other members will: its signature and those between it and
+    So OpenSSL checks the certificate as other members will: its signature and those between it and
     the authority, its dates, its revocation, and its usage at both ends.
     """
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -263,7 +263,7 @@ def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files:
 
 
 def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Files) -> str:
-    """The reason in words. ``usage`` is the extended key usage that was needed."""
+    """Describe a verification error. ``usage`` is the extended key usage that was needed."""
     match error.verify_message:
         case "unsuitable certificate purpose" | "unsupported certificate purpose":
             return (
@@ -282,7 +282,7 @@ def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Fi
 
 
 def _certificates(path: Path) -> list[x509.Certificate]:
-    """The certificate in a file, and those that follow it."""
+    """Return the certificate chain in a file."""
     try:
         return x509.load_pem_x509_certificates(path.read_bytes())
     except OSError as error:
@@ -291,11 +291,11 @@ def _certificates(path: Path) -> list[x509.Certificate]:
         raise ConfigError(f"certificate {path} is no PEM certificate") from None
 
 
-def _papers(files: Files, *, of_clients: bool) -> Iterator[Paper]:
-    """All on which connections rest. An authority that was renewed, or exchanged, may stay."""
+def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:
+    """Yield everything that connections depend on. A superseded CA may stay in the file."""
     own = _certificates(files.cert)
     for each in own:
-        yield _paper(f"certificate {files.cert}", each, of_clients)
+        yield _validity(f"certificate {files.cert}", each, of_clients)
     if files.cacert is None:
         return
     trusted = sorted(_certificates(files.cacert), key=lambda each: each.not_valid_after_utc)
@@ -305,17 +305,17 @@ def _papers(files: Files, *, of_clients: bool) -> Iterator[Paper]:
         chain.append(signer)
     for each in newest.values() if of_clients else chain[1:]:  # any of them may sign for clients
         what = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
-        yield _paper(what, each, of_clients and (each is trusted[-1] or each in chain))
+        yield _validity(what, each, of_clients and (each is trusted[-1] or each in chain))
     lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))
     latest = {each.issuer: each for each in sorted(lists, key=lambda each: each.last_update_utc)}
     for revoked in latest.values():
         if revoked.next_update_utc is not None:
             what = f"revocation list in {files.cacert}"
-            yield Paper(what, revoked.last_update_utc, revoked.next_update_utc, of_clients)
+            yield Validity(what, revoked.last_update_utc, revoked.next_update_utc, of_clients)
 
 
-def _paper(what: str, of: x509.Certificate, is_needed_by_clients: bool) -> Paper:
-    return Paper(what, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients)
+def _validity(what: str, of: x509.Certificate, is_needed_by_clients: bool) -> Validity:
+    return Validity(what, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients)
 
 
 def _uris(certificate: x509.Certificate) -> list[str]:

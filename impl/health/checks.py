@@ -10,7 +10,7 @@ from typing import Protocol
 
 from impl.conditions import Problem
 from impl.config.settings import Settings
-from impl.config.tls import Paper
+from impl.config.tls import Validity
 from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, Admission, show_cluster
 from impl.membership.compat import introduction_in
 from impl.node.node import Node
@@ -161,11 +161,11 @@ def _of_disk(member: Monitored) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
-    if member.admission.storage_error and not member.disk.refusal:
+    if member.admission.storage_error and not member.disk.is_refusing:
         text = f"the disk of {where} takes no write ({member.admission.storage_error}): check it"
         is_full = os.strerror(ENOSPC) in text or os.strerror(EFBIG) in text
         yield Problem(kind="disk-full" if is_full else "disk-barred", text=text, is_ready=False)
-    elif member.disk.refusal:
+    elif member.disk.is_refusing:
         text = f"the disk of {where} is full: make room, or let another node take its place"
         yield Problem(kind="disk-full", text=text, is_ready=False)
     elif node.disk_busy_s > node.disk_timeout_s:
@@ -296,13 +296,13 @@ def of_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
         yield Problem(kind="memory", text=text)
 
 
-def of_certificates(papers: Iterable[Paper], wall_ms: int) -> Iterator[Problem]:
+def of_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator[Problem]:
     """Report certificates near their end. Connections outlive them, so nobody else would notice."""
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
-    for paper in papers:
-        if now > paper.replace_by:
-            text = f"{paper.what} is valid until {paper.ends:%Y-%m-%d %H:%M} UTC"
-            is_ready = now <= paper.ends or not paper.is_needed_by_clients
+    for validity in validities:
+        if now > validity.replace_by:
+            text = f"{validity.what} is valid until {validity.ends:%Y-%m-%d %H:%M} UTC"
+            is_ready = now <= validity.ends or not validity.is_needed_by_clients
             yield Problem(kind="certificate", text=f"{text}: replace it", is_ready=is_ready)
 
 

@@ -108,7 +108,7 @@ def _time(record: logging.LogRecord) -> str:
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-class Unhurried:
+class NonBlockingStream:
     """Lines for a file that may not take them, as a terminal after Ctrl-S, or a full pipe.
 
     They are written by a thread. What it has no room for is lost; the node never waits.
@@ -128,7 +128,7 @@ class Unhurried:
             self._lost += 1
 
     def flush(self) -> None:
-        """Every line is flushed when it is written."""
+        """Do nothing: every line is flushed when it is written."""
 
     def _write_all(self) -> None:
         while True:
@@ -153,7 +153,9 @@ def start_logging(
 ) -> logging.Handler:
     """Log to ``stream`` (default: standard error) as ``text`` or ``json``, from ``level`` on."""
     if stream is None and sys.stderr is not None:  # None if it was closed before the start
-        handler: logging.StreamHandler[Any] = logging.StreamHandler(Unhurried(sys.stderr.fileno()))
+        handler: logging.StreamHandler[Any] = logging.StreamHandler(
+            NonBlockingStream(sys.stderr.fileno())
+        )
     else:
         handler = logging.StreamHandler(stream)
     handler.setFormatter(Formatter(member, form))

@@ -105,7 +105,7 @@ class Metrics(Collector):
             self.elections.appendleft({"at_ms": at_ms, "leader": leader, "term": term})
 
     def load(self) -> dict[str, float]:
-        """Commands and writes since the start, and the time that the writes took."""
+        """Return the commands and writes since the start, and the time that the writes took."""
         sample = self.registry.get_sample_value
         return {
             "commands": sum(self._commands.values()),
@@ -114,11 +114,11 @@ class Metrics(Collector):
         }
 
     def text(self) -> bytes:
-        """All of it in Prometheus' text format."""
+        """Return all metrics in Prometheus' text format."""
         return generate_latest(self.registry)
 
     def collect(self) -> Iterable[Metric]:
-        """Those that are taken from the node when they are asked for."""
+        """Yield the metrics that are read from the node's status."""
         status = self._node.status()
         yield Gauge("raft_has_leader", "Is a leader known?", value=status.leader is not None)
         yield Gauge("raft_is_leader", "Is it this node?", value=status.role == "leader")
@@ -179,7 +179,7 @@ _gauges = partial(_family, Gauge)
 
 
 def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
-    """What is known of members, by their numbers."""
+    """Return one field of each peer for which it is known, by member number."""
     found = {peer.member: getattr(peer, name) for peer in peers}
     return {member: value for member, value in found.items() if value is not None}
 
@@ -187,7 +187,7 @@ def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
 def application(
     node: Observed, metrics: Metrics, contact_within_s: float, address: Address
 ) -> web.Application:
-    """The HTTP application for a port at ``address``."""
+    """Return the HTTP application for a port at ``address``."""
     names = {address.host, "localhost", "127.0.0.1", "::1"} if address.is_loopback else None
 
     def readyz(request: web.Request) -> web.Response:
@@ -197,8 +197,8 @@ def application(
     def overview(_: web.Request) -> web.Response:
         found = dataclasses.asdict(node.status())
         nodes = [{"member": found["member"], "status": found}]
-        told = {"nodes": nodes, "elections": list(metrics.elections), "load": metrics.load()}
-        return web.json_response(told)
+        body = {"nodes": nodes, "elections": list(metrics.elections), "load": metrics.load()}
+        return web.json_response(body)
 
     pages: dict[str, Callable[[web.Request], web.Response]] = {
         "/": lambda _: web.Response(text=PAGE.read_text("utf-8"), content_type="text/html"),

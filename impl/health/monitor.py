@@ -57,7 +57,7 @@ class Monitor:
     def refusal(self) -> NotDone:
         """Return the error for a request that the node cannot serve."""
         causes = [problem for problem in self._of_member() if not problem.is_ready]
-        code = "DISKFULL" if self._member.disk.refusal and not self.is_stopped else "NOLEADER"
+        code = "DISKFULL" if self._member.disk.is_refusing and not self.is_stopped else "NOLEADER"
         return NotDone("; ".join(cause.text for cause in causes) or self._why_reads_wait(), code)
 
     @property

@@ -94,7 +94,7 @@ class Administration:
     # --- Commands -------------------------------------------------------------------------------
 
     async def answer(self, words: Sequence[bytes]) -> bytes:
-        """Carry out ``RAFT <words>``; the reply is RESP."""
+        """Execute ``RAFT <words>``, and return the reply in RESP."""
         try:
             texts = [word.decode() for word in words]
             verb = texts[0].upper() if texts else ""
@@ -160,7 +160,7 @@ class Administration:
         return await self._changes.ask(what, words)
 
     async def _must_belong(self) -> None:
-        """What a node knows that was removed, or not added yet, is not how the cluster is."""
+        """Refuse if this node was removed or not added yet, since its view is then out of date."""
         if self.node.removed_by is not None or not members(self.node.server.configuration):
             must_be_done(await self._confirm())
 
@@ -181,14 +181,14 @@ class Administration:
         raise Refusal("ERR", "give SNAPSHOT TAKE [SERIAL], or SNAPSHOT READ sha256 offset")
 
     def _must_know_what_counts(self) -> None:
-        """Only a leader can tell a node that has started which entries of its log are committed."""
+        """Refuse if this node has not learned from a leader which of its entries are committed."""
         server = self.node.server
         unknown = last_index(server.log) - server.commit_index
         if unknown and server.commit_index == self._committed_at_start:
             raise Refusal(
                 "REFUSED",
                 f"the snapshot would lack the last {unknown} entries of this node's log, since no "
-                "leader has told it yet that they are committed: stop the node, and save from its "
+                "leader has confirmed that they are committed: stop the node, and save from its "
                 "directory with --data-dir",
             )
 
@@ -220,7 +220,7 @@ class Administration:
         return {"snapshot_index": base_index(self.node.server.log)}
 
     def _log(self, first: int, count: int) -> list[dict[str, Any]]:
-        """Entries from ``first`` on, or from the oldest that is kept."""
+        """Return the entries from ``first`` on, or from the oldest that is kept."""
         entries = self.node.server.log
         start = max(first, base_index(entries) + 1)
         end = min(start + min(count, MAX_DUMPED) - 1, last_index(entries))

@@ -65,7 +65,7 @@ class MembershipChanges:
         self._busy = False
 
     async def ask(self, what: str, words: list[str]) -> dict[str, Any]:
-        """Carry out ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
+        """Execute ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
         dry_run = bool(words) and words[-1].upper() == "DRYRUN"
         words = words[:-1] if dry_run else words
         await self.must_lead()
@@ -96,7 +96,7 @@ class MembershipChanges:
             raise Refusal("NOLEADER", self.member.health.refusal().reason)
 
     def leader_address(self) -> bytes | None:
-        """Where clients reach the leader, as far as it is known."""
+        """Return the leader's address for clients, if it is known."""
         leader = self.node.leader
         if leader == self.member.settings.member:
             place: Place | None = self.own()
@@ -105,7 +105,7 @@ class MembershipChanges:
         return str(place.clients).encode() if place and place.clients else None
 
     async def do(self, *commands: bytes) -> Outcome:
-        """Have commands applied."""
+        """Propose commands, and wait for their outcome."""
         return await outcome_of(partial(self.node.write, commands))
 
     def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Change:
@@ -236,7 +236,7 @@ def _one(text: str) -> tuple[ServerId, Address]:
 
 
 def must_be_done(outcome: Outcome) -> None:
-    """Raise ``Refusal`` unless the commands were carried out."""
+    """Raise ``Refusal`` unless the commands were executed."""
     match outcome:
         case Done():
             return

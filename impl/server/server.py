@@ -57,7 +57,7 @@ _RUN = secrets.token_hex(20)
 
 
 class Server:
-    """One process; ``run`` serves until it is told to stop."""
+    """One process; ``run`` serves until it is stopped."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Server:
         observe: Observer | None = None,
         interpreter: Lanes | None = None,
     ) -> None:
-        """Time and chance come from ``clock``; ``interpreter`` computes scripts."""
+        """Assemble a server. ``clock`` gives time and randomness; ``interpreter`` runs Lua."""
         self._settings = settings
         self._read_again = read_again
         self._loop = asyncio.get_running_loop()
@@ -143,18 +143,18 @@ class Server:
         return Place(peers, Address(peers.host, clients.port) if clients.is_anywhere else clients)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
-        """See ``Peers.report``."""
+        """Return this node's conditions, and whether the peer was removed."""
         is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
         return self.health.lasting(), is_removed
 
     @property
-    def _papers(self) -> list[tls.Paper]:
-        return [paper for contexts in self._tls if contexts for paper in contexts.papers]
+    def _validities(self) -> list[tls.Validity]:
+        return [validity for contexts in self._tls if contexts for validity in contexts.validities]
 
     def _problems(self) -> Iterator[Problem]:
         """Yield the health conditions that only a server has."""
         yield from of_memory(self._store.used_bytes, self._store.quota)
-        yield from of_certificates(self._papers, self.node.clock.wall_ms())
+        yield from of_certificates(self._validities, self.node.clock.wall_ms())
         for error in self._unusable.values():
             text = f"the next start would fail: {error}; correct it, and send SIGHUP"
             yield Problem(kind="settings", text=text)
@@ -173,7 +173,7 @@ class Server:
         http = await self._observe()
         scheme = "rediss" if contexts else "redis"
         log.info("serves %s://%s", scheme, self._settings.listen_clients)
-        tell_systemd("READY=1")
+        notify_systemd("READY=1")
         self.member.keep_doing(self.administration.tend())
         if any(self._tls):
             self.member.keep_doing(self._watch_certificates())
@@ -274,7 +274,7 @@ class Server:
         everyone = numbers_in(server.configuration)
         identity, problems = self.member.admission.identity, self.health.problems()
         unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
-        papers = sorted(self._papers, key=lambda paper: paper.ends)
+        validities = sorted(self._validities, key=lambda validity: validity.ends)
         return Status(
             member=self._settings.member,
             cluster=self._settings.cluster,
@@ -297,7 +297,9 @@ class Server:
             keys=self.machine.key_count,
             data_bytes=self._store.used_bytes,
             maxmemory=self._store.quota,
-            certificates={paper.what: paper.ends.timestamp() for paper in reversed(papers)},
+            certificates={
+                validity.what: validity.ends.timestamp() for validity in reversed(validities)
+            },
             clients=len(self.listener.clients),
             queued=node.queued,
             quorum_contact_s=self.health.quorum_contact_s(),
@@ -337,7 +339,7 @@ class Server:
         )
 
     def _where_clients_go(self) -> Members:
-        """The members' addresses for clients; this node's is the leader's during an election."""
+        """Return the members' client addresses. During an election this node names itself."""
         book, leader = self.machine.book, self.node.leader
         own = self._own_place().clients or self._settings.client_address
         found = {
@@ -362,7 +364,7 @@ class Server:
         )
 
     def about(self) -> About:
-        """What INFO tells; the names that Redis has too mean the same there."""
+        """Return the fields of INFO. Those that Redis has too mean the same here."""
         node, server, problems = self.node, self.node.server, self.health.problems()
         return {
             "Server": {
@@ -428,8 +430,8 @@ async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str |
     return await server.run(stop)
 
 
-def tell_systemd(state: str) -> None:
-    """Say how far this process is, if systemd has started it (``Type=notify``)."""
+def notify_systemd(state: str) -> None:
+    """Send a state to systemd, if it has started this process (``Type=notify``)."""
     if place := os.environ.get("NOTIFY_SOCKET"):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as speaker, suppress(OSError):
             speaker.sendto(state.encode(), re.sub("^@", "\0", place))
@@ -437,7 +439,7 @@ def tell_systemd(state: str) -> None:
 
 @contextmanager
 def listening(flag: str, address: Address) -> Iterator[None]:
-    """Say which of the ports cannot be opened. Raises ``ConfigError``."""
+    """Turn a failure to open a port into a ``ConfigError`` that names its setting."""
     try:
         yield
     except OSError as error:

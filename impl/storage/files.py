@@ -56,7 +56,7 @@ def if_there_is_room() -> Iterator[None]:
 
 
 def exists(path: Path) -> bool:
-    """Does the path exist? Raises ``StorageError`` if that cannot be found out."""
+    """Return whether the path exists. Raises ``StorageError`` if that cannot be determined."""
     with disk_errors(path):
         return path.exists()
 
@@ -123,14 +123,14 @@ def lock(path: Path) -> int:
 
 
 def sign(descriptor: int) -> None:
-    """Say in the file of a lock which process holds it."""
+    """Write the ID of this process into the lock file."""
     number = b"%d\n" % os.getpid()
     os.pwrite(descriptor, number, 0)
     os.ftruncate(descriptor, len(number))
 
 
 def is_signed(descriptor: int) -> bool:
-    """Has a process used the directory before?"""
+    """Return whether a process has used the directory before."""
     return os.fstat(descriptor).st_size > 0
 
 

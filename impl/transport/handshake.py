@@ -47,7 +47,7 @@ class Handshake(Exception):
 
 
 def check(hello: Hello, own: Hello) -> None:
-    """Raises ``Handshake`` unless a first frame is for the node that says ``own``."""
+    """Raise ``Handshake`` unless a first frame is for the node that greets with ``own``."""
     if hello.cluster_id != own.cluster_id:
         text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
         raise Handshake(Why.CLUSTER, text)
@@ -106,13 +106,13 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
         return all(member_of(server) == member for server in named)
 
     def frame(self) -> bytes:
-        """Version 3 ignores it: it sees the failure of request 0, and counts its own from 1."""
+        """Encode the offer as the failure of request 0, which version 3 ignores."""
         reason = f"speaks {self.newest} {msgspec.json.encode(self).decode()}"
         return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
 
 
 def offer_in(message: PeerMessage | Health) -> Offer | None:
-    """The offer that a message is; ``None`` if it is none. Raises ``Malformed``."""
+    """Decode an offer; return ``None`` for any other message. Raises ``Malformed``."""
     if type(message) is not ForwardFailed or message.request_id != 0:
         return None
     found = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)

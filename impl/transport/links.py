@@ -46,7 +46,7 @@ NO_HANDSHAKE = {
 """The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
 TIMED_OUT = "timed out"
 ONE_WAY = "does not connect to this node"
-"""The trouble with a peer that answers offers, and opens no connection of its own."""
+"""Why a peer is unreachable that answers offers, but opens no connection of its own."""
 TWIN_S = 1.0
 """What a process has sent before its end arrives within this time."""
 SAMPLES = 5
@@ -160,7 +160,7 @@ class Link:
                 self.heard.append(place)
 
     def is_up(self, connection: Outgoing) -> None:
-        """The handshake succeeded."""
+        """Use a connection whose handshake has succeeded."""
         self._connection = connection
         self._is_trial = False
         self.version = VERSION
@@ -171,7 +171,7 @@ class Link:
         self._peers.on_connected(self.peer)
 
     def on_answer(self, offer: Offer) -> None:
-        """The peer has answered an offer with its own."""
+        """Handle the offer with which the peer has answered ours."""
         self.answer, self.answered_at = offer, self._peers.now()
         self._peers.look_for_twins(self.peer)
         self._peers.on_offer()
@@ -184,7 +184,7 @@ class Link:
         return self._connection is not None
 
     def why_unheard(self, incoming: Incoming | None) -> str | None:
-        """The trouble with a peer that is reached, if nothing has come from it for too long."""
+        """Return why a connected peer counts as unreachable, if it has long been silent."""
         longest_s = self._peers.limits.keep_alive_s * (1 if self.version >= HEALTH_SINCE else 2)
         since = self._peers.now() - longest_s
         if (incoming.heard_at if incoming else self.alone_since) >= since:
@@ -232,7 +232,7 @@ class Link:
         return [*dict.fromkeys((*self._known, *self.heard))]
 
     def keep_alive(self) -> None:
-        """Tell the peer how this node is; tell one of version 3 only that it is alive."""
+        """Send this node's health to the peer, or an empty frame to one of version 3."""
         if self._connection is None or self._connection.transport.is_closing():
             return
         if self._peers.is_cut_off:
@@ -444,7 +444,7 @@ class Peers:
             link.flush()
 
     def troubles(self) -> Mapping[ServerId, str]:
-        """The peers that this node cannot reach now, each with the reason."""
+        """Return the peers that this node cannot reach now, each with the reason."""
         excluded = self.gate.exclusions if self.gate else {}
         troubles = {
             peer: link.trouble or excluded.get(peer) or link.why_unheard(self._from.get(peer))
@@ -453,20 +453,20 @@ class Peers:
         return {peer: trouble for peer, trouble in troubles.items() if trouble}
 
     def removed_by(self) -> ServerId | None:
-        """The leader that says that this node is no member any more, if one does."""
-        return next((peer for peer, told in self.heard.items() if told.health.is_removed), None)
+        """Return the leader that reports this node as removed, if one does."""
+        return next((peer for peer, heard in self.heard.items() if heard.health.is_removed), None)
 
     def heard_s(self) -> Mapping[ServerId, float]:
-        """Seconds since something arrived from each peer that is connected."""
+        """Return the seconds since something arrived from each connected peer."""
         now = self.now()
         return {peer: now - connection.heard_at for peer, connection in self._from.items()}
 
     def versions(self) -> Mapping[ServerId, int]:
-        """The version that this node and each connected peer have agreed on."""
+        """Return the version that this node and each connected peer have agreed on."""
         return {peer: link.version for peer, link in self.links.items() if link.is_open}
 
     def health(self, peer: ServerId) -> Health | None:
-        """The regular message to a peer about this node."""
+        """Return the periodic message to a peer about this node."""
         if self.report is None:
             return None
         problems, is_removed = self.report(peer)
@@ -505,7 +505,7 @@ class Peers:
             raise Handshake(Why.MALFORMED, str(error)) from None
 
     def greeting(self, peer: ServerId) -> bytes:
-        """The first frame to a peer."""
+        """Return the first frame to a peer."""
         return HANDSHAKE.frame(replace(self.hello, receiver=peer))
 
     def welcome(self, connection: Incoming, hello: Hello) -> None:
@@ -574,20 +574,20 @@ class Peers:
         return self.gate is not None and self.gate.is_foreign(peer, offer)
 
     def has_twin(self, connection: Incoming) -> bool:
-        """Has the other process answered since? If not, it may only be the one before a restart."""
+        """Return whether the other process has answered since. If not, it may have restarted."""
         if not connection.is_twin or connection.peer is None:
             return False
         return self.links[connection.peer].answered_at > connection.came_at + TWIN_S
 
     def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
-        """Of two processes with one number, the one counts that this node is connected to."""
+        """Return whether the offer is from another process than the one that this link reaches."""
         answer = self.links[peer].answer
         if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
             return False
         return answer.process != offer.process
 
     def look_for_twins(self, peer: ServerId) -> None:
-        """Another process answers, or none: who was judged otherwise before connects anew."""
+        """Close the peer's connections whose twin status has changed, so that it reconnects."""
         for each in list(self.incoming):
             if each.peer == peer and each.offer and each.is_twin != self._is_twin(peer, each.offer):
                 each.transport.abort()
@@ -598,7 +598,7 @@ class Peers:
             link.offer()
 
     def lost(self, connection: Incoming, peer: ServerId) -> None:
-        """A connection is gone, and with it the answers that ``peer`` would have sent."""
+        """Forget a closed connection; the answers that ``peer`` would have sent on it are lost."""
         if self._from.get(peer) is connection:
             del self._from[peer]
             self.heard.pop(peer, None)
@@ -606,7 +606,7 @@ class Peers:
             self.on_disconnected(peer)
 
     def check_certificate(self, transport: asyncio.Transport, sender: ServerId) -> None:
-        """Raises ``Handshake`` if the certificate does not name the member it speaks for."""
+        """Raise ``Handshake`` unless the certificate names the member that presents it."""
         if self.security.names is not None:
             certificate = transport.get_extra_info("peercert")
             if not certificate or not self.security.names(certificate, sender):

@@ -96,7 +96,7 @@ class ForwardApplied:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForwardFailed:
-    """Forwarded commands were not carried out; or, if ``unknown``, they may have been."""
+    """Forwarded commands were not executed; or, if ``unknown``, they may have been."""
 
     request_id: int
     unknown: bool
@@ -178,7 +178,7 @@ def codec(kind: Any) -> Codec:
 
 
 def _of_dataclass(kind: Any) -> Codec:
-    """The tuple of the fields, in their order, without a later one that says nothing."""
+    """Derive the codec of a dataclass: a tuple of its fields, without an unused later field."""
     hints = get_type_hints(kind)
     parts = {f"value.{field.name}": codec(hints[field.name]) for field in fields(kind)}
     whole = _of_tuple(parts, maker(kind))
@@ -190,7 +190,7 @@ def _of_dataclass(kind: Any) -> Codec:
 
 
 def _of_parts(kinds: tuple[Any, ...]) -> Codec:
-    """A tuple with one value of each kind."""
+    """Derive the codec of a tuple with one value of each kind."""
     return _of_tuple({f"value[{i}]": codec(kind) for i, kind in enumerate(kinds)}, _tuple)
 
 
@@ -199,7 +199,7 @@ def _tuple(*values: Any) -> tuple[Any, ...]:
 
 
 def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:
-    """A tuple of what these expressions find in a ``value``, which ``make`` makes of it again.
+    """Generate a codec that packs these expressions of ``value``, and unpacks with ``make``.
 
     The functions are generated: loops would take longer.
     """
@@ -214,13 +214,13 @@ def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:
 
 
 def _converted(converts: Mapping[str, Callable[[Any], Any] | None], values: Iterable[str]) -> str:
-    """The source of these values, converted where they must be."""
+    """Return the source code of these values, converted where necessary."""
     pairs = zip(converts.items(), values, strict=True)
     return "".join(f"{name}({v}), " if convert else f"{v}, " for (name, convert), v in pairs)
 
 
 def _of_items(kind: Any, collection: Callable[[Iterator[Any]], Any]) -> Codec:
-    """A collection of one kind of items. Those of a set are sorted: equal sets are equal bytes."""
+    """Derive the codec of a collection. A set is sorted, so that equal sets have equal bytes."""
     item = codec(kind)
     order = repr if is_dataclass(kind) else None
 
@@ -235,7 +235,7 @@ def _of_items(kind: Any, collection: Callable[[Iterator[Any]], Any]) -> Codec:
 
 
 def _of_union(kinds: tuple[Any, ...]) -> Codec:
-    """``None``, or the pair of a class's name and its fields."""
+    """Derive the codec of a union: ``None``, or the pair of a class's name and its fields."""
     optional = types.NoneType in kinds
     kinds = tuple(kind for kind in kinds if kind is not types.NoneType)
     if len(kinds) == 1 and not is_dataclass(kinds[0]):
@@ -278,7 +278,7 @@ def _unless_none(convert: Callable[[Any], Any] | None) -> Callable[[Any], Any] |
 
 
 def _with_later_fields(kind: Any, raw: msgspec.Raw) -> msgspec.Raw | None:
-    """A record of a former version with the fields that were appended since, if it lacks any."""
+    """Add to a record of an earlier version the fields that were appended since."""
     given, names = _array.decode(raw), fields(kind)
     values = [(field.default, codec(get_type_hints(kind)[field.name])) for field in names]
     missing = values[len(given) :]
@@ -297,13 +297,13 @@ class Wire:
         self._decoder = msgspec.msgpack.Decoder(self._codec.wire)
 
     def frame(self, value: object) -> bytes:
-        """The value as a frame, which begins with its length."""
+        """Encode the value as a frame, which begins with its length."""
         assert self._codec.dump is not None
         body = self._encoder.encode(self._codec.dump(value))
         return LENGTH.pack(len(body)) + body
 
     def value(self, body: bytes | memoryview) -> Any:
-        """The value in the body of a frame; raises ``Malformed``."""
+        """Decode the body of a frame. Raises ``Malformed``."""
         assert self._codec.load is not None
         try:
             return self._codec.load(self._decoder.decode(body))
@@ -316,7 +316,7 @@ PEER = Wire(PeerMessage | Health)
 
 
 def version_in(body: bytes) -> int:
-    """The version that a first frame names, whatever follows it. Raises ``Malformed``."""
+    """Return the version that a first frame names, whatever follows it. Raises ``Malformed``."""
     try:
         return msgspec.msgpack.decode(_array.decode(body)[0], type=int)
     except (msgspec.MsgspecError, IndexError, RecursionError) as error:
@@ -324,7 +324,7 @@ def version_in(body: bytes) -> int:
 
 
 def hello_in(body: bytes) -> Hello:
-    """A first frame, without fields that later versions may append. Raises ``Malformed``."""
+    """Decode a first frame, ignoring fields that later versions append. Raises ``Malformed``."""
     known = _array.decode(body)[: len(fields(Hello))]
     hello: Hello = HANDSHAKE.value(msgspec.msgpack.encode(known))
     return hello
@@ -340,7 +340,7 @@ class Frames:
         """How long ``_rest`` must be to hold a whole frame."""
 
     def feed(self, data: bytes) -> list[bytes]:
-        """The bodies of the frames that ``data`` completes; raises ``Malformed``."""
+        """Return the bodies of the frames that ``data`` completes. Raises ``Malformed``."""
         rest = self._rest
         if rest:
             rest += data

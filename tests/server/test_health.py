@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from impl.conditions import Problem
-from impl.config.tls import Paper
+from impl.config.tls import Validity
 from impl.health.checks import of_certificates, of_clients, of_data, of_links
 from impl.membership.address_book import Place, was_removed
 from impl.transport.links import Heard
@@ -47,7 +47,7 @@ def member(
             fence=None,
         ),
         peers=SimpleNamespace(heard=heard or {}, incoming=(), links={}, offers=dict),
-        disk=SimpleNamespace(refusal="full" * is_full, usual_s=0.0, barred=barred),
+        disk=SimpleNamespace(is_refusing=is_full, usual_s=0.0, barred=barred),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         admission=SimpleNamespace(
             exclusions={},
@@ -63,8 +63,8 @@ def member(
 
 def certificate(days_left: float) -> Iterator[Problem]:
     ends = datetime.now(UTC) + timedelta(days=days_left)
-    paper = Paper("certificate c.crt", ends - timedelta(days=20), ends, True)
-    return of_certificates([paper], int(1000 * time.time()))
+    validity = Validity("certificate c.crt", ends - timedelta(days=20), ends, True)
+    return of_certificates([validity], int(1000 * time.time()))
 
 
 @pytest.mark.parametrize(

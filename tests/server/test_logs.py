@@ -12,7 +12,14 @@ from contextlib import suppress
 import pytest
 
 from impl.health import logging_setup as logs
-from impl.health.logging_setup import BURST, WINDOW_S, RateLimit, set_level, start_logging
+from impl.health.logging_setup import (
+    BURST,
+    WINDOW_S,
+    Formatter,
+    RateLimit,
+    set_level,
+    start_logging,
+)
 from spec.state import ServerId
 
 
@@ -36,6 +43,11 @@ def lines(form: str) -> list[str]:
     except ValueError:
         logger.exception("odd")
     return stream.getvalue().splitlines()
+
+
+def test_control_characters_do_not_reach_the_terminal() -> None:
+    record = logging.LogRecord("impl", logging.INFO, "", 0, "data\x1b[2J\u00e4", (), None)
+    assert Formatter(1, "text").format(record).endswith("data\\x1b[2J\u00e4")
 
 
 def test_text_for_people() -> None:
@@ -69,7 +81,7 @@ def test_a_log_that_nobody_reads_stops_nobody(
         while True:
             os.write(writer, b"x")
     os.set_blocking(writer, True)
-    stream = logs.Unhurried(writer)
+    stream = logs.NonBlockingStream(writer)
     for number in range(10):
         stream.write(f"line {number}\n")
     os.read(reader, 1 << 20)

@@ -42,7 +42,7 @@ def test_a_batch_is_durable_once_it_is_written(
         disk = DiskThread(SimpleNamespace(write=write, gone=None), lambda: 0.0, failed=tell)
         disk.write(["entry"], tell)
         await ended.wait()
-        assert not disk.refusal or ends != "durable"
+        assert not disk.is_refusing or ends != "durable"
         disk.close()
 
     asyncio.run(run())

@@ -21,7 +21,7 @@ from cryptography.x509.oid import NameOID
 from impl.cli.connection import Access
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
-from impl.config.tls import Contexts, Files, Paper, names_member
+from impl.config.tls import Contexts, Files, Validity, names_member
 from impl.failover import Unreachable
 from spec.state import ServerId
 
@@ -319,8 +319,8 @@ def test_what_others_would_complain_of_is_seen_at_start(tmp_path: Path, leaf, sa
     Contexts(issued(tmp_path, [authority], usages=BOTH), ("c", ONE))
 
 
-def ends_first(contexts: Contexts) -> Paper:
-    return min(contexts.papers, key=lambda paper: paper.replace_by)
+def ends_first(contexts: Contexts) -> Validity:
+    return min(contexts.validities, key=lambda validity: validity.replace_by)
 
 
 def test_a_certificate_is_replaced_when_a_tenth_of_its_time_is_left(tmp_path: Path) -> None:
