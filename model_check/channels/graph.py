@@ -15,10 +15,21 @@ import numpy as np
 from model_check.channels.deadlock import must_go_on
 from model_check.channels.kernel import ffi, lib
 from model_check.channels.memory import Arrays, Map
-from model_check.channels.network import Numbers, arrivals, channel_of, listed, losses, with_sent
+from model_check.channels.network import (
+    Numbers,
+    arrivals,
+    channel_of,
+    initial_messages,
+    listed,
+    losses,
+    with_sent,
+)
+from model_check.channels.requirements import has_constraint
 from model_check.channels.steps import Numbered, Steps, Taken
 from model_check.core.arrays import Rows, Words, distinct
 from model_check.core.model import AnyModel, AnyOutcome, Channel
+from model_check.core.properties import AllMessages, AllStates, truth
+from model_check.core.quantifiers import FACTS, Combinations
 from model_check.core.trace import Trace, TraceStep, steps_of
 
 Lines = tuple[Numbers, ...]
@@ -47,12 +58,16 @@ class Graph:
         """The contents of channels, with their source and target; the first is an empty channel."""
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
+        self.refused: dict[tuple[int, int], list[int]] = {}
+        """By a leaf and a lossy line to it: the messages that could arrive but are not taken."""
         self.struct = ffi.new("struct graph *", {"lost": lib.MISS})
         self.arrays = Arrays(self.struct)
-        self.arrays["counts"] = np.zeros(0, np.int64)
+        self.arrays["counts"], self.arrays["outside"] = np.zeros(0, np.int64), np.zeros(0, bool)
         self._causes = 0
         """The number of causes for which there are counters."""
-        self._must_go_on = must_go_on(model)
+        self._must_go_on, self._has_constraint = must_go_on(model), has_constraint(model)
+        self._constrained = 0
+        """The state constraint was evaluated for so many states."""
         self._maps = [Map(1 << 10, self.struct, name) for name in ("steps", "leaves", "unions")]
         begins = [self.first_leaves(states) for states in model.initial_states()]
         self.struct.processes = len(begins[0])
@@ -63,12 +78,18 @@ class Graph:
         self._make_room(len(begins), 1)
         for leaves in begins:
             lib.begin(self.struct, [*leaves, 0])
+        self._apply_constraint()
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
         """Return the leaves of an initial state."""
-        nothing = ((),) * len(states)
+        sends: list[list[tuple[int, int]]] = [[] for _ in states]
+        for source, target, message in initial_messages(self.model, states):
+            send = self.processes.index(target), self.steps.number("a message", message)
+            sends[self.processes.index(source)].append(send)
+        lines = (self._after_sending(p, ((),) * len(states), one) for p, one in enumerate(sends))
         return [
-            self.leaf(p, self.steps.number("a state", s), nothing) for p, s in enumerate(states)
+            self.leaf(place, self.steps.number("a state", state), sent or ())
+            for place, (state, sent) in enumerate(zip(states, lines, strict=True))
         ]
 
     # --- What properties see ----------------------------------------------------------------------
@@ -146,10 +167,27 @@ class Graph:
     def expand(self, most: int) -> bool:
         """Expand up to so many states. Return whether more are left."""
         struct, end = self.struct, self.struct.expanded + most
+        if self._has_constraint:  # it has to be evaluated before a state is expanded
+            end = min(end, struct.placed)
         question, expand_states = struct.question, lib.expand_states
         while not expand_states(struct, end):
             self._answer(question.what, question.state, question.message)
+        self._apply_constraint()
         return bool(struct.expanded < struct.placed)
+
+    def _apply_constraint(self) -> None:
+        """Mark the new states that violate the state constraint."""
+        if self._has_constraint and len(states := self.met(self._constrained)):
+            self._constrained, constraint = self.struct.placed, self.model.state_constraint
+            rows = np.delete(self.rows_of(states, with_messages=True), FACTS, axis=1)
+            which, first = distinct(rows)
+            values = Combinations((AllStates(), AllMessages()), self, None).values(rows[first])
+            inside = [truth(constraint(*one), constraint, "state_constraint") for one in values]
+            self.arrays["outside"][states] = ~np.array(inside)[which]
+
+    def is_outside(self, states: Words) -> Words:
+        """Return which of these states violate the state constraint. They have no successors."""
+        return self.arrays["outside"].take(states)
 
     def met(self, first: int = 0) -> Words:
         """Return the states in the order of their expansion, from a position on."""
@@ -196,7 +234,9 @@ class Graph:
         struct, arrays = self.struct, self.arrays
         self.states.reserve(states + 2)
         arrays.make_room(struct.states.capacity, "depths", fill=lib.NEVER)
-        arrays.make_room(struct.states.capacity, "before", "by", "queue", "later", "ends")
+        arrays.make_room(
+            struct.states.capacity, "before", "by", "queue", "later", "ends", "outside"
+        )
         arrays.make_room(2 * len(self.steps.causes), "counts")
         arrays.make_room(steps * (struct.processes + 2), "next")
         struct.most, self._causes = max(struct.most, steps), len(arrays["counts"]) // 2
@@ -244,8 +284,11 @@ class Graph:
         row: list[int] = []
         if line:
             for message, rest in arrivals(self.channels[source][place], content):
+                length = len(row)
                 for taken in self.steps.delivery(place, state, source, message):
                     row += self._effect(leaf, taken, line, self.lines[source, place, rest])
+                if len(row) == length and self.channels[source][place].loses:
+                    self.refused.setdefault((leaf, line), []).append(message)
             return row
         for taken in self.steps.actions(place, state):
             row += self._effect(leaf, taken, 0, 0)

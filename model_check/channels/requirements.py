@@ -9,7 +9,8 @@ from model_check.channels.network import channel_of
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
 from model_check.core.model import AnyModel, Channel, Model
-from model_check.core.properties import AllFacts, AllMessages, AnyMessage, Eventually
+from model_check.core.properties import AllFacts, AllMessages, AnyMessage
+from model_check.core.temporal import Eventually
 
 
 def promises(model: AnyModel) -> list[str]:
@@ -25,18 +26,28 @@ def promises(model: AnyModel) -> list[str]:
     return [f"{channel}: from {', '.join(found)}" for channel, found in ways.items()]
 
 
+def has_constraint(model: AnyModel) -> bool:
+    """Return whether a model defines a state constraint."""
+    return type(model).state_constraint is not Model.state_constraint
+
+
 def why_needed(model: AnyModel) -> str:
     """Return why the reductions do not apply to a model, or an empty string if they do."""
     properties = [*model.properties(), *model.witnesses()]
     reasons = {
         "the model says what its lines do": type(model).channel is not Model.channel,
         "the model says where a run may end": must_go_on(model),
+        "it has a state constraint": has_constraint(model),
+        "it has initial messages": type(model).initial_messages is not Model.initial_messages,
         "its threads share memory": isinstance(model, Threads),
         "it is one process, and something must happen": len(model.processes) == 1
         and any(isinstance(goal, Eventually) for goal in model.goals()),
         "it refines another model": any(isinstance(prop, Refines) for prop in properties),
         "a claim speaks of messages, or of all facts": any(
             prop.speaks_of(AnyMessage, AllMessages, AllFacts) for prop in properties
+        ),
+        "a liveness property reads messages or facts": any(
+            isinstance(goal, Eventually) and len(goal.over) > 1 for goal in model.goals()
         ),
     }
     return next((reason for reason, is_so in reasons.items() if is_so), "")

@@ -7,7 +7,7 @@ from copy import copy
 from typing import Any, NamedTuple, Self
 
 from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on, must_happen
-from model_check.channels.network import Network
+from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
 from model_check.core.calls import actions_of
 from model_check.core.model import AnyModel
@@ -56,6 +56,8 @@ class Path:
         self.initial = tuple(initial or next(iter(model.initial_states())))
         self.states = list(self.initial)
         self.network = Network(model)
+        for source, target, message in initial_messages(model, self.initial):
+            self.network.send(source, [(target, message)])
         self.facts: dict[Content, Any] = {}
         self.steps: list[TraceStep] = []
         self.clashes: dict[str, tuple[int, Violation]] = {}

@@ -18,6 +18,7 @@ from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on
 from model_check.channels.graph import LOST, Graph
 from model_check.channels.interleaving import Interleaving
 from model_check.channels.refinement import Refines
+from model_check.channels.requirements import has_constraint
 from model_check.channels.shared_memory import Threads
 from model_check.channels.shrinking import minimised, not_arrived, taken_again
 from model_check.core.arrays import Words, distinct
@@ -211,12 +212,14 @@ class UnreducedSearch:
             moves += count * cause[-1]
         recorded = np.unique(graph.states.all()[:, -1]).tolist()
         facts = graph.values_of({fact for number in recorded for fact in graph.tokens_of(number)})
-        last = graph.met()[states - 1 :][: bool(found["reason"])]
+        outside = int(graph.is_outside(graph.met()[:states]).sum())
+        last = graph.met()[states - 1 :][: found["result"] in ("stopped", "interrupted")]
         last_rows = graph.rows_of(last, with_messages=True) if len(last) else ()
         return Result(
             model=self.model,
             reductions=NONE,
-            states=states,
+            states=states - outside,
+            outside=outside if has_constraint(self.model) else None,
             transitions=self.progress.transitions,
             moves=moves,
             depth=found["trace"].length if found.get("trace") else self.progress.depth,

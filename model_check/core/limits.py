@@ -27,7 +27,7 @@ def ending(error: BaseException) -> tuple[str, str]:
     """Return the result and the reason of a search that one of ``ENDS`` has ended."""
     if isinstance(error, KeyboardInterrupt):
         return "interrupted", "interrupted"
-    return "stopped", "memory is exhausted" if isinstance(error, MemoryError) else str(error)
+    return "stopped", "the limit of memory" if isinstance(error, MemoryError) else str(error)
 
 
 @dataclass(slots=True)

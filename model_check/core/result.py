@@ -6,8 +6,9 @@ from dataclasses import dataclass, field
 
 from model_check.core.invariants import Tally
 from model_check.core.model import AnyModel
-from model_check.core.properties import NO_EXCEPTION, Eventually, Goal, Witness
+from model_check.core.properties import NO_EXCEPTION, Witness
 from model_check.core.reductions import Reductions, SideConditionFailure
+from model_check.core.temporal import Eventually, Goal
 from model_check.core.trace import Trace
 
 EXIT_OK = 0
@@ -51,14 +52,18 @@ class Possible:
     """Tuples of process states, those with processes down counted apart."""
     applicable: int
     """Those of them that are asked for something."""
-    shortest: int
+    shortest: int = 0
     """Of the paths found from these, in steps; 0 if the goal is reached at once."""
-    longest: int
-    searched: int
+    longest: int = 0
+    searched: int = 0
     """Tuples that needed a search of their own."""
     holds: bool
     in_the_end: bool = False
     """Whether it is a liveness property, and not a possibility property."""
+    assumptions: tuple[str, ...] = ()
+    """The fairness that a liveness property was checked under, in words."""
+    undecided: str = ""
+    """Why it neither holds nor is violated, if so."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,11 +115,14 @@ class Result:
 
     model: AnyModel
     result: str
-    """``exhausted``, ``violated``, ``dead end``, ``stopped`` or ``interrupted``."""
+    """``exhausted``, ``violated``, ``dead end`` (also for a liveness violation), ``inconclusive``,
+    ``stopped`` or ``interrupted``."""
     reason: str
     reductions: Reductions
     refuted: tuple[Refuted, ...] = ()
     states: int
+    outside: int | None = None
+    """If there is a state constraint: how many more states were reached but not explored."""
     transitions: int
     moves: int
     depth: int
@@ -127,6 +135,8 @@ class Result:
     tallies: tuple[Tally, ...]
     coverage: tuple[Coverage, ...]
     side_conditions: dict[str, int] = field(default_factory=dict)
+    sampled_side_conditions: tuple[str, ...] = ()
+    """Those that were verified only for a sample, because the search was large."""
     spent: dict[str, float] = field(default_factory=dict)
     """Most of the elapsed seconds, by activity."""
     sharing: Sharing | None = None
@@ -157,6 +167,10 @@ class Result:
                 return f"exhausted: {held}, but never seen: {', '.join(self.missing_witnesses)}"
             case "exhausted" if self.warning:
                 return f"exhausted: every behaviour within these bounds was explored, {held}"
+            case "exhausted" if self.outside:
+                return "holds: every property, in every behaviour within the state constraint"
+            case "inconclusive":
+                return f"inconclusive: {self.reason}"
             case "exhausted":
                 return "holds: every property, in every behaviour within these bounds (exhausted)"
             case "violated":
@@ -166,9 +180,10 @@ class Result:
                 return f"violated: {self.trace.clash.property.full_name}{failure}{remark}"
             case "dead end":
                 assert self.dead_end, "which is shown"
-                is_loop = isinstance(self.dead_end.goal, Eventually)
-                what = "not in every run" if is_loop else "no more from here"
-                return f"dead end: {self.dead_end.goal.full_name}: {what}{remark}"
+                goal = self.dead_end.goal
+                if isinstance(goal, Eventually):
+                    return f"liveness violation: {goal.full_name}: a fair run avoids it{remark}"
+                return f"dead end: {goal.full_name}: no more from here{remark}"
             case "interrupted":
                 return f"{self.reason}: nothing is known of what was not explored"
             case _:

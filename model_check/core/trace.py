@@ -70,6 +70,8 @@ class Trace:
     """For a dead end or a lasso, the lines that explain it."""
     loop: int = 0
     """For a lasso, the number of steps at the end that repeat for ever."""
+    asked_after: int | None = None
+    """The number of steps after which a liveness property is asked for in vain."""
 
     def __repr__(self) -> str:
         """Summarise the trace: all of it would fill a screen."""

@@ -12,6 +12,8 @@ from model_check.core.values import Content, same, show
 if TYPE_CHECKING:
     from model_check.core.trace import Trace, TraceStep
 
+ASKED = "     the goal is asked for here:"
+
 
 def differences(
     model: AnyModel, before: object, after: object, name: str = ""
@@ -77,11 +79,17 @@ def as_text(trace: Trace) -> str:
         states = zip(model.processes, trace.initial, strict=True)
         lines = ["     the initial state"]
         lines += [f"       {show(model.name_of(p))} = {model.show(state)}" for p, state in states]
+    lines += [
+        f"     initially in flight from {show(model.name_of(source))} to "
+        f"{show(model.name_of(target))}: {model.show(message)}"
+        for source, target, message in model.initial_messages(trace.initial)
+    ]
     number = 0
     again = repeated(trace)
     for place, step in enumerate(trace.steps):
         number += step.moves
         mark = f"{number:3}." if step.moves else "  · "
+        lines += [ASKED] * (place == trace.asked_after)
         if trace.loop and place == len(trace.steps) - trace.loop:
             lines.append("     and from now on, again and again:")
         lines.append(f"{mark} {title_of(model, step, again=place in again)}")
@@ -95,6 +103,7 @@ def as_text(trace: Trace) -> str:
                 lines.append(
                     f"       sends to {show(model.name_of(target))}: {model.show(message)}"
                 )
+    lines += [ASKED] * (len(trace.steps) == trace.asked_after)
     if trace.clash:
         prop = trace.clash.property
         lines += ["", f"{prop.full_name} is violated."]

@@ -83,7 +83,7 @@ ANSWERS: dict[str, tuple[Callable[..., object], str]] = {
     **dict.fromkeys(("description", "name_of", "kind_of_action", "kind_of_message"), (_text, "")),
     **dict.fromkeys(("show", "label"), (_text, "")),
     **dict.fromkeys(("kinds", "changes"), (_texts, "a list of texts")),
-    **dict.fromkeys(("initial_states", "interchangeable"), (_list, "a list")),
+    **dict.fromkeys(("initial_states", "initial_messages", "interchangeable"), (_list, "a list")),
     **dict.fromkeys(("properties", "witnesses", "goals"), (_list, "a list")),
     **dict.fromkeys(("rename_state", "rename_message", "rename_fact"), (_value, "what has a hash")),
     "actions": (_list, "a list of actions"),

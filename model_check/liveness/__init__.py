@@ -2,5 +2,7 @@
 
 ``goal_values`` evaluates what a goal asks for and has reached. ``goals`` checks goals after a
 search with reductions. After one without reductions, ``graph_goals`` checks them on its graph:
-possibility in ``goals_unreduced``, liveness in ``fairness``. ``kernel`` has their graph algorithms.
+possibility in ``goals_unreduced``, liveness in ``eventually``. For liveness, ``labels`` says what
+happens on each edge, ``fairness`` turns the assumptions into conditions on these labels, and
+``fair_cycles`` finds the runs that meet them. ``kernel`` has the graph algorithms.
 """

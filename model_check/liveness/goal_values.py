@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence, Set
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
 import numpy as np
 
 from model_check.core.arrays import Words, distinct
-from model_check.core.errors import ModelError
-from model_check.core.properties import Goal, itself
-from model_check.core.quantifiers import AT_ONCE, Numbers
+from model_check.core.errors import ModelError, beginning_of
+from model_check.core.quantifiers import AT_ONCE, Combinations, Numbers
 from model_check.core.result import DeadEnd, Possible
+from model_check.core.temporal import Eventually, Goal, itself
 from model_check.core.trace import Trace
 from model_check.core.values import Numbering
 
@@ -36,11 +37,12 @@ def states_in(tuples: Words) -> Words:
 
 
 def marks_of(
-    goal: Goal, numbers: Numbers, tuples: Words, look: Callable[[], None]
+    goal: Goal, numbers: Numbers, tuples: Words, look: Callable[[], None], sets: Words | None = None
 ) -> tuple[list[Any], Words, Words]:
     """All marks, ascending; and the ranks of those that each tuple asks for, and has reached.
 
-    The goal is asked once for all tuples that look alike to it.
+    The goal is asked once for all tuples that look alike to it. ``sets`` has a column for each
+    further argument of a liveness property.
     """
     views = Numbering[Any]()
     if goal.view is not itself:
@@ -50,7 +52,7 @@ def marks_of(
             look()
             view_of[number] = views.of(goal.ask(goal.view, state))
         tuples = view_of[tuples]
-    which, first = distinct(tuples)
+    which, first = distinct(tuples if sets is None else np.column_stack([tuples, sets]))
     found: tuple[list[Any], list[Any]] = [], []
     for begin in range(0, len(first), AT_ONCE):
         look()
@@ -59,16 +61,32 @@ def marks_of(
         values = [views.all[n] for n in there] if views.all else numbers.states_of(there)
         seen = np.full(rows.shape, None)
         seen[rows != DOWN] = np.fromiter(values, object)
+        arguments = [[*map(tuple, seen.tolist())]]
+        if sets is not None and isinstance(goal, Eventually):
+            more = Combinations(goal.over[1:], numbers, None)
+            arguments += map(
+                list, zip(*more.values(sets[first[begin : begin + AT_ONCE]]), strict=True)
+            )
         for marks, function in zip(found, (goal.asked, goal.reached), strict=True):
-            marks += goal.ask(list, map(function, map(tuple, seen.tolist())))
-    try:
-        marks = sorted({*found[0], *found[1]} - {None})
-    except TypeError as error:
-        what = f"its marks must be hashable and of one type that has an order ({error})"
-        raise ModelError(f"goal {goal.name}: {what}") from None
-    rank = {None: NOTHING} | {mark: i for i, mark in enumerate(marks)}
+            marks += goal.ask(list, map(function, *arguments))
+    marks = _ordered(goal, [*found[0], *found[1]])
+    rank = {None: NOTHING, False: NOTHING} | {mark: i for i, mark in enumerate(marks)}
     asked, reached = (np.array([*map(rank.__getitem__, some)])[which] for some in found)
     return marks, asked, reached
+
+
+def _ordered(goal: Goal, values: list[Any]) -> list[Any]:
+    """Return the progress values, ascending. Raises ``ModelError`` unless they have an order."""
+    kinds = {*map(type, values)} - {type(None)}
+    if kinds <= {bool, np.bool_}:
+        return [True]
+    if not any(issubclass(kind, bool | np.bool_ | Set) for kind in kinds):
+        with suppress(TypeError):
+            return sorted({*values} - {None})
+    names = " and ".join(sorted(kind.__name__ for kind in kinds))
+    what = "must both return True or False, or both progress values of one ordered type"
+    wrong = ModelError(f"asked and reached of {goal.name} {what}, not {names}")
+    raise wrong.at(beginning_of(goal.reached))
 
 
 def nearest(
@@ -91,7 +109,7 @@ def dead_end(
     trace: Trace,
     down: Collection[int],
     what: str,
-    why: str,
+    why: Sequence[str],
     searched: int = 0,
 ) -> DeadEnd:
     """The dead end that a trace leads to; ``what`` it is, and ``why``, are said in words."""
@@ -101,13 +119,13 @@ def dead_end(
     ending = (
         f"{goal.full_name}: {what}" + (f", {', '.join(names)} down" if names else ""),
         *filter(None, [goal.sentence]),
-        f"asked = {model.show(asked)}",
+        *[f"asked = {model.show(asked)}"] * (asked is not True),
         *(
             f"{model.name_of(process)} = {model.show(state)}"
             for process, state in final
             if process not in down
         ),
-        why,
+        *why,
     )
     return DeadEnd(
         goal=goal,

@@ -5,22 +5,25 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from model_check.channels.graph import Graph
-from model_check.core.properties import Eventually, Goal
 from model_check.core.result import DeadEnd, Possible
-from model_check.liveness import fairness, goals_unreduced
+from model_check.core.temporal import Eventually, Goal
+from model_check.liveness import goals_unreduced
+from model_check.liveness.eventually import LivenessCheck
 from model_check.liveness.goal_values import nearest
+from model_check.liveness.labels import Labels
 
 
 def check_goals(
     graph: Graph, goals: Sequence[Goal], poll: Callable[[], None]
 ) -> tuple[tuple[Possible, ...], DeadEnd | None]:
     """Return the result of each goal, and the nearest dead end. ``poll`` enforces the limits."""
-    if not all(isinstance(goal, Eventually) for goal in goals):
-        graph.lose_all(poll)
-    states = goals_unreduced.States(graph, poll)
-    return nearest(
-        fairness.judge(states, goal)
-        if isinstance(goal, Eventually)
-        else goals_unreduced.judge(states, goal)
-        for goal in goals
-    )
+    results = {}
+    if liveness := [goal for goal in goals if isinstance(goal, Eventually)]:
+        states = goals_unreduced.States(graph, poll)
+        labels = Labels(states)
+        results = {goal.name: LivenessCheck(states, labels, goal).run() for goal in liveness}
+    if others := [goal for goal in goals if not isinstance(goal, Eventually)]:
+        graph.lose_all(poll)  # this adds edges that no run takes
+        states = goals_unreduced.States(graph, poll)
+        results |= {goal.name: goals_unreduced.check(states, goal) for goal in others}
+    return nearest(results[goal.name] for goal in goals)

@@ -65,7 +65,7 @@ class RelevanceCheck:
         self.properties = [claim for claim in claims if claim.speaks_of(AnyFact)]
         self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
-        self._every = 1 if checked <= MOST_VERDICTS else 64
+        self.stride = 1 if checked <= MOST_VERDICTS else 64
         """Steps that no search takes are checked in one state out of so many."""
         self.pairs = 0
         """Pairs of a state and a message, and of a step and a message, that were verified."""
@@ -199,7 +199,7 @@ class RelevanceCheck:
             return [outcomes]
         for outcome in outcomes:
             sends, facts = outcome.sends, outcome.facts if transitions.with_facts else ()
-            checked = self.of_steps if outcome.step and state % self._every == 0 else ()
+            checked = self.of_steps if outcome.step and state % self.stride == 0 else ()
             wrong = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
             if sends or facts or wrong or not same(outcome.state, transitions.state(state)):
                 added = (frozenset(map(Content, values)) for values in (sends, facts))

@@ -572,7 +572,7 @@ MALFORMED: dict[str, Callable[[TwoPhaseCommit], None]] = {
         actions=[[]], act=Outcome(state="prepared"), goals=[Eventually(name="e", reached=bool)]
     ),
     "goal done: IndexError": _has(goals=[Goal(name="done", asked=_first, reached=lambda v: v[9])]),
-    "goal done: its marks must be": _has(goals=[Goal(name="done", asked=_first, reached=len)]),
+    "done must both return": _has(goals=[Goal(name="done", asked=_first, reached=len)]),
     "compared by content": lambda m: _acts(state=_Incomparable())(m),
     "in place": lambda m: setattr(m, "act", _Changing()),
 }

@@ -31,6 +31,9 @@ from model_check import (
     Property,
     Refines,
     Sent,
+    Shared,
+    StepGroup,
+    Threads,
 )
 
 PHASES, KINDS, ACTIONS = (0, 1, 2), (0, 1), ("a", "b")
@@ -217,23 +220,66 @@ class CanReach(Printable):
 
 
 @record
+class Group(Printable):
+    """Steps that are fair together."""
+
+    actions: str = "ab"
+    messages: tuple[int, ...] = ()
+    processes: tuple[int, ...] | None = None
+    per: str | None = None
+    """As in ``StepGroup``, or "name" for one group for each action, over all processes."""
+
+    def build(self, model):
+        """Return the ``StepGroup``."""
+        return StepGroup(
+            actions=lambda action: getattr(action, "choice", action) in self.actions,
+            messages=lambda sent: model.index(sent.message) in self.messages,
+            processes=self.processes,
+            per=(lambda _, what: repr(what)) if self.per == "name" else self.per,
+        )
+
+
+@record
 class LeadsTo(Printable):
     """A liveness property between two sets of tuples of phases; no ``asked`` means all."""
 
     reached: tuple[tuple[int, ...], ...]
     asked: tuple[tuple[int, ...], ...] = ()
-    fair: str = ""
+    fair: tuple[Group | str, ...] = ()
+    """A string stands for the function that selects the actions in it."""
+    strongly_fair: tuple[Group | str, ...] = ()
+    fair_channels: bool = True
     for_good: bool = False
+    once: bool = False
+    down: tuple[int, ...] = ()
+    also_reached_by: str | None = None
+    """"silence" if no message is in flight, or "fact" if one is recorded."""
     name: str = "leads_to"
 
     def build(self, model):
         """Return the property."""
+
+        def reached(states, *more):
+            is_also = bool(more) and bool(more[0]) == (self.also_reached_by == "fact")
+            return is_also or model.phases(states) in self.reached
+
+        def groups(given):
+            return [
+                g.build(model) if type(g) is Group else Group(g).build(model).actions for g in given
+            ]
+
+        more = {None: (), "silence": (AllMessages(),), "fact": (AllFacts(),)}
         return Eventually(
             name=self.name,
-            asked=lambda states: not self.asked or tuple(map(model.index, states)) in self.asked,
-            reached=lambda states: tuple(map(model.index, states)) in self.reached,
-            fair=lambda action: action in self.fair,
+            over=(AllStates(), *more[self.also_reached_by]),
+            asked=lambda states, *_: not self.asked or model.phases(states) in self.asked,
+            reached=reached,
+            fair=groups(self.fair),
+            strongly_fair=groups(self.strongly_fair),
+            fair_channels=self.fair_channels,
             for_good=self.for_good,
+            once=self.once,
+            down=(frozenset(self.down),),
         )
 
 
@@ -284,6 +330,10 @@ class RandomModel(Printable, Model):
     def index(self, value):
         """Return the phase of a state, or the kind of a message or fact."""
         return self._indices[repr(value.label)]
+
+    def phases(self, states):
+        """Return the phase of each process; 0 if it is down."""
+        return tuple(self.index(state) if state else 0 for state in states)
 
     def measure(self, value):
         """Return a number for any argument of a predicate."""
@@ -411,6 +461,15 @@ class ChannelModel(RandomModel):
     channels: dict = field(default_factory=dict)
     ends_in: int | None = None
     """The phase that some process must be in when a run ends."""
+    in_flight: tuple[tuple[int, int, int], ...] = ()
+    """Sender, receiver and kind of the initial messages."""
+    most_in_flight: int = 1000
+
+    def initial_messages(self, states):
+        return [(*link, (Vote, Entry)[kind](self.labels[kind])) for *link, kind in self.in_flight]
+
+    def state_constraint(self, states, messages):
+        return len(messages) <= self.most_in_flight
 
     def channel(self, source, target):
         return self.channels.get((source, target), Channel())
@@ -421,6 +480,33 @@ class ChannelModel(RandomModel):
     def without(self, names):
         ends_in = None if "no_deadlock" in names else self.ends_in
         return replace(super().without(names), ends_in=ends_in)
+
+
+@dataclass(repr=False, eq=False)
+class ThreadModel(Printable, Threads):
+    """Two threads in phases, and a shared number."""
+
+    rules: dict
+    """The next phase and number, by thread, phase, number and choice."""
+    goal: LeadsTo
+
+    __repr__ = RandomModel.__repr__
+
+    def phases(self, states):
+        """Return the phases of the threads, and the number."""
+        return (*states[0].threads, states[0].memory)
+
+    def begin(self):
+        return [Shared((0, 0), 0)]
+
+    def choices(self, thread, own, memory):
+        return [choice for choice in ACTIONS if (thread, own, memory, choice) in self.rules]
+
+    def step(self, thread, own, memory, choice):
+        return self.rules[thread, own, memory, choice]
+
+    def goals(self):
+        return [self.goal.build(self)]
 
 
 def unreduced(model):
@@ -525,6 +611,31 @@ class Draw:
         over += ["AllWhere"] * (over[-1] in one and self.rarely(3))
         return SumIsNot(name, tuple(over), self.one_of(*range(2, 12)))
 
+    def groups(self, *counts):
+        """Draw some fairness assumptions."""
+        return tuple(
+            self.one_of("ab", "ab", "a", None, None, None)
+            or Group(
+                actions=self.one_of("ab", "ab", "a", ""),
+                messages=self.one_of((), (), KINDS, (0,)),
+                processes=self.one_of(None, None, (0,), (1,)),
+                per=self.one_of(None, "process", "action", "name"),
+            )
+            for _ in range(self.one_of(*counts))
+        )
+
+    def leads_to(self, tuples):
+        """Draw a liveness property over these tuples of phases."""
+        density = self.one_of(2, 2, 4)
+        return LeadsTo(
+            reached=tuple(one for one in tuples if self.rarely(density)),
+            asked=self.some_of(tuples, 3),
+            fair=self.groups(1, 1, 2, 0),
+            strongly_fair=self.groups(0, 1, 1),
+            for_good=self.rarely(4),
+            once=self.rarely(4),
+        )
+
     def safety_model(self, with_channels, is_general):
         """Draw a model for ``safety_models``."""
         processes = self.one_of((0, 1), (0, 1), (0, 1, 2))
@@ -572,7 +683,9 @@ class Draw:
             if link == (0, 1) or self.one_of(False, True)
         ]
         channels = {link: self.channel(1, 1, 2, 2, None, 3) for link in links}
-        return replace(unreduced(model), channels=channels, ends_in=self.one_of(None, *PHASES))
+        in_flight = self.some_of([(0, 1, 0), (1, 0, 1)], 1)
+        ends_in = self.one_of(None, *PHASES)
+        return replace(unreduced(model), channels=channels, ends_in=ends_in, in_flight=in_flight)
 
 
 @st.composite
@@ -596,24 +709,44 @@ def refinement_models(draw):
 def liveness_models(draw):
     """Draw two processes with rules of their own, many cycles, and a liveness property."""
     d = Draw(draw)
-    causes = [*product((0, 1), PHASES, ACTIONS + KINDS)]
+    goal = replace(
+        d.leads_to([*product(PHASES, repeat=2)]),
+        fair_channels=not d.rarely(),
+        down=(1,) * d.rarely(),
+        also_reached_by=d.one_of(None, None, None, None, "silence", "fact"),
+    )
+
+    def rule():
+        sends = d.one_of((), (), (), (0,), (0,), (1,), (0, 1))
+        return Rule(d.one_of(*PHASES), sends=sends, records=(0,) * d.rarely(10))
+
     rules = {
-        key: (Rule(d.one_of(*PHASES), sends=d.one_of((), (), (0,), (1,))),)
-        for key in causes
-        if d.one_of(False, False, True)
+        key: tuple(rule() for _ in range(d.one_of(1, 1, 1, 2, 0)))
+        for key in product((0, 1), PHASES, ACTIONS + KINDS)
+        if key == (0, 0, "a") or d.rarely(2 if key[0] == (key[2] in KINDS) else 5)
     }
-    pairs = [*product(PHASES, repeat=2)]
-    return ChannelModel(
-        initial=d.initial((0, 1)),
-        rules=rules,
+    model = RandomModel(initial=d.initial((0, 1)), rules=rules, goal=goal)
+    if d.rarely(4):
+        return model
+    return replace(
+        unreduced(model),
         channels={
-            link: d.one_of(Channel(), Channel(loses=False), None) or d.channel(1, 2)
+            link: d.one_of(Channel(), Channel(loses=False), None, None) or d.channel(1, 1, 2)
             for link in ((0, 1), (1, 0))
         },
-        goal=LeadsTo(
-            reached=tuple(pair for pair in pairs if d.one_of(False, True)),
-            asked=d.some_of(pairs, 3),
-            fair=d.one_of("ab", "ab", "a", ""),
-            for_good=d.rarely(3),
-        ),
+        in_flight=d.some_of([(0, 1, 0), (1, 0, 1)], 1),
+        most_in_flight=d.one_of(1000, 1000, 1000, 1, 2),
     )
+
+
+@st.composite
+def thread_models(draw, *, may_stutter=True):
+    """Draw two threads with a liveness property."""
+    d = Draw(draw)
+    goal = d.leads_to([*product((0, 1), (0, 1), PHASES)])
+    rules = {
+        key: (d.one_of(0, 1), d.one_of(*PHASES))
+        for key in product((0, 1), (0, 1), PHASES, ACTIONS)
+        if d.one_of(False, True, key[-1] == "a")
+    }
+    return ThreadModel({k: to for k, to in rules.items() if may_stutter or to != k[1:3]}, goal)

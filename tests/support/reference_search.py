@@ -21,6 +21,7 @@ from model_check import (
     AnyState,
     AnyStep,
     Eventually,
+    Model,
     Outcome,
     Refines,
     Sent,
@@ -68,7 +69,7 @@ class Reference:
             if node in self.depths:
                 continue
             self.depths[node] = depth
-            for step, after in self.successors(node):
+            for step, after in self.successors(node) if self.is_inside(node) else ():
                 moves = is_move(node, step, after)
                 self.transitions += 1
                 self.moves += moves
@@ -85,7 +86,16 @@ class Reference:
 
     def initial_node(self, states):
         """Return the global state in which a run starts with these process states."""
-        return Node(tuple(map(self.number, states)), ((),) * len(self.links))
+        channels = ((),) * len(self.links)
+        for source, target, message in self.model.initial_messages(tuple(states)):
+            channels = self._after_sending(source, [(target, self.number(message))], channels)
+        return Node(tuple(map(self.number, states)), channels)
+
+    def is_inside(self, node):
+        """Return whether a state satisfies the state constraint."""
+        if type(self.model).state_constraint is Model.state_constraint:
+            return True
+        return self.model.state_constraint(self.states(node), tuple(self.in_flight(node)))
 
     def states(self, node):
         """Return the states of the processes."""
@@ -115,7 +125,7 @@ class Reference:
                     continue
                 if not step.outcome:
                     yield step, node
-                elif (channels := self._after_sending(step, left)) is not None:
+                elif (channels := self._after_sending(process, step.sends, left)) is not None:
                     states = replaced(node.states, place, step.state)
                     yield step, Node(states, channels, node.facts | step.facts)
 
@@ -152,10 +162,10 @@ class Reference:
             facts = frozenset(map(self.number, outcome.facts if self.with_facts else ()))
             yield Step(process, source, what, outcome, self.number(outcome.state), sends, facts)
 
-    def _after_sending(self, step, channels):
+    def _after_sending(self, process, sends, channels):
         """Return the channels after a step; ``None`` if a full channel blocks it."""
-        for target, message in step.sends:
-            i = self.links[step.process, target]
+        for target, message in sends:
+            i = self.links[process, target]
             line = with_sent(self.channels[i], channels[i], message)
             if line is None:
                 return None

@@ -149,7 +149,7 @@ static void meet_all(struct graph *g, uint32_t state, word count)
             g->first[g->expanded + 1] = (uint32_t)(edge + i + 1);
         }
     }
-    if (!goes_on)
+    if (!goes_on && !g->outside[state])
         g->ends[g->ended++] = state;
 }
 
@@ -171,7 +171,8 @@ API bool expand_states(struct graph *g, word end)
         bool loses = g->lost != MISS && g->lost < g->expanded;
         if (!loses && g->expanded >= min(g->placed, end))
             return true;
-        word count = loses ? 0 : successors(g, leaves_of(g, g->queue[g->expanded]));
+        bool has_none = loses || g->outside[g->queue[g->expanded]];
+        word count = has_none ? 0 : successors(g, leaves_of(g, g->queue[g->expanded]));
         if (count == MISS)
             return false;
         if ((word)g->states->count + count + 1 >= (word)g->states->capacity ||

@@ -56,6 +56,7 @@ struct graph {
     uint32_t *depths;               /* [state] -> the fewest moves that lead there, or NEVER */
     uint32_t *before, *by;          /* [state] -> the state before it, and the cause */
     uint32_t *queue, *later, *ends; /* states of all levels, of the next, and where runs end */
+    _Bool *outside;                 /* [state] It violates the state constraint */
     word placed, put_off, ended, expanded;
     word level;
 

@@ -1,121 +1,199 @@
 /*
- * Which edges of a graph can a fair run take for ever?
+ * Find the fair cycles of a graph, and the states that lead to one (Emerson and Lei, 1987).
  *
- * What a run takes again and again lies in one strongly connected component. Such a run is fair if
- * whatever its steps *owe* is *paid* by others, and if no step is left out that is *due* in all of
- * its states. Edges that are in no such run are left out, which may part a component; so this goes
- * on until nothing more is left out.
+ * The edges that a run takes infinitely often lie in one strongly connected component. A run that
+ * takes all edges of a component fulfils every condition that the component can fulfil. If that is
+ * not enough, either no run in the component is fair, or some edges are banned because no fair run
+ * takes them infinitely often. Then the component may fall apart, and its parts are examined.
  */
 
-static const uint32_t *notes_of(struct loops *g, word edge, word end)
+#define OUTSIDE UINT32_MAX /* the component of a state that is not in the region */
+
+/* --- Strongly connected components ------------------------------------------------------------ */
+
+/* Return the number of the component that starts at this position of `order`. */
+static uint32_t component_at(word position)
 {
-    return g->notes + g->first_note[g->cause[edge] + end];
+    return OUTSIDE - 1 - (uint32_t)position; /* greater than any preorder number */
 }
 
-/* A step that is due is possible in this state of a component. */
-static void note_due(struct promise *due, uint32_t component, uint32_t state)
+/* Return the position after the component that starts at `begin`. */
+static word end_of(const struct cycles *g, word begin, word end)
 {
-    if (due->component == component && due->state == state)
-        return;
-    due->states = due->component == component ? due->states + 1 : 1;
-    due->component = component;
-    due->state = state;
+    word position = begin + 1;
+    while (position < end && g->component[g->order[position]] == component_at(begin))
+        position++;
+    return position;
 }
 
-/* Note what the steps in a component pay, and what is due in it; leave out those that lead on. */
-static void note_promises(struct loops *g, uint32_t state, uint32_t component)
+/* Sort a range of `order` into its components, successors first, by Tarjan's algorithm (1972).
+
+   Until the component of a state is known, `component` holds its low-link. `scratch` collects the
+   sorted states from the front, and those that wait for their component from the back. */
+static void split(struct cycles *g, word begin, word end)
 {
-    for (word edge = g->first[state]; edge < g->first[state + 1]; edge++) {
-        if (g->part[edge] == TAKEN && g->low[g->after[edge]] != component)
-            g->part[edge] = POSSIBLE;
-        for (const uint32_t *note = notes_of(g, edge, 0); note < notes_of(g, edge, 1); note++) {
-            struct promise *promise = &g->promises[*note / NOTES];
-            if (*note % NOTES == PAYS && g->part[edge] == TAKEN)
-                promise->paid_by = component;
-            if (*note % NOTES == DUE && g->part[edge] != IMPOSSIBLE)
-                note_due(promise, component, state);
+    uint32_t *low = g->component, visited = 0;
+    word sorted = begin, waiting = end;
+    for (word i = begin; i < end; i++)
+        low[g->order[i]] = 0;
+    for (word i = end - 1; i >= begin; i--) { /* deep states first, which keeps the paths short */
+        word depth = 0;
+        uint32_t next = g->order[i];
+        while (depth || !low[next]) {
+            if (!low[next]) {
+                low[next] = ++visited;
+                g->path[depth++] = (struct frame){next, g->first[next], visited};
+            }
+            struct frame *top = &g->path[depth - 1];
+            uint32_t state = top->state;
+            for (; top->edge < g->first[state + 1]; top->edge++) {
+                next = g->banned[top->edge] ? state : g->after[top->edge];
+                if (!low[next]) /* this edge is examined again when that state is done */
+                    break;
+                low[state] = (uint32_t)min(low[state], low[next]);
+            }
+            if (!low[next])
+                continue;
+            depth--;
+            g->scratch[--waiting] = state;
+            if (low[state] < top->preorder)
+                continue;
+            uint32_t component = component_at(sorted);
+            while (waiting < end && low[g->scratch[waiting]] >= top->preorder) {
+                uint32_t member = g->scratch[waiting++];
+                low[member] = component;
+                g->scratch[sorted++] = member;
+            }
         }
     }
+    for (word i = begin; i < end; i++)
+        g->order[i] = g->scratch[i];
 }
 
-/* Does a step break a promise if it is taken for ever, or if it is not taken? */
-static bool breaks_promise(struct loops *g, word edge, uint32_t component, word states, word kind)
+/* --- Fairness of one component ---------------------------------------------------------------- */
+
+static const uint32_t *notes_of(const struct cycles *g, word edge, word is_end)
+{
+    return g->notes + g->first_note[g->label[edge] + is_end];
+}
+
+static bool is_inner(const struct cycles *g, uint32_t state, word edge)
+{
+    return !g->banned[edge] && g->component[g->after[edge]] == g->component[state];
+}
+
+/* Record which conditions the edges of a state fulfil or enable. Return whether one is inner. */
+static bool record(struct cycles *g, uint32_t state)
+{
+    bool has_edge = false;
+    for (word edge = g->first[state]; edge < g->first[state + 1]; edge++) {
+        bool inner = is_inner(g, state, edge);
+        has_edge |= inner;
+        for (const uint32_t *note = notes_of(g, edge, 0); note < notes_of(g, edge, 1); note++) {
+            struct condition *c = &g->conditions[*note / ROLES];
+            if (*note % ROLES == FULFILS && inner)
+                c->fulfilled_in = g->round;
+            if (*note % ROLES == WEAK && (c->enabled_in != g->round || c->last_state != state)) {
+                c->states = c->enabled_in == g->round ? c->states + 1 : 1;
+                c->enabled_in = g->round;
+                c->last_state = state;
+            }
+        }
+    }
+    return has_edge;
+}
+
+/* Return whether an edge has this role in a condition that the component does not fulfil. A weak
+   condition counts only if it is enabled in all `states`. */
+static bool violates(const struct cycles *g, word edge, word role, word states)
 {
     for (const uint32_t *note = notes_of(g, edge, 0); note < notes_of(g, edge, 1); note++) {
-        struct promise *promise = &g->promises[*note / NOTES];
-        bool counts = kind == OWES || (promise->component == component && promise->states == states);
-        if (*note % NOTES == kind && counts && promise->paid_by != component)
+        const struct condition *c = &g->conditions[*note / ROLES];
+        if (*note % ROLES == role && c->fulfilled_in != g->round &&
+            (role != WEAK || c->states == states))
             return true;
     }
     return false;
 }
 
-/* Leave out what no fair run takes for ever in this component; was there anything? */
-static bool leave_out(struct loops *g, const uint32_t *states, word count)
+static bool state_violates(const struct cycles *g, uint32_t state, word role, word states)
 {
-    uint32_t component = g->low[states[0]];
-    bool is_wanted = false, is_fair = true, found = false;
-    for (word i = 0; i < count; i++) {
-        note_promises(g, states[i], component);
-        is_wanted |= g->wanted[states[i]];
+    for (word edge = g->first[state]; edge < g->first[state + 1]; edge++)
+        if (violates(g, edge, role, states))
+            return true;
+    return false;
+}
+
+/* Ban the inner edges of a state that no fair run takes infinitely often. Return whether any. */
+static bool ban(struct cycles *g, uint32_t state)
+{
+    bool is_excluded = state_violates(g, state, STRONG, 0), has_banned = false;
+    for (word edge = g->first[state]; edge < g->first[state + 1]; edge++)
+        if (is_inner(g, state, edge) && (is_excluded || violates(g, edge, TRIGGERS, 0)))
+            g->banned[edge] = has_banned = true;
+    return has_banned;
+}
+
+/* Mark the fair cycles within one component. Return whether there is one.
+
+   Each level of the recursion has removed all that triggers one more condition. */
+static bool mark_fair_cycles(struct cycles *g, word begin, word end)
+{
+    bool is_wanted = false, has_edge = false, has_banned = false, found = false;
+    g->round++;
+    for (word i = begin; i < end; i++) {
+        is_wanted |= g->wanted[g->order[i]];
+        has_edge |= record(g, g->order[i]);
     }
-    /* What is due in all states is due in the first. */
-    for (word edge = g->first[states[0]]; edge < g->first[states[0] + 1]; edge++)
-        is_fair &= g->part[edge] == IMPOSSIBLE || !breaks_promise(g, edge, component, count, DUE);
-    for (word i = 0; i < count; i++)
-        for (word edge = g->first[states[i]]; edge < g->first[states[i] + 1]; edge++)
-            if (g->part[edge] == TAKEN && (!is_wanted || !is_fair ||
-                                           breaks_promise(g, edge, component, count, OWES))) {
-                g->part[edge] = POSSIBLE;
-                found = true;
-            }
+    /* What is enabled in all states is enabled in the first. */
+    if (!is_wanted || !has_edge || state_violates(g, g->order[begin], WEAK, end - begin))
+        return false;
+    for (word i = begin; i < end; i++)
+        has_banned |= ban(g, g->order[i]);
+    if (!has_banned) {
+        for (word i = begin; i < end; i++)
+            g->on_cycle[g->order[i]] = true;
+        return true;
+    }
+    split(g, begin, end);
+    for (word part = begin, next; part < end; part = next) {
+        next = end_of(g, part, end);
+        found |= mark_fair_cycles(g, part, next);
+    }
     return found;
 }
 
-/* Look at each component once, as Tarjan's search (1972) finds them; was anything left out?
+/* --- The whole region ------------------------------------------------------------------------- */
 
-   `stack` begins with the way to the present state, and ends with states that are done and belong
-   to no component yet. */
-static bool go_through(struct loops *g)
+/* Return whether an edge leads from a component to a state that leads to a fair cycle. */
+static bool leads_on(const struct cycles *g, word begin, word end)
 {
-    word depth = 0, waiting = g->states;
-    uint32_t met = 0;
+    for (word i = begin; i < end; i++)
+        for (word edge = g->first[g->order[i]]; edge < g->first[g->order[i] + 1]; edge++)
+            if (!g->banned[edge] && g->leads[g->after[edge]])
+                return true;
+    return false;
+}
+
+/* Set `leads` for the states of the region, and `on_cycle` for some or, with `marks_all`, for all
+   states on fair cycles. */
+API void find_fair_cycles(struct cycles *g)
+{
+    word count = 0;
+    for (word state = 0; state < g->states; state++) {
+        g->component[state] = OUTSIDE;
+        if (g->region[state])
+            g->order[count++] = (uint32_t)state;
+    }
+    split(g, 0, count);
     bool found = false;
-    for (word state = 0; state < g->states; state++)
-        g->low[state] = 0;
-    for (word root = 0; root < g->states; root++) {
-        uint32_t next = (uint32_t)root;
-        while (!g->low[root] || depth) {
-            if (!g->low[next]) {
-                g->met[next] = g->low[next] = ++met;
-                g->next[next] = g->first[next];
-                g->stack[depth++] = next;
-            }
-            uint32_t state = g->stack[depth - 1], edge = g->next[state];
-            if (edge < g->first[state + 1]) {
-                next = g->part[edge] == TAKEN ? g->after[edge] : state;
-                if (g->low[next]) { /* else this edge is looked at again when that state is done */
-                    g->low[state] = (uint32_t)min(g->low[state], g->low[next]);
-                    g->next[state]++;
-                }
-                continue;
-            }
-            g->stack[--waiting] = g->stack[--depth];
-            if (g->low[state] < g->met[state])
-                continue;
-            word first = waiting;
-            while (waiting < g->states && g->met[g->stack[waiting]] >= g->met[state])
-                g->low[g->stack[waiting++]] = UINT32_MAX - g->components; /* more than any `met` */
-            g->components++;
-            found |= leave_out(g, g->stack + first, waiting - first);
-        }
+    for (word begin = 0, end; begin < count; begin = end) {
+        end = end_of(g, begin, count);
+        bool leads = found && leads_on(g, begin, end);
+        if (!leads || g->marks_all)
+            leads |= mark_fair_cycles(g, begin, end);
+        for (word i = begin; i < end; i++)
+            g->leads[g->order[i]] = leads;
+        found |= leads;
     }
-    return found;
-}
-
-/* Leave those edges `TAKEN` that a fair run through a `wanted` state can take for ever. */
-API void find_loops(struct loops *g)
-{
-    while (go_through(g))
-        ;
 }

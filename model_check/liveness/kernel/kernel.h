@@ -5,29 +5,41 @@ typedef int64_t word;
 void find_distances(word edges, const uint32_t *source, const uint32_t *target, const _Bool *allowed,
                     uint32_t *last, uint32_t *earlier, word *distances, uint32_t *queue, word count);
 
-/* --- Runs that never end ---------------------------------------------------------------------- */
+/* --- Fair cycles ------------------------------------------------------------------------------ */
 
-enum { IMPOSSIBLE, POSSIBLE, TAKEN }; /* what a run can do with an edge */
-enum { DUE, OWES, PAYS, NOTES };      /* what a step has to do with a promise */
+/* The role of an edge in a fairness condition. A fair run takes edges that FULFIL the condition
+   infinitely often if: from some point on, each of its states has a WEAK edge; or infinitely many
+   of its states have a STRONG edge; or it takes edges that TRIGGER it infinitely often. */
+enum { WEAK, STRONG, TRIGGERS, FULFILS, ROLES };
 
-/* Something that must happen again and again, and the component that was last looked at for it. */
-struct promise {
-    uint32_t paid_by;
-    uint32_t component, states; /* where it is due in so many states */
-    uint32_t state;             /* the last of them */
+/* What is known of a condition in the component of some round. */
+struct condition {
+    word fulfilled_in, enabled_in;
+    word states, last_state; /* in how many states it is enabled, and the last of them */
 };
 
-struct loops {
+/* A state on the path of the depth-first search. */
+struct frame {
+    uint32_t state, edge, preorder;
+};
+
+struct cycles {
     word states;
     uint32_t *first;         /* [state] -> its first edge; one more at the end */
-    uint32_t *after, *cause; /* [edge] */
-    uint8_t *part;           /* [edge] */
-    uint32_t *first_note;    /* [cause] -> its first note; one more at the end */
-    uint32_t *notes;         /* promise * NOTES + what the cause has to do with it */
-    struct promise *promises;
-    _Bool *wanted;                      /* [state] */
-    uint32_t *met, *low, *next, *stack; /* [state] */
-    uint32_t components;                /* that were looked at */
+    uint32_t *after, *label; /* [edge] */
+    uint32_t *first_note;    /* [label] -> its first note; one more at the end */
+    uint32_t *notes;         /* condition * ROLES + role */
+    _Bool *region, *wanted;  /* [state] A run stays in the region, and its cycle has a wanted state */
+    _Bool *banned;           /* [edge] */
+    _Bool marks_all;
+
+    _Bool *leads, *on_cycle; /* [state] The result */
+    uint32_t *component;     /* [state] */
+
+    uint32_t *order, *scratch;
+    struct frame *path;
+    struct condition *conditions;
+    word round; /* how many components were examined */
 };
 
-void find_loops(struct loops *g);
+void find_fair_cycles(struct cycles *g);

@@ -1,0 +1,152 @@
+"""Properties of whole runs: goals that must stay possible, and liveness under fairness."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from model_check.core.errors import FAULTS, ModelError, in_one_line
+from model_check.core.properties import AllFacts, AllMessages, AllStates, Quantifier, Sent, truth
+
+T = TypeVar("T")
+
+
+def itself(state: T) -> T:
+    """Return the whole state."""
+    return state
+
+
+def always(*_: object) -> bool:
+    """Return True."""
+    return True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Goal:
+    """A possibility property, AG EF: see ``model_check.liveness.goals``.
+
+    Wherever ``asked`` is true, a state must be reachable in which ``reached`` is true, even if all
+    messages are lost that can be. Both functions get the views of all processes, ``None`` for one
+    that is down. Instead of truth values, both may return *progress values* of one ordered type, or
+    ``None``: then at least the value that is asked for must be reached.
+    """
+
+    name: str
+    title: str = ""
+    sentence: str = ""
+    """The property in words."""
+    allows: Callable[[Any], bool] = always
+    """Selects the actions that may be taken on the way; messages may always be delivered."""
+    asked: Callable[..., Any]
+    reached: Callable[..., Any]
+    view: Callable[[Any], Hashable] = itself
+    """The part of a process's state that both functions read. A small part is checked faster."""
+    down: tuple[frozenset[int], ...] = (frozenset(),)
+    """Sets of processes that are down: the goal is checked once for each set."""
+
+    def ask(self, function: Callable[..., T], *arguments: object) -> T:
+        """Call one of the goal's functions, which must not fail."""
+        try:
+            return function(*arguments)
+        except FAULTS as error:
+            raise ModelError(f"goal {self.name}: {in_one_line(error)}") from error
+
+    def permits(self, action: object) -> bool:
+        """Return whether an action may be taken on the way to the goal."""
+        return truth(self.ask(self.allows, action), self.allows, f"allows of {self.name}")
+
+    @property
+    def full_name(self) -> str:
+        return f"{self.title} ({self.name})" if self.title else self.name
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepGroup:
+    """Steps that a fairness assumption treats as one TLA+ action, or as one for each key.
+
+    Without ``actions`` and ``messages`` it has all steps.
+    """
+
+    actions: Callable[[Any], bool] | None = None
+    """Selects actions; of ``Threads``, it gets a ``Turn``."""
+    messages: Callable[[Sent], bool] | None = None
+    """Selects deliveries."""
+    processes: Collection[int] | None = None
+    """The processes or threads that take the steps, if not all."""
+    per: str | Callable[[int, Any], Hashable] | None = None
+    """Splits the group: by "action" (each value in each process), "process" or "thread", or by a
+    function of the process and the action or ``Sent``."""
+
+    def __post_init__(self) -> None:
+        if not callable(self.per) and self.per not in (None, "action", "process", "thread"):
+            raise ModelError(
+                'per of a StepGroup must be "action", "process", "thread" or a function'
+            )
+        if not all(callable(one) for one in (self.actions, self.messages) if one is not None):
+            raise ModelError("actions and messages of a StepGroup must be functions")
+        if not isinstance(self.processes, Collection | None):
+            raise ModelError("processes of a StepGroup must be a collection, such as (0,)")
+
+
+Fair = Callable[[Any], bool] | StepGroup
+"""A function selects actions. Each of them is fair on its own; of ``Threads``, each thread is."""
+
+
+def as_groups(given: Fair | Sequence[Fair], per: str) -> list[StepGroup]:
+    """Return the groups that a fairness argument stands for; ``per`` splits a bare function."""
+    return [
+        one if isinstance(one, StepGroup) else StepGroup(actions=one, per=per)
+        for one in (given if isinstance(given, Sequence) else [given])
+    ]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Eventually(Goal):
+    """A liveness property: in every fair run, ``asked`` leads to ``reached``."""
+
+    asked: Callable[..., Any] = always
+    fair: Fair | Sequence[Fair] = ()
+    """Weak fairness, WF: steps that stay enabled are eventually taken."""
+    strongly_fair: Fair | Sequence[Fair] = ()
+    """Strong fairness, SF: steps that are enabled again and again are eventually taken."""
+    fair_channels: bool = True
+    """Assume that channels are fair: see ``model_check.liveness.fairness``."""
+    for_good: bool = False
+    """Must ``reached`` stay true from some point on?"""
+    once: bool = False
+    """Is the goal asked for in initial states only?"""
+    over: tuple[Quantifier, ...] = (AllStates(),)
+    """The arguments of ``asked`` and ``reached``; ``AllMessages`` and ``AllFacts`` may follow."""
+
+    def __post_init__(self) -> None:
+        for name in ("fair", "strongly_fair"):
+            given = getattr(self, name)
+            for one in given if isinstance(given, list | tuple) else [given]:
+                if not callable(one) and not isinstance(one, StepGroup):
+                    what = "a function, as in lambda action: True, a StepGroup, or a list of these"
+                    raise ModelError(f"{name} of {self.name} must be {what}")
+        first, *more = self.over if isinstance(self.over, list | tuple) and self.over else [None]
+        if first != AllStates() or not all(isinstance(q, AllMessages | AllFacts) for q in more):
+            what = "(AllStates(),), followed by any of AllMessages() and AllFacts()"
+            raise ModelError(f"over of {self.name} must be {what}")
+
+    def is_fair(self, action: object) -> bool:
+        """Return whether ``fair`` selects an action, in some process."""
+        groups = as_groups(self.fair, "action")
+        return any(self.selects(group, action, is_delivery=False) for group in groups)
+
+    def selects(self, group: StepGroup, what: object, *, is_delivery: bool) -> bool:
+        """Return whether a group has an action or a delivery, in some process."""
+        selector = group.messages if is_delivery else group.actions
+        if selector is None:
+            return group.actions is None and group.messages is None
+        return truth(self.ask(selector, what), selector, f"fair of {self.name}")
+
+    @property
+    def formula(self) -> str:
+        """Return the property in the notation of TLA+."""
+        goal = "<>[]reached" if self.for_good else "<>reached"
+        if self.asked is not always:
+            return f"asked => {goal}" if self.once else f"asked ~> {goal.removeprefix('<>')}"
+        return goal if self.once or self.for_good else f"[]{goal}; once=True makes it {goal}"

@@ -1,0 +1,105 @@
+"""Label each edge of the state graph with all that fairness depends on.
+
+That is its cause, and three things that the cause alone does not show: whether the step stutters,
+which of its messages a full channel drops, and which messages their receivers refuse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+import numpy as np
+
+from model_check.channels.graph import LOST
+from model_check.channels.network import with_sent
+from model_check.core.arrays import Words, distinct
+from model_check.liveness.goals_unreduced import States
+
+Letter = tuple[int, int, int]
+"""The places of a sender and a receiver, and the number of a message."""
+
+
+class Label(NamedTuple):
+    """What happens on an edge."""
+
+    cause: int
+    stutters: bool = False
+    """Does the step change nothing and send nothing?"""
+    accepted: tuple[Letter, ...] | None = None
+    """The messages that get onto their channels, if a full one may drop some."""
+    refused: tuple[Letter, ...] = ()
+    """On the last edge of a state: the messages on lossy channels that cannot be delivered."""
+
+
+class Labels:
+    """The labels of a graph."""
+
+    def __init__(self, states: States) -> None:
+        self._states, self._graph = states, states.graph
+        self._causes = self._graph.steps.causes.all
+        self.all = [Label(cause) for cause in range(len(self._causes))]
+        self.of_edges = states.causes
+        self._label_stuttering()
+        self._label_dropping()
+        self._label_refusing()
+
+    def _label_stuttering(self) -> None:
+        states, channels = self._states, self._graph.channels
+        may_stutter = [
+            not (moves or sends) and (source is None or channels[source][place].repeats)
+            for place, source, _, _, sends, moves in self._causes[1:]
+        ]
+        if any(may_stutter):
+            edges = np.flatnonzero(np.array([False, *may_stutter])[states.causes])
+            edges = edges[states.before[edges] == states.after[edges]]
+            self._relabel(edges, [states.causes[edges]], lambda cause: Label(cause, stutters=True))
+
+    def _label_dropping(self) -> None:
+        states, channels = self._states, self._graph.channels
+        may_drop = [
+            any(channels[place][to].loses and channels[place][to].capacity for to, _ in sends)
+            for place, _, _, _, sends, _ in self._causes
+        ]
+        if any(may_drop):
+            edges = np.flatnonzero(np.array(may_drop)[states.causes])
+            causes = states.causes[edges]
+            places = np.array([cause[0] for cause in self._causes])[causes]
+            self._relabel(edges, [causes, states.rows[states.before[edges], places]], self._sending)
+
+    def _sending(self, cause: int, leaf: int) -> Label:
+        place, _, lines = self._graph.leaves.all[leaf]
+        contents, accepted = [*lines], []
+        for target, message in self._causes[cause][4]:
+            channel = self._graph.channels[place][target]
+            if channel.capacity is None or len(contents[target]) < channel.capacity:
+                accepted.append((place, target, message))
+                contents[target] = with_sent(channel, contents[target], message) or ()
+        return Label(cause, accepted=tuple(accepted))
+
+    def _label_refusing(self) -> None:
+        graph, states = self._graph, self._states
+        links = sorted({graph.lines.all[line][:2] for _, line in graph.refused})
+        places = sorted({place for link in links for place in link})
+
+        def refusing(*row: int) -> Label:
+            leaves, refused = dict(zip(places, row, strict=True)), list[Letter]()
+            for source, target in links:
+                line = graph.lines[source, target, graph.leaves.all[leaves[source]][2][target]]
+                messages = graph.refused.get((leaves[target], line), ())
+                refused += [(source, target, message) for message in messages]
+            return Label(LOST, refused=tuple(refused))
+
+        if links:
+            self._relabel(states.first[1:] - 1, [*states.rows[:, places].T], refusing)
+
+    def _relabel(self, edges: Words, keys: list[Words], label: Callable[..., Label]) -> None:
+        """Give these edges new labels; ``label`` is called once for each distinct row of keys."""
+        rows = np.column_stack(keys)
+        which, first = distinct(rows)
+        made = [label(*row) for row in rows[first].tolist()]
+        numbers = {one: len(self.all) + i for i, one in enumerate(dict.fromkeys(made))}
+        self.all += numbers
+        if self.of_edges is self._states.causes:
+            self.of_edges = self.of_edges.copy()
+        self.of_edges[edges] = np.array([numbers[one] for one in made], np.uint32)[which]

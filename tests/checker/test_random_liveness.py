@@ -1,0 +1,121 @@
+"""Liveness of random models: against a reference, against SPIN, and against ``Goal``."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from hypothesis import assume, given, settings
+
+from model_check import Channel, Goal, check
+from tests.support.random_models import ChannelModel, LeadsTo, liveness_models, thread_models
+from tests.support.reference_liveness import FairRuns
+from tests.support.reference_search import Reference
+
+
+def compare(model):
+    """Compare the verdict, the count of states and the lasso with the reference."""
+    graph = Reference(model, limit=40)
+    assume(graph.is_complete)
+    found, (goal,) = check(model), model.goals()
+    runs = FairRuns(graph, goal, *goal.down)
+    assert found.result == runs.verdict()
+    assert found.states == len(runs.inside) or not isinstance(model, ChannelModel)
+    if trace := found.trace:
+        stem = len(trace.steps) - trace.loop
+        assert runs.has_fair_cycle(trace.steps[stem:], trace.states[stem])
+        if len(goal.over) == 1 and not any(goal.down):
+            assert goal.asked(trace.states[trace.asked_after])
+            reached = [*map(goal.reached, trace.states)]
+            assert not (all(reached[stem:]) if goal.for_good else any(reached[trace.asked_after :]))
+
+
+@settings(max_examples=200)
+@given(liveness_models())
+def test_processes_agree_with_the_reference(model):
+    compare(model)
+
+
+@settings(max_examples=100)
+@given(thread_models())
+def test_threads_agree_with_the_reference(model):
+    compare(model)
+
+
+@settings(max_examples=100)
+@given(liveness_models())
+def test_what_must_happen_stays_possible(model):
+    model = replace(model, goal=replace(model.goal, once=False, also_reached_by=None))
+    (live,) = model.goals()
+    if check(model).result == "exhausted":
+        goal = Goal(name="possible", asked=live.asked, reached=live.reached, down=live.down)
+        model.goals = lambda: [goal]
+        assert check(model).result == "exhausted"
+
+
+@settings(max_examples=60)
+@given(liveness_models())
+def test_what_holds_on_a_lossy_channel_holds_on_a_reliable_one(model):
+    def result(loses):
+        goal = LeadsTo(model.goal.reached, model.goal.asked, fair=("ab",))
+        channels = dict.fromkeys([(0, 1), (1, 0)], Channel(loses=loses))
+        return check(ChannelModel(rules=model.rules, channels=channels, goal=goal)).result
+
+    assert (result(loses=True), result(loses=False)) != ("exhausted", "dead end")
+
+
+def promela(model, formulas):
+    """Return a model of threads in Promela, with one named claim for each formula.
+
+    One more process never blocks: with ``-f``, SPIN misses some cycles that stutter in a deadlock.
+    """
+    lines = ["byte own0, own1, shared, tick;", "active proctype clock() { do :: tick = !tick od }"]
+    for thread in (0, 1):
+        lines.append(f"active proctype thread{thread}() {{ do :: false")
+        lines += [
+            f":: d_step {{ own{t} == {own} && shared == {x} -> own{t} = {to}; shared = {y} }}"
+            for (t, own, x, _), (to, y) in model.rules.items()
+            if t == thread
+        ]
+        lines.append("od }")
+    for name in ("asked", "reached"):
+        cases = (
+            f"(own0 == {a} && own1 == {b} && shared == {x})"
+            for a, b, x in getattr(model.goal, name)
+        )
+        lines.append(f"#define {name} ({' || '.join(cases) or int(name == 'asked')})")
+    return "\n".join([*lines, *(f"ltl f{i} {{ {text} }}" for i, text in enumerate(formulas)), ""])
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not (shutil.which("spin") and shutil.which("gcc")), reason="SPIN is missing")
+@settings(max_examples=15)
+@given(thread_models(may_stutter=False))
+def test_fair_threads_agree_with_spin(model):
+    formulas = {
+        "[] (asked -> <> reached)": {},
+        "[] <> reached": {"asked": ()},
+        "<> reached": {"asked": (), "once": True},
+        "<> [] reached": {"asked": (), "for_good": True},
+    }
+    goal = LeadsTo(model.goal.reached, model.goal.asked, fair=("ab",))
+    with tempfile.TemporaryDirectory() as folder:
+
+        def run(*command):
+            done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=True)
+            return done.stdout
+
+        Path(folder, "model.pml").write_text(promela(model, formulas))
+        run("spin", "-a", "model.pml")
+        run("gcc", "-DNOREDUCE", "-w", "-o", "pan", "pan.c")
+        for i, changes in enumerate(formulas.values()):
+            (errors,) = re.findall(
+                r"errors: (\d+)", run("./pan", "-a", "-f", "-w12", "-N", f"f{i}")
+            )
+            found = check(replace(model, goal=replace(goal, **changes)))
+            assert found.result == ("dead end" if int(errors) else "exhausted"), changes
