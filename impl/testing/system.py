@@ -58,6 +58,7 @@ class System:
         self._pipelines: list[tuple[ServerNode, Pipeline]] = []
         self._caches: dict[ServerNode, Cache] = {}
         self._lock = Lock()
+        self._busy_until = 0.0
         self._wrong_clocks: set[ServerNode] = set()
         self._disturbances: set[str] = set()
         self._is_time_reliable = True
@@ -147,11 +148,12 @@ class System:
         return PlainClient([node.clients], self._random)
 
     def keep_busy(self, seconds: float, wait: float) -> None:
-        """Run one client with random commands at each node."""
-        ended = asyncio.Event()
-        self.loop.call_later(seconds, ended.set)
-        for node in self.operator.nodes:
-            self.spawn(clients.use(self._client(node), self.history, b"", self._random, ended, 0.2))
+        """Run one client with random commands at each node, unless they still run."""
+        if self.loop.now > self._busy_until:
+            self._busy_until, ended = self.loop.now + seconds, asyncio.Event()
+            self.loop.call_later(seconds, ended.set)
+            for client in map(self._client, self.operator.nodes):
+                self.spawn(clients.use(client, self.history, b"", self._random, ended, 0.2))
         self.run(asyncio.sleep(wait))
 
     def pipeline(self, who: Who, count: int, wait: float) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -14,7 +15,7 @@ from impl.testing.stateful import StoreMachine, check, replay
 from tests.support.mutant_server import AppliesTwice, install
 
 
-@pytest.mark.parametrize("seed", [2])
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_the_store_passes_seeded_examples(seed) -> None:
     check(examples=25, steps=12, seed=seed)
 
@@ -63,6 +64,15 @@ def test_the_command_shrinks_a_failure_and_respects_preconditions() -> None:
     assert steps == ["state.open()", "state.push()", "state.push()"]
 
 
+@pytest.mark.slow
+def test_the_programs_in_the_manual_run() -> None:
+    page = (Path(__file__).parents[2] / "docs/testing.md").read_text(encoding="utf-8")
+    simulation, subclass = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    exec(simulation, {})
+    exec(subclass, names := {})
+    names["test_scripts"]()
+
+
 def test_the_command_refuses_an_unknown_machine() -> None:
     result = CliRunner().invoke(main, ["--machine", "nowhere:Nothing"])
     assert (result.exit_code, "No module named 'nowhere'" in result.output) == (2, True)
@@ -74,3 +84,33 @@ def test_the_survivor_of_a_pair_replaces_its_partner() -> None:
         state.replace_disk(node=1, wait=0.01)
         state.write(node=2, command="SET", key="t1", wait=0.05)
         state.replace_disk(node=2, wait=0.8)
+
+
+def test_the_founder_of_a_grown_cluster_gets_a_new_disk() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=1, seed=0)
+        state.add_member(as_learner=False, wait=0.8)
+        state.replace_disk(node=1, wait=0.8)
+
+
+def test_removed_founders_restart_empty() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.remove_member(node=1, replace=False, wait=0.8)
+        state.remove_member(node=1, replace=False, wait=0.8)
+        state.restart_removed_nodes(empty=True, wait=0.8)
+
+
+def test_a_node_with_a_new_disk_is_ready_only_as_a_voter() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.disk_fault(fault="slow_disk", node=1, lasts=20, variant=1, wait=0.1)
+        state.replace_disk(node=2, wait=0.8)
+        state.add_member(as_learner=True, wait=0.8)
+        state.busy_clients(wait=0.8)
+
+
+def test_a_stale_copy_is_fenced_after_restarts() -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.lasting_fault(fault="stale_copy", node=1)

@@ -1,7 +1,7 @@
-"""Connections that use what a connection remembers: its database, watched keys, transactions.
+"""Connections that use per-connection state: the database, watched keys and transactions.
 
-Commands are sent in pieces, and nobody waits for answers. A model of Redis that fits on a page says
-what each answer must be. Nothing is known any more after the first answer that a trouble explains.
+Commands are pipelined. A one-page model of Redis predicts each reply. After the first error that a
+fault explains, the rest of the connection is not checked.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Model:
         self.queue: list[Words] | None = None
 
     def answer(self, words: Words) -> object:
-        """What a command does, and the reply to it."""
+        """Apply a command, and return its reply."""
         match words:
             case [b"MULTI"]:
                 self.queue = []
@@ -81,7 +81,7 @@ class Model:
 
 
 def draw(random: Random, model: Model, prefix: bytes) -> Words:
-    """A command that makes sense now."""
+    """Draw a command that is valid in the model's state."""
     key, value = prefix + random.choice(NAMES), b"%d" % random.randrange(100)
     found: list[Words] = [
         *[(b"GET", key), (b"SET", key, value), (b"APPEND", key, value), (b"PING",)],
@@ -101,10 +101,10 @@ class Sessions:
         self._ports = ports
         self._random = random
         self.count = 0
-        """Of answers that were judged."""
+        """How many replies were checked."""
 
     async def run(self, ended: asyncio.Event) -> None:
-        """Go on until it ends. Raises ``AssertionError``."""
+        """Run until ``ended`` is set. Raises ``AssertionError``."""
         for number in count():
             if ended.is_set():
                 return
@@ -124,18 +124,18 @@ class Sessions:
                 writer.write(encoded(*words))
                 if self._random.random() < PAUSES:
                     await asyncio.sleep(self._random.choice([0, 0.003]))
-            await self._judge(reader, sent)
+            await self._check(reader, sent)
         finally:
             writer.transport.abort()
 
     def _commands(self, model: Model, prefix: bytes) -> Iterator[Words]:
-        """All keys exist: if one that is missing is watched, EXEC may fail without a reason."""
+        """Create all keys first: if a missing key is watched, EXEC may abort spuriously."""
         for database in range(DATABASES):
             yield b"SELECT", b"%d" % database
             yield from ((b"SET", prefix + name, b"0") for name in NAMES)
         yield from (draw(self._random, model, prefix) for _ in range(LENGTH))
 
-    async def _judge(
+    async def _check(
         self, reader: asyncio.StreamReader, sent: Sequence[tuple[Words, object]]
     ) -> None:
         parser = hiredis.Reader()

@@ -1,4 +1,4 @@
-"""Clients of all kinds, which work at once, and what must hold of what they were told."""
+"""Clients of all kinds that work concurrently, and the checks of their results."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from tests.soak.sessions import Sessions
 
 PREFIX = b"r:"
 PAUSE_S, REST_S = 0.15, 1.0
-"""Of clients, and between two pipelines: the time goes to faults, not to commands."""
+"""Between requests, and between pipelines: the CPU time should go to faults, not to commands."""
 QUIET_S = 2.0
-"""What is still on its way has arrived after that."""
+"""All messages in flight have arrived after this time."""
 
 
 class Clients:
-    """They may use any of some ports."""
+    """Clients that may use any of some ports."""
 
     def __init__(self, ports: Sequence[int], random: Random) -> None:
         self._ports = ports
@@ -35,11 +35,11 @@ class Clients:
         self._lock = Lock(ports, random)
         self._numbers: list[int] = []
         self.count = 0
-        """Of commands whose results were checked one by one."""
+        """How many results were checked."""
 
     @asynccontextmanager
     async def working(self) -> AsyncIterator[None]:
-        """All of them work meanwhile."""
+        """Run all clients during the block."""
         ports, random, ended = self._ports, self._random, asyncio.Event()
         self._follower = Follower(ports, PREFIX)
         self._following = asyncio.create_task(self._follower.run())
@@ -57,7 +57,7 @@ class Clients:
             ended.set()
 
     async def _increment(self, ended: asyncio.Event) -> None:
-        """The project's own client, many requests at once."""
+        """Increment a counter with ``impl.client``, many requests at once."""
         async with self._client() as client:
 
             async def go_on() -> None:
@@ -71,7 +71,7 @@ class Clients:
         return Client([f"127.0.0.1:{port}" for port in self._ports], timeout_s=60)
 
     async def check(self) -> None:
-        """Raises ``AssertionError``."""
+        """Check all results. Raises ``AssertionError``."""
         once = list(range(1, len(self._numbers) + 1))
         assert sorted(self._numbers) == once, "an increment did not happen once"
         async with self._client() as client:
@@ -87,4 +87,4 @@ class Clients:
         missed = self._follower.missed(operations)
         self._following.cancel()
         self._follower.close()
-        assert not missed, f"who follows was not told once of {missed}"
+        assert not missed, f"the watcher did not get exactly one event for {missed}"
