@@ -232,7 +232,7 @@ class System:
         self.note(f"{self.node(who)} is asked to lead")
         await self.operator.transfer(self.node(who))
 
-    async def replace_disk(self, who: Who) -> None:
+    async def replace_disk(self, who: Who, downtime_s: float) -> None:
         """Wipe a node once all voters are ready, and wait until it is ready again."""
         node, voters = self.node(who), self._voters()
         if voters == [node]:
@@ -246,9 +246,10 @@ class System:
         is_sole_founder = "," not in node.flags["members"]
         self._is_protected = is_sole_founder and self.is_healthy
         node.flags["bootstrap"] = str(self.is_healthy or not is_sole_founder).lower()
-        self.note(f"{node} restarts with an empty disk")
         node.kill()
         node.wipe()
+        await asyncio.sleep(downtime_s)
+        self.note(f"{node} restarts with an empty disk")
         node.start()
         if node in voters:
             is_ready = await self._until(lambda: self._is_ready(node), PROCEDURE_S)

@@ -233,6 +233,7 @@ def test_a_forwarded_write_is_not_sent_again_after_its_leader_stops() -> None:
     cluster.send(cluster.connect(follower))
     cluster.until(lambda: log_end(cluster, other) > before)
     cluster.call(leader, cluster.nodes[leader].stop, "it shuts down")
+    cluster.call(leader, cluster[leader].process.peers.flush)
     cluster.run(0.01)
     cluster.crash(leader)
     cluster.check_recovery()
@@ -249,17 +250,22 @@ def test_a_write_that_times_out_on_all_disks_is_not_reported_as_refused() -> Non
 
 def test_a_write_that_a_snapshot_covers_is_not_reported_as_refused() -> None:
     cluster, former, *_ = begin(request_timeout="5s")
-    pipeline, before = cluster.connect(former), log_end(cluster, former)
+    before = log_end(cluster, former)
     cluster.lost = cluster.ways(former, out=False)
-    cluster.send(pipeline)
+    written = cluster.write(former, b"APPEND", b"a", b"1")
     cluster.run(0.01)
     cluster.lost = cluster.ways(former)
     cluster.until(lambda: cluster.leader not in (None, former))
     for _ in range(20):
         cluster.result(cluster.write(cluster.leader, b"SET", b"c", b"1"))
+    cluster.call(cluster.leader, cluster.nodes[cluster.leader].compact)
+    cluster.run(0.3)
+    assert written.result is None
     cluster.lost.clear()
     cluster.until(lambda: "received a snapshot" in cluster[former].logged())
     assert cluster.nodes[former].server.log.snapshot.last_included_index > before
+    assert (written.result, written.is_void) == (None, False)
+    assert cluster.result(cluster.read(cluster.leader, b"GET", b"a")) == b"01"
     cluster.check_recovery()
 
 

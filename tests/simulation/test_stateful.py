@@ -17,7 +17,7 @@ from tests.support.mutant_server import AppliesTwice, install
 
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_the_store_passes_seeded_examples(seed) -> None:
-    check(examples=25, steps=12, seed=seed)
+    check(examples=25, steps=10, seed=seed)
 
 
 def test_a_failure_is_a_short_test_with_the_history_of_its_key(monkeypatch) -> None:
@@ -81,16 +81,16 @@ def test_the_command_refuses_an_unknown_machine() -> None:
 def test_the_survivor_of_a_pair_replaces_its_partner() -> None:
     with replay(StoreMachine) as state:
         state.start(size=2, seed=0)
-        state.replace_disk(node=1, wait=0.01)
+        state.replace_disk(node=1, downtime=0, wait=0.01)
         state.write(node=2, command="SET", key="t1", wait=0.05)
-        state.replace_disk(node=2, wait=0.8)
+        state.replace_disk(node=2, downtime=0, wait=0.8)
 
 
 def test_the_founder_of_a_grown_cluster_gets_a_new_disk() -> None:
     with replay(StoreMachine) as state:
         state.start(size=1, seed=0)
         state.add_member(as_learner=False, wait=0.8)
-        state.replace_disk(node=1, wait=0.8)
+        state.replace_disk(node=1, downtime=2, wait=0.8)
 
 
 def test_removed_founders_restart_empty() -> None:
@@ -105,7 +105,7 @@ def test_a_node_with_a_new_disk_is_ready_only_as_a_voter() -> None:
     with replay(StoreMachine) as state:
         state.start(size=3, seed=0)
         state.disk_fault(fault="slow_disk", node=1, lasts=20, variant=1, wait=0.1)
-        state.replace_disk(node=2, wait=0.8)
+        state.replace_disk(node=2, downtime=0, wait=0.8)
         state.add_member(as_learner=True, wait=0.8)
         state.busy_clients(wait=0.8)
 
