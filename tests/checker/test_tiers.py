@@ -84,7 +84,7 @@ FAST_HEARTBEAT = Patch(
     [
         (ALL_HAVE_IT, None),
         (FOLLOWER_COMMITS, None),
-        (YIELD_TO_BETTER, "two leaders in one term"),
+        (YIELD_TO_BETTER, "Election Safety"),
         (FAST_HEARTBEAT, "state_machine_safety"),
     ],
     ids=["all have it", "follower commits", "yield to better", "fast heartbeat"],
