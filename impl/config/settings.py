@@ -283,6 +283,7 @@ class Settings:
 
 
 NAMES = tuple(f.name for f in fields(Settings))
+STORE_ONLY = ("maxmemory", "max_value", "max_clients", "max_client_memory", "history_bytes")
 
 
 def _check_timing(settings: Settings) -> None:
@@ -510,12 +511,14 @@ def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
 def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
     """Convert keyword arguments to flags, omitting ``None``. Raises ``ConfigError``.
 
-    An unknown name is only logged unless ``is_strict``: existing programs may have one.
+    An unknown or ineffective name is only logged unless ``is_strict``: programs may have one.
     """
     found = {}
     for name, value in given.items():
         try:
             _known(name, f"{name!r}", str)
+            if name in STORE_ONLY and value is not None:
+                raise ConfigError(f"{name!r} has an effect only on the key-value server")
         except ConfigError as error:
             if is_strict:
                 raise

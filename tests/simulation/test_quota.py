@@ -7,7 +7,9 @@ import asyncio
 import pytest
 
 from impl.client import Client
+from impl.config.address import ConfigError
 from impl.config.memory import default_maxmemory
+from impl.config.settings import in_a_program
 from impl.testing import agree, check_replicas
 from tests.simulation.test_time import pipeline
 
@@ -108,6 +110,11 @@ def test_a_setting_that_would_have_no_effect_is_refused(live) -> None:
         assert await node.ask("CONFIG", "SET", "maxmemory-policy", "noeviction") == b"OK"
 
     live(scenario, 1)
+
+
+def test_an_embedded_member_refuses_a_quota() -> None:
+    with pytest.raises(ConfigError, match="only on the key-value server"):
+        in_a_program({"maxmemory": "1G"}, is_strict=True)
 
 
 @pytest.mark.parametrize(
