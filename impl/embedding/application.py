@@ -24,6 +24,8 @@ Earlier releases pass it on as a time, which the contract of ``apply`` allows.
 """
 SLICE_BYTES = 256 << 10
 """How much of a frozen state is read in one iteration of the event loop."""
+OVERSHOOT = 1.1
+"""Without this slack, a state near its limit would be measured continuously."""
 LOCAL_ERRORS = frozenset({ENOSPC, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, EROFS})
 
 
@@ -65,6 +67,11 @@ class Application(ABC):
         self.is_isolated = False
         """Whether the chunks of a snapshot are unaffected by commands that run meanwhile."""
         self._readers: deque[Iterator[int]] = deque()
+
+    @property
+    def may_have_overflowed(self) -> bool:
+        """Whether the commands since the last check could have exceeded ``max_bytes``."""
+        return self.size <= self.max_bytes < (self.size + self.unchecked_bytes) / OVERSHOOT
 
     @abstractmethod
     def _execute(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:

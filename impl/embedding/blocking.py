@@ -18,7 +18,7 @@ from impl.client import Client
 from impl.config.address import ConfigError
 from impl.embedding.host import Status
 from impl.embedding.replicated import Options, Replicated
-from impl.errors import Stopped
+from impl.errors import OutcomeUnknown, Stopped
 from impl.locks import TTL_S, Claim, Lease, Locks, make_claim
 from impl.storage.files import DirectoryInUse
 
@@ -109,12 +109,12 @@ class _Threaded:
                 raise Stopped(f"this {name} is closed")
             return asyncio.run_coroutine_threadsafe(run(), self._loop)
 
-    def _run(self, work: Callable[[], Awaitable[R]]) -> R:
+    def _run(self, work: Callable[[], Awaitable[R]], if_closed: type[Exception] = Stopped) -> R:
         future = self._submit(work)
         try:
             return future.result()
         except CancelledError:
-            raise Stopped(f"this {type(self).__name__} is closed") from None
+            raise if_closed(f"this {type(self).__name__} was closed meanwhile") from None
         finally:
             future.cancel()  # after Ctrl-C
 
@@ -219,7 +219,7 @@ class Blocking(_Threaded, Generic[S]):
         self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
     ) -> R:
         """Run a command on every member exactly once; see ``Replicated.call``."""
-        return self._run(lambda: self._inner.call(method, *args, **named))
+        return self._run(lambda: self._inner.call(method, *args, **named), OutcomeUnknown)
 
     def read(self, query: Callable[[S], R]) -> R:
         """Return a copy of what ``query`` finds, after every call that ended before this one."""
@@ -283,4 +283,4 @@ class BlockingClient(_Threaded):
         **named: P.kwargs,
     ) -> R:
         """Run a method of ``Client``, as in ``call(Client.increment, "visits")``."""
-        return self._run(lambda: method(self._client, *args, **named))
+        return self._run(lambda: method(self._client, *args, **named), OutcomeUnknown)

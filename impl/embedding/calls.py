@@ -44,6 +44,11 @@ class Caller:
     def is_idle(self) -> bool:
         return not self._tasks
 
+    async def drain(self) -> None:
+        """Wait until every call has its outcome, which is soon after the node has stopped."""
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+
     def submit(self, call: Call) -> asyncio.Future[bytes]:
         """Add a call to the next batch, and return the future of its encoded result."""
         if not self._batch:

@@ -68,8 +68,8 @@ class Comparison:
         """Compare with the peers, and request a check if one is due; call it regularly."""
         self._compare()
         application, since_s = self._application, self._node.clock.now() - self._finished_at
-        may_be_full = 0 <= application.max_bytes - application.size < application.unchecked_bytes
-        is_due = since_s >= max(INTERVAL_S, PAUSE_FACTOR * self._took_s) or may_be_full
+        is_due = since_s >= max(INTERVAL_S, PAUSE_FACTOR * self._took_s)
+        is_due |= application.may_have_overflowed
         if is_due and (application.unchecked_bytes or self._has_unchecked_peer()):
             self.request()
 
@@ -103,7 +103,7 @@ class Comparison:
         parts = {}
         if application.results is not None:
             parts[f"{RESULTS}:{self._previous}:{application.version}"] = application.results
-        is_growing = application.unchecked_bytes > application.max_bytes - application.size >= 0
+        is_growing = application.may_have_overflowed
         self._previous = index
         application.checked(index)
         is_rested = self._node.clock.now() - self._finished_at >= self._took_s * PAUSE_FACTOR / 10
@@ -132,7 +132,7 @@ class Comparison:
         if stored and stored.index == own.index and (parts := self._binding(_differ(own, stored))):
             self._on_diverged(
                 f"replaying the log up to entry {own.index} gives other {_list(parts)} than before "
-                "the restart: the code of a command has changed, or is not deterministic; run the "
+                "the restart: a command or a default has changed, or is not deterministic; run the "
                 f"former code, or delete {self._path} to accept the new state"
             )
             return

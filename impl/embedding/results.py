@@ -66,9 +66,9 @@ def unpack(command: Command, data: bytes) -> Any:
         raised: Exception = CommandRaised(f"{name}: {', '.join(map(str, args))}")
     else:
         raised = kind.__new__(kind, *args)  # its __init__ may take other arguments than it stores
-        raised.args = tuple(args)
+        object.__setattr__(raised, "args", tuple(args))  # it may be a frozen dataclass
         vars(raised).update(attributes)
-    raised.add_note(note)
+    vars(raised).setdefault("__notes__", []).append(note)
     raise raised
 
 

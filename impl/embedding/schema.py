@@ -162,12 +162,12 @@ class Schema:
         commands = {}
         for base in reversed(self.kind.__mro__[:-1]):
             for name, value in vars(base).items():
-                if name in self.fields or name.startswith("__") or name == "_abc_impl":
+                if name in self.fields or name.startswith("__"):
                     continue
-                if isinstance(value, list | dict | set | bytearray):
+                if isinstance(value, list | dict | set | bytearray) and not name.isupper():
                     raise TypeError(
                         f"{self.name}.{name} belongs to the class, and would not be replicated: "
-                        f"make it a field of a @dataclass, or a constant that is not mutable"
+                        "make it a field of a @dataclass, or write a constant in capitals"
                     )
                 if isinstance(value, staticmethod | classmethod) and hasattr(value.__func__, MARK):
                     raise TypeError(f"{self.name}.{name}: a @command needs self")

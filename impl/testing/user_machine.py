@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from dataclasses import fields, is_dataclass
-from functools import partial
+from functools import cache, cached_property
 from types import UnionType
 from typing import Any, ClassVar, TypeVar, Union, get_args, get_origin, get_type_hints
 
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from impl.embedding.results import NOTE
 from impl.embedding.schema import Command, Schema
@@ -35,15 +36,16 @@ class ObjectStateMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.simulation: Simulation[Any] = Simulation(self.kind)
+        self._stack = ExitStack()
         self._crashes_after_ms: int | None = None
 
-    @initialize(seed=st.integers(0, 1 << 16))
-    def start_cluster(self, seed: int) -> None:
-        self.simulation = Simulation(self.kind, seed=seed).__enter__()
+    @cached_property
+    def simulation(self) -> Simulation[Any]:
+        """The cluster, which starts when a rule first needs it."""
+        return self._stack.enter_context(Simulation(self.kind))
 
     def teardown(self) -> None:
-        self.simulation.__exit__()
+        self._stack.close()
 
     @property
     def state(self) -> Any:
@@ -116,6 +118,7 @@ def state_machine(
         deadline=None,
         suppress_health_check=list(HealthCheck),
         report_multiple_bugs=False,
+        phases=[phase for phase in Phase if phase is not Phase.explain],  # it traces every line
     )
     return machine  # type: ignore[no-any-return]
 
@@ -146,20 +149,27 @@ def _rule(
     return rule(args=st.tuples(*strategies.values()))(run)
 
 
+def _deferred(hint: Any) -> st.SearchStrategy[Any]:
+    return st.deferred(lambda: _strategy(hint))  # a dataclass may contain itself
+
+
+@cache
 def _strategy(hint: Any) -> st.SearchStrategy[Any]:
     origin, inner = get_origin(hint), get_args(hint)
     if hint in SMALL or hint is Any:
         return SMALL.get(hint, SMALL[int] | SMALL[str])
+    if hint in (list, dict):
+        return _strategy(list[Any] if hint is list else dict[str, Any])
     if origin in (Union, UnionType):
         return st.one_of(*map(_strategy, inner))
-    if origin is list:
-        return st.lists(st.deferred(lambda: _strategy(inner[0])), max_size=3)
-    if origin is dict:
+    if origin is list and inner:
+        return st.lists(_strategy(inner[0]), max_size=3)
+    if origin is dict and inner:
         return st.dictionaries(_strategy(inner[0]), _strategy(inner[1]), max_size=3)
     if origin is tuple and ... not in inner:
         return st.tuples(*map(_strategy, inner))
     if isinstance(hint, type) and is_dataclass(hint):
         hints = get_type_hints(hint)
         names = [field.name for field in fields(hint) if field.init]
-        return st.builds(hint, **{n: st.deferred(partial(_strategy, hints[n])) for n in names})
+        return st.builds(hint, **{n: _deferred(hints[n]) for n in names})
     return st.from_type(hint)

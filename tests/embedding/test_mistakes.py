@@ -168,6 +168,24 @@ def run(machine, examples):
     run_state_machine_as_test(machine, settings=quick)
 
 
+@dataclass
+class Tree:
+    """Its command takes nested arguments."""
+
+    children: list[Tree] = field(default_factory=list)
+
+    @command
+    def graft(self, tree: Tree, labels: dict, *, weight: float | None = None) -> None:
+        self.children.append(tree)
+
+
+@pytest.mark.slow
+def test_the_state_machine_generates_nested_arguments():
+    with pytest.raises(AssertionError, match="returned False"):
+        run(state_machine(Tree, check=lambda tree: not tree.children, raises=()), 20)
+
+
+@pytest.mark.slow
 def test_the_state_machine_passes_a_correct_object():
     run(state_machine(Shop, raises=OutOfStock), 3)
 

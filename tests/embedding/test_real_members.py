@@ -89,6 +89,22 @@ def test_the_blocking_api_serves_threads_and_names_misuse(place):
         shop.status()
 
 
+def test_a_call_in_doubt_is_reported_so_when_its_member_closes(tmp_path):
+    two = {"member": [1, 2], "members": addresses(2), "data_dir": tmp_path}
+    with Blocking(Shop, **two) as one, Blocking(Shop, **two) as other:
+        one.call(Shop.add, "tea"), other.call(Shop.add, "tea")
+        leader, follower = (one, other) if one.status().leader == 1 else (other, one)
+        follower.close()
+        threading.Timer(0.2, leader.close).start()
+        with pytest.raises((checked_raft.OutcomeUnknown, Stopped)) as raised:
+            leader.call(Shop.add, "tea")
+    checked_raft.backup_directory(Shop, tmp_path / str(1 + (leader is other)), tmp_path / "file")
+    new = {"member": 1, "members": addresses(1), "data_dir": tmp_path / "new", "cluster": "new"}
+    checked_raft.restore(tmp_path / "file", **new)
+    with Blocking(Shop, **new) as shop:
+        assert shop.read(lambda s: s.stock["tea"]) == 2 or raised.type is not Stopped
+
+
 def test_backups_restore_running_and_stopped_members(place, tmp_path):
     with Blocking(Shop, **place) as shop:
         shop.call(Shop.add, "tea")
@@ -255,6 +271,11 @@ def test_a_module_that_hides_ours_is_named(tmp_path, path):
     words = [sys.executable, "-c", "import checked_raft"]
     done = subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)
     assert f"hides the package {path[:4]!r}" in done.stderr
+
+
+def test_the_benchmark_runs():
+    words = [sys.executable, "-m", "benchmarks.embedded", "--seconds", "0.2", "--rounds", "1"]
+    assert subprocess.check_output(words, cwd=ROOT, text=True).count("CPU µs/call") >= 2
 
 
 def test_mypy_checks_calls(tmp_path):

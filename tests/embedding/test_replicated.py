@@ -124,6 +124,7 @@ def test_mistakes_in_calls_and_reads_are_named():
     with Simulation(Odd, members=1, strict=False) as simulation:
         for error, text, use in [
             (TypeError, "no @command of Odd", lambda odd: odd.call(Shop.add, "tea")),
+            (TypeError, "not of an instance", lambda odd: odd.call(Odd().large, 1)),
             (TypeError, "argument size of Odd.large", lambda odd: odd.call(Odd.large, "9")),
             (TypeError, "missing a required argument", lambda odd: odd.call(Odd.large)),
             (TypeError, "a read must not run it", lambda odd: odd.read(lambda s: s.large(1))),
@@ -277,6 +278,15 @@ def test_a_cluster_grows_and_shrinks_through_any_member():
             simulation.run(2, lambda shop: shop.remove_member(3))
         assert simulation.call(Shop.add, "tea") == 1001
         assert status(simulation, 4).members == (2, 4)
+
+
+def test_a_member_that_is_listed_but_was_never_added_is_reported():
+    with Simulation(Shop, members=1) as simulation:
+        simulation.start(2)
+        simulation.start(3)
+        simulation.run(1, lambda shop: shop.add_member(3, simulation.address(3)))
+        simulation.run(3, lambda shop: shop.call(Shop.add, "tea"))
+        assert "n2 is in members, but was never added" in " ".join(status(simulation, 3).problems)
 
 
 def test_a_leader_that_leaves_hands_over():
