@@ -78,7 +78,9 @@ class MembershipChanges:
             case "PROMOTE", [number]:
                 change = self._promoting(current, parse_member(number))
             case "REMOVE", [number]:
-                change = self._removing(current, parse_member(number))
+                change = self._removing(current, member := parse_member(number))
+                if not change.staying:
+                    raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
             case "REPLACE", [number, place]:
                 removed = self._removing(current, parse_member(number))
                 added = self._adding(current, _one(place))
@@ -123,12 +125,10 @@ class MembershipChanges:
 
     def _removing(self, current: Configuration, member: ServerId) -> _Change:
         place = self.machine.book.get(member)
-        stays_away = {member: place.peers} if place and place.returns else {}
+        stays_away = {member: place.peers} if place and place.is_coming else {}
         staying = frozenset(i for i in current.old if member_of(i) != member)
         if staying == current.old and not stays_away:
             raise Refusal("REFUSED", f"n{member} is no member")
-        if not staying:
-            raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
         return _Change(staying, {}, stays_away)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
@@ -151,8 +151,10 @@ class MembershipChanges:
             self._must_be_wise(after)
             index = 0
             if not dry_run:
-                places = {**change.away, **change.new}
-                notes = [note(m, Place(address)) for m, address in places.items()]
+                notes = [note(m, Place(address)) for m, address in change.away.items()]
+                for m, address in change.new.items():  # a learner stays one if this is interrupted
+                    is_learner = m in self.machine.book and self.machine.book[m].learner
+                    notes.append(note(m, Place(address, learner=is_learner)))
                 if notes:
                     must_be_done(await self.do(*notes))
                 index = await self._execute(current, after)

@@ -163,9 +163,6 @@ class Operator(Cluster[ServerNode]):
     async def promote(self, learner: ServerNode) -> None:
         """Make a learner a voter."""
         words = "PROMOTE", str(learner.member)
-        await self._command("MEMBER", *words)
-        # Known defect: an interrupted PROMOTE leaves a node that is no learner, so it is added.
-        words = "ADD", f"{learner.member}={self._places[learner.member]}"
         await self._change(words, lambda: learner.member in self.voters())
         self.joining.remove(learner)
 

@@ -426,3 +426,36 @@ def test_the_identity_file_is_repaired_while_the_node_runs_and_required_at_a_sta
         assert "identity is missing or damaged" in node.reason
 
     live(scenario, 1)
+
+
+def test_an_interrupted_promotion_can_be_repeated(live) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
+        leader, learner = operator.by_role()[0], operator.prepare(4)
+        learner.start()
+        await change(operator, "LEARN", "4=127.0.0.1:8004")
+        await agree(operator.loop, operator.nodes)
+        learner.disk.hangs = True
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        asked = asyncio.create_task(leader.ask("RAFT", "MEMBER", "PROMOTE", "4"))
+        await asyncio.sleep(0.5)
+        leader.kill()
+        await asked
+        learner.disk.hangs = False
+        leader.start()
+        await agree(operator.loop, operator.nodes)
+        await change(operator, "PROMOTE", "4")
+        await change(operator, "REMOVE", "4")
+        await asyncio.sleep(3)
+        assert "removed" in learner.problems()
+
+    live(scenario)
+
+
+def test_the_only_member_can_be_replaced(live) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
+        assert await first.ask("SET", "k", "v") == b"OK"
+        new = await add(operator, 2, replacing=first)
+        await until(lambda: new.is_ready)
+        assert await new.ask("GET", "k") == b"v"
+
+    live(scenario, 1)
