@@ -47,6 +47,7 @@ def test_threads_agree_with_the_reference(model):
     compare(model)
 
 
+@pytest.mark.slow
 @settings(max_examples=100)
 @given(liveness_models())
 def test_what_must_happen_stays_possible(model):
@@ -58,6 +59,7 @@ def test_what_must_happen_stays_possible(model):
         assert check(model).result == "exhausted"
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(liveness_models())
 def test_what_holds_on_a_lossy_channel_holds_on_a_reliable_one(model):
