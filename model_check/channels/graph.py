@@ -189,6 +189,11 @@ class Graph:
         """Return which of these states violate the state constraint. They have no successors."""
         return self.arrays["outside"].take(states)
 
+    def size_bytes(self) -> int:
+        """Return the memory of the states, their index, and the parents, depths and queue."""
+        rows = self.states.struct
+        return int(4 * (rows.words.count + rows.index.count + 4 * rows.count))
+
     def met(self, first: int = 0) -> Words:
         """Return the states in the order of their expansion, from a position on."""
         return self.arrays["queue"][first : self.struct.placed]

@@ -226,6 +226,7 @@ class UnreducedSearch:
             seconds=self._monitor.elapsed(),
             spec_evaluations=steps.evaluator.count,
             peak_memory_bytes=peak_memory_bytes(),
+            bytes_per_state=graph.size_bytes() / max(states, 1),
             tallies=tuple(tally.look_at_all(facts) for tally in self.tallies.values()),
             coverage=tuple(
                 Coverage(kind=kind, evaluated=evaluated, fired=fired[kind], fresh=new[kind])
