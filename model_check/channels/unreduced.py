@@ -91,15 +91,18 @@ class UnreducedSearch:
         while there_are_more and not (self.wrong and min(self.wrong).depth <= struct.level):
             self.poll()
             try:
-                there_are_more = self.graph.expand(min(STATES_AT_ONCE, 32 + struct.expanded // 2))
+                with self._monitor.timing("expanding states, and asking the model"):
+                    chunk = min(STATES_AT_ONCE, 32 + struct.expanded // 2)
+                    there_are_more = self.graph.expand(chunk)
             except ModelError:  # it may come of a state that is wrong
                 self._check_states()
                 if not self.wrong:
                     raise
                 return
-            self._check_states()
-            self._check_steps()
-            self._check_ends()
+            with self._monitor.timing("checking properties"):
+                self._check_states()
+                self._check_steps()
+                self._check_ends()
             self._expanded = struct.expanded
             progress.states, progress.queue = struct.placed, struct.placed - struct.expanded
             progress.depth = int(self.graph.arrays["depths"][self.graph.met(struct.placed - 1)[0]])
@@ -227,6 +230,7 @@ class UnreducedSearch:
             spec_evaluations=steps.evaluator.count,
             peak_memory_bytes=peak_memory_bytes(),
             bytes_per_state=graph.size_bytes() / max(states, 1),
+            spent=dict(self._monitor.spent),
             tallies=tuple(tally.look_at_all(facts) for tally in self.tallies.values()),
             coverage=tuple(
                 Coverage(kind=kind, evaluated=evaluated, fired=fired[kind], fresh=new[kind])

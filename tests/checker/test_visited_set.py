@@ -8,8 +8,9 @@ from model_check.core.arrays import Rows, assign
 from model_check.core.kernel import lib
 from model_check.core.state_space import Kernel
 
-TOKENS = st.frozensets(st.sampled_from([2, 3, 4, 130, 131, 258]))
-"""Some of them share a bit of the Bloom filter."""
+TWINS = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 26 == 0][:3]
+TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *TWINS]))
+"""The twins have the same bits in the Bloom filter."""
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 2), TOKENS)), st.booleans())

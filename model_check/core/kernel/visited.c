@@ -7,6 +7,8 @@
  * compares the renamings that yield the same tuple. States are compared exactly, never by a hash.
  */
 
+enum { WORTH_COMPACTING = 1 << 12 }; /* words */
+
 /* --- The queue: one FIFO list for each level -------------------------------------------------- */
 
 static void enqueue(struct search *s, id number, id level)
@@ -51,11 +53,13 @@ static void skip_empty_levels(struct search *s)
 
 static inline void sign(uint64_t *signature, const id *tokens, id count)
 {
-    unsigned __int128 bits = 0;
-    for (id i = 0; i < count; i++)
-        bits |= (unsigned __int128)1 << tokens[i] % 128;
-    signature[0] = (uint64_t)bits;
-    signature[1] = (uint64_t)(bits >> 64);
+    uint64_t low = 0, high = 0;
+    for (id i = 0; i < count; i++) {
+        low |= (uint64_t)1 << tokens[i] % 64;
+        high |= (uint64_t)1 << (tokens[i] * 0x9E3779B1u >> 26);
+    }
+    signature[0] = low;
+    signature[1] = high;
 }
 
 /* Store a candidate as a node and queue it. Return its number. */
@@ -83,9 +87,26 @@ static void cover(struct search *s, id number)
     if (node->is_covered)
         return;
     node->is_covered = true;
+    s->garbage += node->count;
     s->counters.states--;
     s->counters.queued -= !node->is_expanded;
     s->counters.fresh[node->kind]--;
+}
+
+/* Drop the tokens of covered nodes, once they fill an eighth of the pool. */
+static void compact_pool(struct search *s)
+{
+    if (s->garbage < s->pool.count / 8 + WORTH_COMPACTING)
+        return;
+    s->pool.count = s->garbage = 0;
+    for (size_t number = 1; number < node_count(s); number++) {
+        struct node *node = node_at(s, number);
+        if (node->is_covered)
+            continue;
+        memmove(s->pool.at + s->pool.count, s->pool.at + node->first, node->count * sizeof(id));
+        node->first = s->pool.count;
+        s->pool.count += node->count;
+    }
 }
 
 /* --- Antichains ------------------------------------------------------------------------------- */
@@ -120,9 +141,7 @@ static bool is_covered(struct search *s, const struct candidate *new, const id *
     id *head = antichain_of(s, new->tuple, tokens, new->count);
     uint64_t signature[2];
     sign(signature, tokens, new->count);
-    clear_marks(s);
-    for (id i = 0; i < new->count; i++)
-        *entry(s, &s->marks, tokens[i]) = s->stamp;
+    mark_only(s, tokens, new->count);
 
     for (id *link = head, number; (number = *link);) {
         struct node *old = node_at(s, number);
@@ -175,11 +194,31 @@ static inline const struct candidate *candidate_at(const struct search *s, size_
     return (const void *)(s->batch.at + s->starts.at[i]);
 }
 
+/* Start loading what later candidates will read, one link of the chain of pointers at a time. */
+static inline void prefetch(const struct search *s, size_t i)
+{
+    if (i + 12 >= s->starts.count || !s->subsumes)
+        return;
+    const id *heads = s->antichains.at;
+    id far = candidate_at(s, i + 12)->tuple, middle = candidate_at(s, i + 8)->tuple;
+    id near = candidate_at(s, i + 4)->tuple;
+    if (far < s->antichains.count)
+        __builtin_prefetch(heads + far);
+    if (middle < s->antichains.count)
+        __builtin_prefetch(node_at(s, heads[middle]));
+    if (near < s->antichains.count) {
+        __builtin_prefetch(s->pool.at + node_at(s, heads[near])->first);
+        __builtin_prefetch(node_at(s, node_at(s, heads[near])->sibling));
+    }
+}
+
 /* Admit the candidates of the batch, in order. */
 static void admit_batch(struct search *s)
 {
     s->evicted.count = 0;
-    for (size_t i = 0; i < s->starts.count; i++)
+    for (size_t i = 0; i < s->starts.count; i++) {
+        prefetch(s, i);
         admit_candidate(s, candidate_at(s, i));
+    }
     clear_batch(s);
 }
