@@ -13,7 +13,6 @@ import pytest
 from examples.two_phase_commit import TwoPhaseCommit
 from model_check import Limits, Reductions, check
 from model_check.cli.report import summary, to_json
-from model_check.core.reductions import NONE
 from model_check.core.transitions import Transitions
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
@@ -23,9 +22,10 @@ from model_check.scale.checkpoint import Checkpoints
 pytestmark = pytest.mark.slow
 
 SMALL = Setup(servers=3, terms=2, log_length=1)
+ONLY_SYMMETRY = Reductions(saturation=False, obsolete=False, domination=False)
 SUBJECTS = {
     "by rank": (RaftModel(SMALL), Reductions()),
-    "unreduced": (RaftModel(Setup(servers=2, terms=1, log_length=1)), NONE),
+    "exact states": (RaftModel(Setup(servers=2, terms=1, log_length=1)), ONLY_SYMMETRY),
     "mutant": (RaftModel(SMALL, rules=load(find("B07"))), Reductions(domination=False)),
 }
 MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
