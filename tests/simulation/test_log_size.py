@@ -164,7 +164,9 @@ def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
 
     node._fetching.finish = find_damage
     cluster.run(PAUSE_S)
-    assert refused, "and what comes damaged is asked for again"
+    assert refused
+    assert "arrived damaged" in node.snapshot_trouble
+    cluster.run(PAUSE_S + 1)  # then it is asked for again
     assert (node.applied_index, node.snapshot_trouble) == (last_index(node.server.log), "")
 
 
