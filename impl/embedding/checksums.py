@@ -63,6 +63,7 @@ class Comparison:
         self._finished_at, self._took_s = -float("inf"), 0.0
         application.on_check = self._on_check
         member.admission.checksums = ()
+        member.admission.on_reviewed = self._compare  # the peer may stop before the next tick
 
     def tick(self) -> None:
         """Compare with the peers, and request a check if one is due; call it regularly."""
@@ -145,6 +146,8 @@ class Comparison:
         return [p for p in parts if (p == RESULTS) == self._application.RESULTS_ARE_BINDING]
 
     def _compare(self) -> None:
+        if self._node.refusal is not None:
+            return
         offered = self._offered()
         size = len(numbers_in(self._node.server.configuration))
         for own, peers in self._own.values():

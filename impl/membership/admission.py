@@ -8,7 +8,7 @@ which has the sender's introduction and evidence. From these the rules of ``spec
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from hashlib import sha256
 
@@ -88,6 +88,8 @@ class Admission:
         self.has_waited = False
         self.checksums: tuple[Checksum, ...] | None = None
         """What an embedded member offers for comparison."""
+        self.on_reviewed: Callable[[], None] = lambda: None
+        """Is called when an offer has arrived."""
         self._routes: dict[ServerId, ServerId] = {}
         """The member number at which each server is reached."""
         self._sources: dict[ServerId, ServerId] = {}
@@ -212,6 +214,7 @@ class Admission:
     def on_offer(self) -> None:
         """Decide again, since a peer has sent an offer."""
         self._review()
+        self.on_reviewed()
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether the sender of an offer is bound to another cluster."""

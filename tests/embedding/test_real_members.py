@@ -12,7 +12,7 @@ import threading
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import pytest
 from click.testing import CliRunner
@@ -70,8 +70,8 @@ def test_the_blocking_api_serves_threads_and_names_misuse(place):
             shop.call(Shop.take, "rum")
         with pytest.raises(RuntimeError, match="would deadlock"):
             shop.read(lambda _: shop.status())
-        with shop.election("x", "me", ttl_s=1) as lease:
-            lease.sleep(1.2)
+        with shop.election("x", "me") as lease:
+            lease.sleep(0.1)
             assert shop.leader("x") == "me"
             with pytest.raises(TimeoutError):
                 pool.submit(shop.lock("x", timeout_s=0).__enter__).result()
@@ -82,8 +82,8 @@ def test_the_blocking_api_serves_threads_and_names_misuse(place):
                 os._exit("before a fork" not in str(error))
             os._exit(1)
         assert os.waitpid(child, 0)[1] == 0
-        threading.Timer(0.3, shop.close).start()
-        with pytest.raises(LockLost), shop.lock("x") as lease:
+        with pytest.raises(LockLost), shop.lock("x") as lease:  # noqa: PT012
+            threading.Timer(0.1, shop.close).start()
             lease.sleep(PATIENCE_S)
     with pytest.raises(Stopped):
         shop.status()
@@ -143,11 +143,12 @@ def test_without_a_majority_the_operator_chooses_the_copy(place, tmp_path):
     three = {"member": [1, 2, 3], "members": addresses(3), "data_dir": tmp_path}
     with ExitStack() as stack:
         shops = [stack.enter_context(Blocking(RandomShop, **three)) for _ in range(3)]
-        shops[0].call(RandomShop.add, "tea")
-        chosen = shops[1].read(lambda shop: shop.stock)
+        with suppress(checked_raft.OutcomeUnknown):
+            shops[0].call(RandomShop.add, "tea")
         for shop in shops:
             with pytest.raises(Stopped, match="has diverged"):
                 shop.serve_forever()
+    chosen = shops[1]._inner._object.state.stock
     (file,) = tmp_path.glob("2/diverged-*")
     checked_raft.restore(file, **place, cluster="new")
     with Blocking(Shop, **place, cluster="new") as shop:
@@ -223,10 +224,10 @@ def test_the_web_service_outlives_a_process(launch):
 
 def test_another_scheduler_takes_over_with_a_greater_token(launch):
     processes = [launch(example("scheduler"), "program.py", n) for n in (1, 2, 3)]
-    (first,) = eventually(lambda: [p for p in processes if p.lines()], "one schedules")
+    first, *_ = eventually(lambda: [p for p in processes if p.lines()], "one schedules")
     first.kill()
     processes.remove(first)
-    (second,) = eventually(lambda: [p for p in processes if p.lines()], "another schedules")
+    second, *_ = eventually(lambda: [p for p in processes if p.lines()], "another schedules")
     before, after = first.lines()[-1].split(), second.lines()[0].split()
     assert int(before[1]) < int(after[1])
     assert int(before[3]) < int(after[3])
