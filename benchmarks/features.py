@@ -97,7 +97,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.features")
     parser.add_argument("--write", action="store_true", help="write the rows to the page")
     parser.add_argument("--only", default="", metavar="TEXT", help="only commands with this text")
-    parser.add_argument("--workers", metavar="N", help="threads (default: all cores)")
+    parser.add_argument("--workers", metavar="N", help="processes (default: all cores)")
     options = parser.parse_args()
     more = ["--workers", options.workers] if options.workers else []
     rows = known()

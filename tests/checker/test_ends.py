@@ -165,3 +165,17 @@ def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
     monkeypatch.setattr(Search, "_locate_steps", lambda _: [])
     with pytest.raises(CheckerFault, match="no state shows a violation"):
         check(Broken())
+
+
+def test_every_state_of_a_search_in_many_chunks_is_checked():
+    seen = set()
+
+    class Tower(Stairs):
+        def actions(self, process, state):
+            return ["up"] if state < 500 else []
+
+        def properties(self):
+            return [Property(name="seen", over=(AnyState(),), predicate=seen.add)]
+
+    assert check(Tower()).result == "exhausted"
+    assert seen == set(range(501))
