@@ -1,8 +1,8 @@
 """Guard the methods of user-defined models.
 
-A method may return what nobody can use, and a user's helper may have the name of one that only
-reports call. So the checker's calls are looked at: an answer is made fit, or the method is named.
-The user's own calls are left alone.
+A user's method may return an unusable value, and a user's helper may accidentally have the name of
+a method that only reports call. So the results of the checker's calls are validated: each is
+converted, or an error names the method. The user's own calls are not affected.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def _text(found: object, *_: object) -> str:
 
 
 def _texts(found: Any, *_: object) -> list[str]:
-    if isinstance(found, str):  # it would be taken for its letters
+    if isinstance(found, str):  # it would be iterated as characters
         raise TypeError
     return [*map(_text, found)]
 
@@ -94,7 +94,7 @@ ANSWERS: dict[str, tuple[Callable[..., object], str]] = {
     "look": (_look, "a Look"),
     "is_crash": (lambda found, *_: bool(found), ""),
 }
-"""For each method, the conversion of its result and what that must be.
+"""For each method, a converter for its result and a description of the expected result.
 
 Steps are checked elsewhere.
 """
@@ -105,7 +105,7 @@ def _guarded(name: str, given: Any) -> Any:
     if isinstance(given, staticmethod | classmethod):
         return type(given)(_guarded(name, given.__func__))
     if not callable(given):
-        return given  # which is refused before anything is explored
+        return given  # validation rejects it before the search
     fitted, wanted = ANSWERS[name]
 
     @wraps(given)
@@ -129,7 +129,7 @@ def _guarded(name: str, given: Any) -> Any:
 
 
 def _name_program() -> None:
-    """Let other files import the program that runs: Python would load a second copy of it."""
+    """Register ``__main__`` under its module name, so that an import loads no second copy."""
     program = sys.modules["__main__"]
     file = getattr(program, "__file__", None) or ""
     name = program.__spec__.name if program.__spec__ else PurePath(file).stem

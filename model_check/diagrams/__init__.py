@@ -1,6 +1,6 @@
-"""Runs as pictures and files.
+"""Render traces as diagrams and files.
 
-Begin with ``timeline``: it turns a trace into rows and arrows, for any model. ``svg`` draws them as
-a space-time diagram, ``page`` puts the diagram into a page that steps through the run, ``files``
-writes it, also for other tools.
+Start with ``timeline``: it turns a trace of any model into rows and arrows. ``svg`` draws them as a
+space-time diagram, ``page`` embeds the diagram in a page that steps through the trace, and
+``files`` writes all formats, including those for other tools.
 """

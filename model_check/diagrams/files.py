@@ -1,8 +1,8 @@
-"""Files of a run, also for other tools: the ending of the name chooses the format.
+"""Write a trace to a file, in the format that the file's extension selects.
 
-Apalache, Quint and their viewers read the Informal Trace Format: integers are written as
-``{"#bigint": "7"}``, sets as ``#set``, tables as ``#map``. A value with named fields is a variant:
-its type is the tag. Many pages draw Mermaid's sequence diagrams from text.
+Apalache, Quint and their viewers read the Informal Trace Format (ITF): integers are written as
+``{"#bigint": "7"}``, sets as ``#set``, mappings as ``#map``. A value with named fields is a
+variant, tagged with its type. Mermaid's sequence diagrams are text that many websites render.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_o
 
 
 def write(trace: Trace, path: Path, *, setup: str = "") -> None:
-    """Write the run; ``setup`` are the flags that make its model, so that it is opened again."""
+    """Write a trace. ``setup`` holds the flags of its model, so that the file can be reopened."""
     name = path.name.lower()
     form = next((form for ending, form in FORMATS.items() if name.endswith(ending)), None)
     text = form(trace, setup) if form else as_text(trace) + "\n"
@@ -31,7 +31,7 @@ def write(trace: Trace, path: Path, *, setup: str = "") -> None:
 
 
 def json_of(trace: Trace, setup: str) -> str:
-    """The steps with what they change and send, and the claim that is violated."""
+    """Format a trace as JSON: each step's changes and messages, and the violated property."""
     steps = [
         {"title": title_of(trace.model, step), **told}
         for step, told in zip(trace.steps, as_json(trace), strict=True)
@@ -48,7 +48,7 @@ def json_of(trace: Trace, setup: str) -> str:
 
 
 def itf_of(trace: Trace) -> str:
-    """One state for each step: what was done, and the processes and messages after it."""
+    """Format a trace as ITF: for each step, its title and the processes and messages after it."""
     name_of = trace.model.name_of
     sent: dict[Content, None] = {}
     states = []
@@ -75,7 +75,7 @@ def itf_of(trace: Trace) -> str:
 
 
 def value_of(value: object) -> Any:
-    """A value as ITF writes it."""
+    """Convert a value to its ITF form."""
     names = names_in(value)
     if names is not None:
         inner = {name: value_of(getattr(value, name)) for name in names}
@@ -104,7 +104,7 @@ REMARKS = {Fate.LATE: " (late)", Fate.REPEATED: " (again)"}
 
 
 def mermaid_of(timeline: Timeline) -> str:
-    """Messages stand where they arrive; those that never do are left out."""
+    """Format a sequence diagram. Messages appear where they arrive; lost ones are omitted."""
     names = [f"    participant P{i} as {words(n)}" for i, n in enumerate(timeline.lanes)]
     lines = ["sequenceDiagram", *names]
     arrived = {arrow.arrived: arrow for arrow in timeline.arrows if arrow.arrived is not None}
@@ -127,7 +127,7 @@ def mermaid_of(timeline: Timeline) -> str:
 
 
 def words(value: str) -> str:
-    """A text in which nothing is read as a part of the diagram."""
+    """Escape a text so that Mermaid reads none of it as syntax."""
     line = " ".join(value.split())
     return re.sub(r"[^\w .,:=()\[\]{}@→≤'-]", lambda found: f"#{ord(found[0])};", line)
 
@@ -139,4 +139,4 @@ FORMATS: dict[str, Callable[[Trace, str], str]] = {
     ".html": page_of,
     ".mmd": lambda trace, _: mermaid_of(timeline_of(trace)),
 }
-"""How a run is written, by the ending of the file; anything else is text."""
+"""The formatter for each file extension. Any other extension gets plain text."""

@@ -1,6 +1,6 @@
-"""Runs that are told: a script of events, played by the rules, with a sentence for each step.
+"""Scenarios ("stories"): scripts of events, run by the rules, with commentary for each step.
 
-A story is a file of ``stories/``::
+A scenario is a file in ``stories/``::
 
     # A split vote
     setup: --servers 4 --terms 2
@@ -10,10 +10,10 @@ A story is a file of ``stories/``::
     S1 -> S2: RequestVote
         ...
 
-``S1: ...`` is an action of S1, ``S1 -> S2: ...`` the latest message from S1 to S2; the words are
-the beginning of what pictures call it. ``S1 -> S2, S3: ...`` are two events with one sentence.
-Nothing but the rules says what happens then. Title, setup and sentences may be left out.
-``begins: election 3`` stands for the first three events of that story.
+``S1: ...`` is an action of S1, and ``S1 -> S2: ...`` delivers the latest message from S1 to S2; the
+text is a prefix of its label in diagrams. ``S1 -> S2, S3: ...`` is two events with one comment. The
+rules alone determine the effect of each event. Title, setup and comments are optional. ``begins:
+election 3`` includes the first three events of the scenario ``election``.
 """
 
 from __future__ import annotations
@@ -35,24 +35,24 @@ EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
 
 
 class BadStory(ModelError):
-    """A line of a story names nothing that can happen there."""
+    """A line of a scenario matches no enabled step."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Story:
-    """A script, before it is played."""
+    """A parsed scenario."""
 
     name: str
     title: str
     setup: str
-    """What is explored, as flags of the command line."""
+    """The model, as command-line flags."""
     events: tuple[tuple[str, str], ...]
-    """What happens, and the sentence about it."""
+    """Each event, with its commentary."""
 
 
 @cache
 def stories() -> dict[str, Story]:
-    """All stories by name, in the order in which they should be read."""
+    """Return all scenarios by name, in reading order."""
     folder = files(__package__).joinpath("stories")
     texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
     found: dict[str, Story] = {}
@@ -63,7 +63,7 @@ def stories() -> dict[str, Story]:
 
 
 def parse(name: str, text: str, others: Mapping[str, Story] = MappingProxyType({})) -> Story:
-    """Read the file of a story, which may begin as one of the others does."""
+    """Parse a scenario, which may include the beginning of one of the ``others``."""
     title, setup, events, alike = "", "", list[tuple[str, str]](), 1
     for line in filter(str.strip, text.splitlines()):
         if line.startswith("#"):
@@ -88,7 +88,7 @@ def parse(name: str, text: str, others: Mapping[str, Story] = MappingProxyType({
 
 
 def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
-    """Play a story; also which of the possible steps each event is."""
+    """Play a scenario. Return the run, and the index of each event among the enabled steps."""
     path = begin(story.setup)
     taken = []
     for event, _ in story.events:
@@ -100,7 +100,7 @@ def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
 
 
 def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) -> int:
-    """The number of the step that an event names. Raises ``BadStory``."""
+    """Return the index of the step that an event names. Raises ``BadStory``."""
     said = EVENT.fullmatch(event)
     if said is None:
         raise BadStory(f"{event!r} is neither 'process: action' nor 'source -> process: message'")

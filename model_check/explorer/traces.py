@@ -1,4 +1,4 @@
-"""Trace files: the steps that stand in one are found again among those that are possible."""
+"""Read trace files, and replay them by matching each step against the enabled ones."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>'
 
 
 class BadTrace(ModelError):
-    """A file has no run, or one of another model; the message says so in one line."""
+    """A file contains no trace, or a trace of another model."""
 
 
 def text_of(file: File) -> str:
-    """What stands in a file. Raises ``BadTrace``."""
+    """Return the text of a file. Raises ``BadTrace``."""
     try:
         with file.open("rb") as begun:
-            is_wide = begun.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE)  # as Windows' shell writes it
+            is_wide = begun.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE)  # PowerShell writes UTF-16
         return file.read_text(encoding="utf-16" if is_wide else "utf-8-sig")
     except OSError as error:
         raise BadTrace(f"{file}: {error.strerror}") from None
@@ -36,7 +36,7 @@ def text_of(file: File) -> str:
 
 
 def read(file: File) -> tuple[str | None, list[str]]:
-    """The flags with which a run was made, if the file has them, and its steps in words."""
+    """Return the flags of a trace file, if it has them, and the titles of its steps."""
     text = text_of(file)
     steps: list[str] | None
     try:
@@ -59,7 +59,7 @@ def _steps_in(text: str) -> tuple[str | None, list[str]]:
         return None, [step[0].text or "" for step in drawn]
     if not text.lstrip().startswith("{"):
         steps = NUMBERED.findall(text)
-        if not steps and " is violated." not in text:  # in the initial state
+        if not steps and " is violated." not in text:  # an initial state may violate
             raise ValueError("this is no trace")
         return None, steps
     found: dict[str, Any] = json.loads(text)
@@ -70,7 +70,7 @@ def _steps_in(text: str) -> tuple[str | None, list[str]]:
 
 
 def follow(path: Path, steps: Sequence[str]) -> tuple[int, ...]:
-    """Take the steps; returns which of the possible ones each was. Raises ``BadTrace``."""
+    """Take the steps, and return the index of each among the enabled ones. Raises ``BadTrace``."""
     taken = []
     for at, step in enumerate(steps, start=1):
         choices = path.choices()

@@ -1,8 +1,8 @@
-"""The claims and goals of ``spec`` as those of a model, about its processes.
+"""Adapt the properties and goals of ``spec`` to the processes of the model.
 
-Claims speak of servers. A process of the model may be something else, or a server and more (its
-disk, for one): here stands what a claim sees of each. Where all processes are plain servers, the
-predicates are those of ``spec`` themselves.
+The properties are about servers, but a process may be a client, or a server with its disk. This
+module defines a property's view of each kind of process. If all processes are plain servers, the
+predicates of ``spec`` are used directly.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ Predicate = Callable[..., bool | None]
 
 
 def server_in(state: object) -> Server | None:
-    """What a process is as a server, if it is one."""
+    """Return the server in a process state, or ``None`` if there is none."""
     match state:
         case Server():
             return state
@@ -52,7 +52,7 @@ def server_in(state: object) -> Server | None:
 
 
 def durable_in(state: object) -> Server | None:
-    """The same with what would be left of its log after a crash now."""
+    """Like ``server_in``, but with only the part of the log that would survive a crash now."""
     match state:
         case ServerOnDisk(server=server, disk=disk):
             return replace(server, log=disk.image.log)
@@ -61,13 +61,13 @@ def durable_in(state: object) -> Server | None:
 
 
 def log_in(state: object) -> Log | None:
-    """The log of a process, if it is a server."""
+    """Return the log of a process, or ``None`` if it is not a server."""
     server = server_in(state)
     return None if server is None else server.log
 
 
 def _only(kind: type) -> Callable[[object], object]:
-    """A process as it is, if it is of this kind."""
+    """Return a view that passes states of this type and maps all others to ``None``."""
     return lambda state: state if isinstance(state, kind) else None
 
 
@@ -78,11 +78,11 @@ VIEWS: dict[type, Callable[[object], object]] = {
     ServerOnDisk: _only(ServerOnDisk),
     Client: _only(Client),
 }
-"""What a claim about values of a type sees of the state of a process; ``None``: no such value."""
+"""For each parameter type, the view of a process state. It returns ``None`` to skip a process."""
 
 
 def snapshots_remember(commit: Committed, state: object) -> bool | None:
-    """A snapshot was made of the entries that were committed, each at its index (§7).
+    """Check that a snapshot was made of the committed entries, each at its index (§7).
 
     It applies where the state machine is ``spec.cluster.remembered``.
     """
@@ -103,9 +103,9 @@ SNAPSHOTS_REMEMBER = Property(
 
 
 def properties(setup: Setup, *, plain: bool) -> list[Property]:
-    """What must always hold under the rules in force.
+    """Return the safety properties that apply to the setup.
 
-    ``plain``: all processes are servers and nothing more.
+    ``plain`` means that every process is a bare ``Server``.
     """
     return [
         Property(**_as_in_spec(claim, plain))
@@ -117,7 +117,7 @@ def properties(setup: Setup, *, plain: bool) -> list[Property]:
 
 
 def witnesses(setup: Setup, *, plain: bool) -> list[Witness]:
-    """What must happen somewhere, as far as the setup asks for what it needs."""
+    """Return the witnesses (reachability properties) whose features the setup enables."""
     return [
         Witness(**_as_in_spec(claim, plain), expected=is_expected)
         for claim in WITNESSES
@@ -126,7 +126,7 @@ def witnesses(setup: Setup, *, plain: bool) -> list[Witness]:
 
 
 def _as_in_spec(claim: SpecProperty, plain: bool) -> dict[str, Any]:
-    """What a property or a witness of the model is made of."""
+    """Return the arguments that build a ``Property`` or ``Witness`` from a property of ``spec``."""
     first_paragraph = (claim.predicate.__doc__ or "").split("\n\n")[0]
     return {
         "name": claim.name,
@@ -138,7 +138,7 @@ def _as_in_spec(claim: SpecProperty, plain: bool) -> dict[str, Any]:
 
 
 def quantifiers(claim: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, ...]:
-    """What a claim's signature quantifies over."""
+    """Derive the quantifiers of a property from the signature of its predicate."""
     kinds = _kinds(claim)
     if _speaks_of_steps(claim):
         return (AnyStep(),)
@@ -157,7 +157,7 @@ def quantifiers(claim: SpecProperty, *, plain: bool = True) -> tuple[Quantifier,
 
 
 def predicate_of(claim: SpecProperty, *, plain: bool) -> Predicate:
-    """A claim's predicate, which applies only to the processes of which it speaks."""
+    """Return the predicate of a property, restricted to the processes that it is about."""
     if _speaks_of_steps(claim):
         return of_steps(claim.predicate, _kinds(claim)[0])
     if plain and Log not in _kinds(claim):
@@ -166,13 +166,13 @@ def predicate_of(claim: SpecProperty, *, plain: bool) -> Predicate:
 
 
 make_step = maker(Step)
-"""A ``Step``, made as fast as Python can."""
+"""A fast constructor for ``Step``."""
 _made: list[Any] = [(), []]
-"""The steps that were judged last, and a ``Step`` of each: all claims are judged of the same."""
+"""The last batch of steps and their ``Step`` objects, cached because every property needs them."""
 
 
 def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
-    """The predicate for steps of one kind alone: ``Step``, or those of processes of this type."""
+    """Restrict a predicate to server steps (``Step``), or to steps of processes of this type."""
     if kind is not Step:
         return wraps(predicate)(lambda *s: predicate(*s) if isinstance(s[0], kind) else None)
 
@@ -187,12 +187,12 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
         return [None if step is None else predicate(step) for step in made]
 
     vars(apply)["at_once"] = at_once
-    vars(apply)["__signature__"] = signature(Step)  # a counterexample names the values by it
+    vars(apply)["__signature__"] = signature(Step)  # a counterexample takes its names from this
     return apply
 
 
 def _of_a_server(step: Sequence[Any]) -> Any:
-    """A ``Step``, if it is one. After a crash it begins with what that has left of the disk."""
+    """Return a server's ``Step``, else ``None``. A crash step starts from the recovered state."""
     if isinstance(step[0], Server):
         return make_step(*step)
     if not isinstance(step[0], ServerOnDisk):
@@ -204,9 +204,9 @@ def _of_a_server(step: Sequence[Any]) -> Any:
 
 
 def _of_values(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:
-    """The predicate for what can be seen so of the values; facts and sets are seen as they are."""
+    """Wrap a predicate to apply a view to each argument. Facts and sets pass unchanged."""
 
-    @wraps(predicate)  # a trace tells the values by the names of the parameters
+    @wraps(predicate)  # a trace labels the values with the parameter names
     def apply(*values: object) -> bool | None:
         seen = [v if view is None else view(v) for v, view in zip(values, views, strict=True)]
         return None if None in seen else predicate(*seen)
@@ -215,7 +215,7 @@ def _of_values(predicate: Predicate, views: list[Callable[[object], object] | No
 
 
 def _seen(relation: Callable[..., bool], durably: bool) -> Callable[[object, object], bool]:
-    """The relation of a fact or a process to those processes that are servers."""
+    """Lift a relation on servers to process states; it is false for other kinds of process."""
     view = durable_in if durably else server_in
 
     def stands(first: object, state: object) -> bool:
@@ -226,7 +226,7 @@ def _seen(relation: Callable[..., bool], durably: bool) -> Callable[[object, obj
 
 
 def _kinds(claim: SpecProperty) -> list[Any]:
-    """The types of a claim's parameters."""
+    """Return the parameter types of a property's predicate."""
     return [kind for name, kind in _hints(claim.predicate).items() if name != "return"]
 
 
@@ -237,12 +237,12 @@ def _speaks_of_steps(claim: SpecProperty) -> bool:
 
 @cache
 def _hints(predicate: Predicate) -> dict[str, Any]:
-    """The types in a predicate's signature, which take time to look up."""
+    """Return the type hints of a predicate, cached because resolving them is slow."""
     return get_type_hints(predicate, include_extras=True)
 
 
 def goals(servers: Servers) -> list[Goal]:
-    """With all servers up, and with every largest minority down.
+    """Return the goals, each checked with all servers up and with every largest minority down.
 
     With membership changes, the smaller sets of servers that may be down are tried too.
     """
@@ -265,7 +265,7 @@ def goals(servers: Servers) -> list[Goal]:
 
 
 def _allows(goal: progress.Goal, action: Action) -> bool:
-    """A disk that works completes its writes, whatever the goal."""
+    """Return whether a goal allows an action. Disk writes may complete under every goal."""
     return isinstance(action, goal.events) or action == WriteCompletes()
 
 
@@ -278,6 +278,6 @@ def _reached(goal: progress.Goal, seen: Sequence[Server | None]) -> object:
 
 
 def _view(goal: progress.Goal, state: object) -> Server | None:
-    """What of a process the goal sees, if it is a server."""
+    """Return the goal's view of a process, or ``None`` if it is not a server."""
     server = server_in(state)
     return None if server is None else goal.view(server)

@@ -1,8 +1,8 @@
-"""Clients as processes of a model, and servers that serve them.
+"""Client processes, and the servers that respond to them.
 
-A client invokes, hears answers, and by its own steps knows what came before what (see
-``spec.clients``). The servers answer as ``spec.clients`` says their drivers do; of these rules the
-checker can be given a sabotaged copy.
+A client invokes operations and receives responses; the order of its own steps tells it what
+happened before what (see ``spec.clients``). The servers respond by the driver rules of
+``spec.clients``, which a mutant can replace with a patched copy.
 """
 
 from __future__ import annotations
@@ -42,12 +42,12 @@ from spec.state import ClientId, Index, Leader, RequestId, Server
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BeginRead:
-    """A client asks all servers for a read."""
+    """A client sends a read to all servers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BeginCommand:
-    """A client asks all servers for its next command."""
+    """A client sends its next command to all servers."""
 
 
 ClientAction = BeginRead | BeginCommand
@@ -56,23 +56,23 @@ Facts = Fact | ClientFact
 
 
 class Clients(Part[Client]):
-    """Clients that ask the servers, as often as the bounds say."""
+    """Clients that send requests to the servers, within the bounds."""
 
     def __init__(
         self, bounds: ClientBounds, servers: Sequence[int], rules: ModuleType = spec.clients
     ) -> None:
-        """Clients are numbered after the servers; ``rules`` are those of ``spec.clients``."""
+        """Assign the clients the IDs after the servers. ``rules`` is ``spec.clients`` or a copy."""
         self.rules = rules
         self.bounds = bounds
         self.servers = servers
         self.processes = tuple(len(servers) + i for i in range(1, bounds.clients + 1))
 
     def initial_state(self, process: int) -> Client:
-        """A client knows of nothing."""
+        """Return a client that knows of no entry."""
         return new_client(ClientId(process))
 
     def actions(self, process: int, state: Client) -> Sequence[ClientAction]:
-        """One read and one command at a time; no read before it knows of an entry."""
+        """Offer one read and one command at a time, and no read before an entry is known."""
         offered: list[ClientAction] = []
         if state.known > 0 and self._may_read(state):
             offered.append(BeginRead())
@@ -83,7 +83,7 @@ class Clients(Part[Client]):
     def act(
         self, process: int, state: Client, action: ClientAction
     ) -> Outcome[Client, Anything, Facts]:
-        """The invocation goes to all servers: the network may deliver any part of it."""
+        """Send the request to all servers; the network may deliver it to any subset."""
         after, message = (
             self.rules.begin_read(state)
             if isinstance(action, BeginRead)
@@ -103,14 +103,14 @@ class Clients(Part[Client]):
             case CommandAccepted() if is_awaited(state, message):
                 sends = ((source, _wait_for(message)),)
             case Acknowledged() if not self._may_read(state):
-                after = state  # it is as if it heard of it later
+                after = state  # equivalent to receiving the message later
             case Acknowledged() if is_awaited(state, message):
-                # Waiting between hearing of it and reading equals hearing of it later.
+                # Read at once: waiting first is equivalent to receiving the message later.
                 return self.act(process, after, BeginRead())
             case _:
                 pass
         if self._has_begun_all(state):
-            after = state  # nothing is left for which it would need to remember the answer
+            after = state  # no later request could depend on the response
         after = self._without_use(after)
         return Outcome(state=after, sends=sends, step=(state, heard, after))
 
@@ -121,13 +121,13 @@ class Clients(Part[Client]):
         return client.reads == self.bounds.reads and client.commands == self.bounds.commands
 
     def _without_use(self, client: Client) -> Client:
-        """What a client knows is of no use to it after its last read has begun."""
+        """Reset ``known`` once the client's last read has begun, since nothing uses it then."""
         if client.reads < self.bounds.reads:
             return client
         return replace(client, known=new_client(client.client_id).known)
 
     def is_obsolete(self, process: int, state: Client, source: int, message: Anything) -> bool:
-        """Answers to what is over, and news that are old, or of no use."""
+        """Return whether a message is about a finished request, or is stale or unneeded news."""
         match message:
             case Acknowledged(index=index):
                 return index <= state.known or state.reads == self.bounds.reads
@@ -145,7 +145,7 @@ class Clients(Part[Client]):
         return state.reads + state.commands
 
     def is_past(self, process: int, state: Client, fact: Facts) -> bool:
-        """A client clashes with nothing; but sets of servers may lack what was committed."""
+        """Drop every fact but commits, which properties compare with sets of servers."""
         return not isinstance(fact, Committed)
 
     def within_bounds(self, state: Client) -> bool:
@@ -153,32 +153,32 @@ class Clients(Part[Client]):
 
 
 class ServersOfClients(Servers):
-    """Servers whose drivers answer clients."""
+    """Servers whose drivers respond to clients."""
 
     def __init__(
         self, setup: Setup, rules: Rules, clients: ClientBounds, *, early_timeouts: bool = False
     ) -> None:
-        """All servers of ``setup``, and how many clients ask them."""
+        """Create the servers of ``setup``, for clients within these bounds."""
         super().__init__(setup, rules, early_timeouts=early_timeouts)
         self.clients = clients
         self._observers = [setup.servers + i for i in range(1, clients.clients + 1)]
 
     def actions(self, process: int, state: Server) -> Sequence[Event]:
-        """Commands come from the clients, if these have sessions."""
+        """Offer the server's actions, without its own commands if clients send them."""
         offered = super().actions(process, state)
         if not self.clients.commands:
             return offered
         return [event for event in offered if not isinstance(event, ClientRequest)]
 
     def state_at(self, server: Server, index: Index) -> bytes:
-        """Sessions are part of the state machine, and of its snapshot."""
+        """Return the state machine's state at ``index``, including the client sessions."""
         if not self.clients.commands:
             return super().state_at(server, index)
         state: bytes = self.rules.clients.state_at(server, index)
         return state
 
     def answers(self, before: Server, event: Event, after: Server, effects: Effects) -> Answers:
-        """What the server's driver says to clients after a step."""
+        """Return the responses that the driver sends to clients after a step, and their facts."""
         said: list[tuple[int, Anything]] = []
         for effect in effects:
             if isinstance(effect, ReadReady):
@@ -198,14 +198,14 @@ class ServersOfClients(Servers):
     def deliver(
         self, process: int, state: Server, source: int, message: Anything
     ) -> Outcome[Server, Anything, Facts]:
-        """A question for the driver is answered at once."""
+        """Deliver a message. The driver answers a query at once, without a Raft step."""
         found = self.looked_up(state, message)
         if found is None:
             return super().deliver(process, state, source, message)
         return Outcome(state=state, sends=found[0], facts=found[1])
 
     def event_of(self, state: Server, source: int, message: Anything) -> Event | None:
-        """A request of a client is an event at the server that it asks."""
+        """Convert a message or a client request to an event; ``None`` if it is ignored."""
         match message:
             case InvokeRead(read_id=read_id):
                 used_up = self._rounds_are_used_up(state)
@@ -221,7 +221,7 @@ class ServersOfClients(Servers):
                 return super().event_of(state, source, message)
 
     def looked_up(self, state: Server, message: Anything) -> Answers | None:
-        """The driver answers a client that waits for a command, if it can now."""
+        """Respond to a client that waits for a command, if the outcome is known yet."""
         if not isinstance(message, AwaitCommand):
             return None
         match self.rules.clients.answer_to_command(state, message):
@@ -234,9 +234,9 @@ class ServersOfClients(Servers):
                 return (), ()
 
     def _rounds_are_used_up(self, server: Server) -> bool:
-        """Has a leader begun as many rounds for reads as the bounds allow in one term?
+        """Return whether a leader has begun all the read rounds that the bounds allow in a term.
 
-        With a lease it needs none.
+        A leader that holds a lease needs no round.
         """
         return (
             isinstance(server.role, Leader)
@@ -245,13 +245,13 @@ class ServersOfClients(Servers):
         )
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Anything) -> bool:
-        """What clients say may always be of use."""
+        """Return whether a message is obsolete; a client's message never is."""
         if isinstance(message, ToServer):
             return False
         return super().is_obsolete(process, state, source, cast(Message, message))
 
     def is_past(self, process: int, state: Server, fact: Facts) -> bool:
-        """Any server may yet apply anything."""
+        """Return whether a fact is past. Client facts never are: any server may still apply."""
         if isinstance(fact, ClientFact):
             return False
         return super().is_past(process, state, fact)
@@ -266,7 +266,7 @@ def _request(request_id: RequestId) -> ClientRequest:
 
 
 def _accepted(effect: ClientRequestAccepted, action: ClientRequest) -> list[tuple[int, Anything]]:
-    """Tell the client of each command where it is."""
+    """Return the messages that give each client the term and index of its command."""
     return [
         (
             command.request_id.client_id,

@@ -1,14 +1,14 @@
 """Servers that write to disk in parallel (D10.2.1), as processes of a model.
 
-A process is a server with its disk. Its steps begin writes; that the oldest one completes is an
-action, and so is a crash, which leaves the disk as it was after any number of the pending writes.
+A process is a server with its disk. Its steps start writes. Completing the oldest write is an
+action, and so is a crash, which keeps any prefix of the pending writes.
 
-**Writes of servers that do not lead complete at once** (``settled``), unless the server has sent a
-message before the write. A message sent while a write is pending waits for it, or is the same
-without it; so no other process can see whether that write was begun. A crash that loses the write
-equals a crash before the step that began it, and a message that waits for the write equals one that
-travels longer. This shortcut is off with ``--reduction none`` and ``--pending-everywhere``, and
-where servers answer clients, since answers do not wait.
+**Writes of non-leaders complete at once** (``settled``), unless the server has sent a message
+before the write. A message sent while a write is pending either waits for it or does not depend on
+it, so no other process can observe whether that write has started. A crash that loses the write is
+equivalent to a crash before the step that started it, and a message that waits for the write is
+equivalent to one that is delayed. This reduction is off with ``--reduction none`` and
+``--pending-everywhere``, and with clients, since responses to clients do not wait.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
                 return self._step(state, action)
 
     def deliver(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Result:
-        """A message arrives; answers that the driver gives by itself wait for no write."""
+        """Deliver a message. The driver's own responses do not wait for pending writes."""
         found = self.servers.looked_up(state.server, message)
         if found is not None:
             return Outcome(state=state, sends=found[0], facts=found[1])
@@ -84,7 +84,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
                 assert after != former, "a write that completes begins itself again"
                 sent += released
         elif len(disk.pending) > self.how.pending:
-            return Outcome(state=state)  # the bound: some write must complete first
+            return Outcome(state=state)  # at the bound: a write must complete first
         return self._outcome(state, event, after, effects, sent)
 
     def _complete(self, state: ServerOnDisk) -> Result:
@@ -112,7 +112,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
     def _completed(
         self, state: ServerOnDisk
     ) -> tuple[ServerOnDisk, Sequence[Send], tuple[DurableUpTo | None, Effects]]:
-        """The oldest write is durable: the server hears of it, and what waited is sent."""
+        """Complete the oldest write: notify the server, and send the messages that waited."""
         disk, told, released = self.rules.complete(state.disk)
         server = state.server
         effects: Effects = ()
@@ -122,14 +122,14 @@ class ServersOnDisks(Part[ServerOnDisk]):
         sent = [*released, *(effect for effect in at_once if isinstance(effect, Send))]
         return ServerOnDisk(server=server, disk=disk), sent, (told, effects)
 
-    # A message is obsolete if it is so for the server now, and after any crash.
+    # A message is obsolete only if it is obsolete both now and after any crash.
 
     def is_obsolete(self, process: int, state: ServerOnDisk, source: int, message: Any) -> bool:
         possible = self._possible(state)
         return all(self.servers.is_obsolete(process, s, source, message) for s in possible)
 
     def representative(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Any:
-        """As ``spec.relevance`` claims of the lowest term that the server may be in."""
+        """Return the representative for the lowest term that the server may be in after a crash."""
         lowest = min(self._possible(state), key=lambda server: server.current_term)
         return self.servers.representative(process, lowest, source, message)
 
@@ -137,7 +137,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
         return all(self.servers.is_past(process, s, fact) for s in self._possible(state))
 
     def _possible(self, state: ServerOnDisk) -> Sequence[Server]:
-        """The server as it is, and as it may be after a crash that loses writes."""
+        """Return the server as it is now, and as it would be after each crash that loses writes."""
         return [
             state.server,
             *(
@@ -148,7 +148,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
 
 
 def in_any_order(state: ServerOnDisk) -> ServerOnDisk:
-    """The same for all orders and numbers in which equal messages wait for a write."""
+    """Normalise a state: sort and deduplicate the messages that wait for each write."""
     if all(len(batch.waiting) < 2 for batch in state.disk.pending):
         return state
     batches = [

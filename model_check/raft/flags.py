@@ -1,4 +1,4 @@
-"""From flags to one ``Setup``: those of the command line, of known bugs, and of tests."""
+"""Build a ``Setup`` from flags, as given on the command line, by mutants and by tests."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ LOST_DISK = "lost-disk"
 
 
 class UsageError(ModelError):
-    """The command line cannot be carried out; the message says what to do, in one line."""
+    """The command line is invalid. The one-line message says how to fix it."""
 
 
 class Parser(argparse.ArgumentParser):
-    """One line about what is wrong, then exit 2."""
+    """An argument parser that raises ``UsageError`` instead of exiting."""
 
     def error(self, message: str) -> NoReturn:
-        """Leave it to the caller to print the message and to exit."""
+        """Raise ``UsageError``; the caller prints the message and exits."""
         raise UsageError(message)
 
 
-def whole(least: int, most: int | None = None) -> Any:  # what argparse takes as a type
-    """A whole number in this range."""
+def whole(least: int, most: int | None = None) -> Any:  # a value for argparse's ``type``
+    """Return a parser for an integer in this range."""
 
     def parse(text: str) -> int:
         try:
@@ -59,7 +59,7 @@ def switch(group: Any, name: str, what: str, *, default: bool | None = False) ->
 
 
 def several(group: Any, name: str, value: str, what: str) -> None:
-    """Add a flag that may be given again and again."""
+    """Add a flag that can be repeated."""
     group.add_argument(name, action="append", default=[], metavar=value, help=what)
 
 
@@ -121,7 +121,7 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
 
 
 class _Add(argparse.Action):
-    """Switch on features besides those of an earlier ``--with``."""
+    """An argparse action that adds features to those of an earlier ``--with``."""
 
     def __call__(self, _: object, namespace: argparse.Namespace, values: Any, *__: object) -> None:
         setattr(namespace, self.dest, getattr(namespace, self.dest) | values)
@@ -161,18 +161,18 @@ NEEDS = {
     "clocks_jump": ("leases",),
     "scenario": (LOST_DISK,),
 }
-"""Flags that say something only about features, of which one must be switched on."""
+"""For each feature-specific flag, the features of which at least one must be enabled."""
 OF_RAFT = ("servers", "terms", "log_length", "profile", *NEEDS)
-"""All flags of ``add_bounds`` but ``--with``: without a value unless they are given."""
+"""All flags of ``add_bounds`` except ``--with``. Each is ``None`` unless it is given."""
 
 
 def parse(flags: str) -> argparse.Namespace:
-    """Flags that are written in one line, as in a file of a known bug."""
+    """Parse a line of flags, as in a mutant's file."""
     return _parser().parse_args(flags.split())
 
 
 def parse_setup(flags: str) -> Setup:
-    """What flags in one line describe: ``--servers 3 --terms 2 --with snapshot``."""
+    """Build a setup from a line of flags, such as ``--servers 3 --terms 2 --with snapshot``."""
     return setup_of(parse(flags))
 
 
@@ -184,7 +184,7 @@ def _parser() -> Parser:
 
 
 def joined(known: argparse.Namespace, given: argparse.Namespace) -> argparse.Namespace:
-    """The flags of both; where they differ, those ``given`` count. Features add up."""
+    """Merge two sets of flags. ``given`` takes precedence, and features are combined."""
     values = {name: getattr(given, name) for name in OF_RAFT}
     values = {name: getattr(known, name) if v is None else v for name, v in values.items()}
     return argparse.Namespace(**values, features=known.features | given.features)

@@ -1,10 +1,10 @@
 """Servers with clocks, for leases (D6.4.1). Only here are election timeouts restricted.
 
 Leases rest on the clock assumption at ``spec.events.LeaseTimeout``, which compares the clocks of
-two servers. In the model it is a message: when a round of heartbeats can give its leader no lease
-any longer, the leader sends ``TimeHasPassed`` to all others. A server that heard a heartbeat of
-this round has no election timeout before it receives this message, not even after a crash. So the
-system stays monotone. With ``clocks_jump`` no server waits, which shows what the assumption is for.
+two servers. The model expresses it as a message: when a round of heartbeats can no longer give its
+leader a lease, the leader sends ``TimeHasPassed`` to all others. A server that received a heartbeat
+of this round cannot time out before it receives this message, even after a crash. This keeps the
+system monotone. With ``clocks_jump`` no server waits, which shows why the assumption is needed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from spec.state import Leader, Reads, Round, Server, Term
 
 @dataclass(frozen=True, slots=True, order=True)
 class TimeHasPassed:
-    """The time of a lease has passed since this round of heartbeats began, and those before."""
+    """A lease period has passed since this round of heartbeats, and all earlier ones, began."""
 
     term: Term
     round: Round
@@ -31,13 +31,13 @@ class TimeHasPassed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerWithClock(Server):
-    """A server, and the last round of heartbeats that it heard before its clock began to run."""
+    """A server, with the last heartbeat round whose lease must expire before it can time out."""
 
     runs_since: TimeHasPassed | None = None
 
 
 class ServersWithClocks(Part[Server]):
-    """Servers that time out no earlier than the clock assumption says."""
+    """Servers that time out no earlier than the clock assumption allows."""
 
     def __init__(self, servers: Servers, how: Leases) -> None:
         self.servers = servers
@@ -47,7 +47,7 @@ class ServersWithClocks(Part[Server]):
         return _with_clock(self.servers.initial_state(process), None)
 
     def actions(self, process: int, state: Server) -> Sequence[Action]:
-        """The actions of the server; no election timeout while time must pass first."""
+        """Offer the server's actions, without an election timeout while it must still wait."""
         offered = list(self.servers.actions(process, state))
         if _runs_since(state):
             offered = [action for action in offered if action != ElectionTimeout()]
@@ -61,7 +61,7 @@ class ServersWithClocks(Part[Server]):
     def deliver(
         self, process: int, state: Server, source: int, message: Any
     ) -> Outcome[Server, Any, Any]:
-        """Time may have passed, so that the election timeout ends."""
+        """Deliver a message. ``TimeHasPassed`` can end the wait and fire the election timeout."""
         if isinstance(message, TimeHasPassed):
             since = _runs_since(state)
             if since is None or since > message:
@@ -75,7 +75,7 @@ class ServersWithClocks(Part[Server]):
     def _timed(
         self, process: int, before: Server, outcome: Outcome[Server, Any, Any]
     ) -> Outcome[Server, Any, Any]:
-        """The step, with the effect of the clocks."""
+        """Add the effect of the clocks to the outcome of a step."""
         if self.how.clocks_jump or not outcome.step:
             return replace(outcome, state=self._within(outcome.state))
         _, event, _, effects = cast(tuple[Server, Event, Server, Effects], outcome.step)
@@ -93,7 +93,7 @@ class ServersWithClocks(Part[Server]):
         return replace(outcome, state=_with_clock(self._within(after), since), sends=sends)
 
     def _within(self, server: Server) -> Server:
-        """The bound: after the last round a leader gets no new lease in its term."""
+        """Apply the bound: after the last round a leader gets no new lease in its term."""
         match server.role:
             case Leader(reads=reads) if reads.round >= self.how.rounds and not reads.lease_runs:
                 reads = replace(reads, lease_runs=None)
@@ -102,7 +102,7 @@ class ServersWithClocks(Part[Server]):
                 return server
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
-        """``TimeHasPassed`` is needed as long as the server may still hear that round."""
+        """Keep ``TimeHasPassed`` as long as the server may still receive that round."""
         if not isinstance(message, TimeHasPassed):
             return self.servers.is_obsolete(process, state, source, message)
         since = _runs_since(state)
@@ -127,7 +127,7 @@ def _runs_since(server: Server) -> TimeHasPassed | None:
 
 
 def _has_passed(before: Server, event: Event, after: Server) -> TimeHasPassed | None:
-    """The rounds of this leader that can give no lease any longer, if that is new."""
+    """Return the message to send if this step ended the lease of further rounds."""
     if not isinstance(before.role, Leader):
         return None
     last = before.role.reads.round
@@ -143,5 +143,5 @@ def _has_passed(before: Server, event: Event, after: Server) -> TimeHasPassed | 
 
 
 def _over(reads: Reads) -> Round:
-    """The last round that gives no lease any longer to a leader that still leads."""
+    """Return the last round that can no longer give a current leader a lease."""
     return Round(reads.round - 1) if reads.lease_runs else reads.round

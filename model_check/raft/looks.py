@@ -1,4 +1,4 @@
-"""How Raft looks in pictures: roles, terms and logs as in the figures of the paper."""
+"""The diagram style of Raft: roles, terms and logs as in the figures of the paper."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ WEIGHTS: dict[type, int] = {Leader: 3, Candidate: 2}
 
 
 def look(server: Server) -> Look:
-    """Role, term and log: each entry shows its term, and the committed ones are marked."""
+    """Draw the role, term and log. Each entry shows its term, and committed ones are marked."""
     role = type(server.role).__name__
     base = base_index(server.log)
     snapshot = server.log.snapshot
@@ -50,7 +50,7 @@ def look(server: Server) -> Look:
 
 
 def changes(before: Server, after: Server, show: Any) -> list[str]:
-    """What a server did, in the paper's words."""
+    """Describe how a server changed, in the paper's terms."""
     told = []
     if type(after.role) is not type(before.role):
         role = type(after.role).__name__.lower()
@@ -92,7 +92,7 @@ def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
 
 
 def label(value: Any, show: Any) -> str:
-    """An event or a message in a few words."""
+    """Return a short label for an event or a message."""
     match value:
         case RequestVote(term=term, last_log_index=index, last_log_term=last):
             return f"RequestVote t{term}, last {index}@t{last}"
@@ -128,5 +128,5 @@ def label(value: Any, show: Any) -> str:
 
 
 def is_crash(action: Any) -> bool:
-    """Does the server lose its volatile state?"""
+    """Return whether an action makes the server lose its volatile state."""
     return isinstance(action, Restart | Crash)

@@ -1,21 +1,21 @@
-"""Known bugs of real Raft implementations, each put into one rule of ``spec``.
+"""Mutants: bugs of real Raft implementations, each patched into one rule of ``spec``.
 
-Each is a file of ``model_check/known_bugs``, whose name is that of the mutant:
+Each mutant is a file in ``model_check/known_bugs``, named after it, with these keys:
 
 * ``title``, and ``seen_in``: where the bug was found;
-* ``noticed_by``: the property, goal or witness that must notice it, or why nothing does:
-  ``harmless`` (exploration must find nothing) or ``not_in_spec`` (there is no rule to patch);
+* ``noticed_by``: the property, goal or witness that must detect it, or else the reason why none
+  does: ``harmless`` (the search must find nothing) or ``not_in_spec`` (there is no rule to patch);
 * ``explore``: the smallest bounds that show it, as flags of ``python -m model_check``; with
-  ``alone = true`` no other property is judged, or none but goals, as others would notice
-  something earlier;
-* ``schedule``: where that takes too long, the story after which exploration begins
+  ``alone = true`` only that property is checked, or only the goals, because others would fail
+  earlier;
+* ``schedule``: if a full search takes too long, the scenario after which the search begins
   (``model_check.explorer.stories``);
-* any number of ``[[patch]]``: in the source of ``module``, or else of ``spec.raft``, ``new``
-  replaces ``old``, which must occur exactly once; without ``new``, it is taken out.
+* any number of ``[[patch]]``: in the source of ``module`` (by default ``spec.raft``), ``new``
+  replaces ``old``, which must occur exactly once; without ``new``, it is deleted.
 
-``B..`` are bugs that were seen, ``C..`` controls, which are harmless within their bounds. ``E..``
-and ``X..`` are other sabotages of one rule, ``L..`` those that only goals notice. ``D..`` are
-faults in the rules for lost disks; ``explore`` names their scenario.
+``B..`` are bugs of real implementations, and ``C..`` are controls, which are harmless within their
+bounds. ``E..`` and ``X..`` are other mutations of one rule, and ``L..`` those that only goals
+detect. ``D..`` are faults in the rules for lost disks; ``explore`` names their scenario.
 """
 
 from __future__ import annotations
@@ -50,14 +50,14 @@ PATCHED = (
     *("spec.check_quorum", "spec.pre_vote", "spec.reconfiguration", "spec.raft"),
     *("spec.disk", "spec.sessions", "spec.clients"),
 )
-"""The modules with rules, in the order of their imports."""
+"""The modules that contain rules, in import order."""
 OF_LOST_DISK = ("spec.identity", "spec.fencing", "spec.replacement")
-"""Those that a mutant of the lost-disk model patches instead."""
+"""The modules that a mutant of the lost-disk model patches instead."""
 _compiled = lru_cache(4 * len(PATCHED))(compile)
 
 
 class BadMutant(ModelError):
-    """A file is malformed, or one of its patches does not fit the rules any more."""
+    """A mutant's file is malformed, or one of its patches no longer applies."""
 
     def __init__(self, name: str, what: str) -> None:
         """Name the file, and the command that tests it again."""
@@ -80,7 +80,7 @@ class Patch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """One bug, as its file describes it."""
+    """One mutant, as its file describes it."""
 
     name: str = msgspec.field(name="file name")
     title: str
@@ -94,13 +94,13 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     patches: tuple[Patch, ...] = msgspec.field(name="patch", default=())
 
     def __post_init__(self) -> None:
-        """Refuse a file that does not say how exploration must end."""
+        """Reject a file that does not give exactly one expected result."""
         if [self.noticed_by, self.harmless, self.not_in_spec].count("") != 2:
             raise ValueError("give one of noticed_by, harmless and not_in_spec")
 
     @property
     def flags(self) -> argparse.Namespace:
-        """The flags that describe the smallest bounds."""
+        """The parsed flags of ``explore``."""
         return parse(self.explore)
 
     @property
@@ -118,12 +118,12 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def patchable(self) -> tuple[str, ...]:
-        """Return the modules that it may patch, in the order of their imports."""
+        """Return the modules that it may patch, in import order."""
         return OF_LOST_DISK if self.scenario else PATCHED
 
     @property
     def only(self) -> list[str]:
-        """The properties to judge, if not all: one, or all goals."""
+        """The properties to check: one, all goals, or an empty list for all."""
         goals = [goal.name for goal in GOALS]
         alone = goals if self.noticed_by in goals else [self.noticed_by]
         return alone if self.alone else []
@@ -151,22 +151,22 @@ def find(name: str) -> Mutant:
 
 
 def load(mutant: Mutant) -> Rules:
-    """The rules with the bug in them."""
+    """Return the rules with the mutant's patches applied."""
     copies = modules(mutant)
     disk, clients = copies["spec.disk"], copies["spec.clients"]
     return Rules(step=copies["spec.raft"].step, disk=disk, clients=clients)
 
 
 def load_lost_disk(mutant: Mutant) -> driver.Rules:
-    """Return the rules for lost disks with the bug in them."""
+    """Return the rules for lost disks with the mutant's patches applied."""
     return driver.Rules(**{name.removeprefix("spec."): m for name, m in modules(mutant).items()})
 
 
 def modules(mutant: Mutant) -> dict[str, ModuleType]:
-    """Freshly executed copies of the rules, patched; ``spec`` itself stays as it is.
+    """Return freshly executed, patched copies of the rule modules; ``spec`` is not modified.
 
-    Only modules with rules are copied: the types are those that everybody else knows. A patch
-    may use the names of all modules before its own, whatever that module imports.
+    Only modules with rules are copied, and they share their types with ``spec``. A patch may use
+    any name of the modules before its own, even one that its module does not import.
     """
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
@@ -196,7 +196,7 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
 
 
 def patched(mutant: Mutant, module: str) -> str:
-    """The source of ``module`` as the mutant has it."""
+    """Return the source of ``module`` with the mutant's patches applied."""
     source = inspect.getsource(importlib.import_module(module))
     for patch in mutant.patches:
         if patch.module != module:

@@ -1,4 +1,4 @@
-"""How values of Raft are written in traces and tables."""
+"""Format Raft values for traces and tables."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ State = Any
 
 
 class Notation(Model[State, Any, Any, Any]):
-    """A model whose values are those of ``spec``."""
+    """A base class for models that format the values of ``spec``."""
 
     notation = (
         "t1:1.3 is an entry of term 1 whose command was made in term 1 as entry 3; {1, 2}&{1, 3} "
@@ -38,7 +38,7 @@ class Notation(Model[State, Any, Any, Any]):
     )
 
     def look(self, process: int, state: State) -> Look:
-        """A server as in the paper's figures; anything else by its name."""
+        """Draw a server as in the paper's figures, and any other process as text."""
         server = server_in(state)
         return looks.look(server) if server else Look(title=self.show(state))
 
@@ -53,7 +53,7 @@ class Notation(Model[State, Any, Any, Any]):
         return looks.is_crash(action)
 
     def show(self, value: object) -> str:
-        """Logs and tables in short: ``[t1:1.1 t2:no-op]``, ``{2: 1, 3: 0}``."""
+        """Format a value, with logs and tables compact: ``[t1:1.1 t2:no-op]``, ``{2: 1, 3: 0}``."""
         match value:
             case Log(snapshot=snapshot, entries=entries):
                 shown = [self.show(snapshot)] if snapshot else []
@@ -93,7 +93,7 @@ class Notation(Model[State, Any, Any, Any]):
                 return show(value)
 
     def parts(self, value: object) -> Sequence[str]:
-        """The parts that a trace compares; a configuration has none, a server not the obvious."""
+        """Return the fields that a trace compares. Omit obvious ones; keep configurations whole."""
         match value:
             case Configuration():
                 return []
@@ -104,7 +104,7 @@ class Notation(Model[State, Any, Any, Any]):
                 return super().parts(value)
 
     def _is_obvious(self, server: Server, field: str) -> bool:
-        """Has the field its first value, or the value that follows from the log?"""
+        """Return whether a field has its initial value, or one that follows from the log."""
         end = last_index(server.log)
         match field:
             case "first_configuration":

@@ -1,4 +1,4 @@
-"""Renaming processes in any value of ``spec``: wherever its declared type names one."""
+"""Permute the process IDs in any value of ``spec``, guided by its types, for symmetry reduction."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _RENAMERS: dict[Any, Renamer | None] = {}
 
 
 def _renamer(kind: Any) -> Renamer | None:
-    """How to rename a value of this type, or ``None`` if no process id can be in it."""
+    """Return the function that renames values of a type; ``None`` if they hold no process ID."""
     if kind not in _RENAMERS:
         _RENAMERS[kind] = _make_renamer(kind)
     return _RENAMERS[kind]
@@ -48,7 +48,7 @@ def _make_renamer(kind: Any) -> Renamer | None:
             return None
 
         def renamed_record(renaming: Mapping[int, int], value: Any) -> Any:
-            if type(value) is not kind:  # a rule puts there what its type forbids: a claim will say
+            if type(value) is not kind:  # a rule stored the wrong type; a property will report it
                 return rename(renaming, type(value), value)
             changes = {name: renamer(renaming, getattr(value, name)) for name, renamer in affected}
             return _kept(value, replace(value, **changes))
@@ -58,7 +58,8 @@ def _make_renamer(kind: Any) -> Renamer | None:
     if get_origin(kind) in (UnionType, typing.Union):
         if all(_renamer(option) is None for option in arguments):
             return None
-        # A process id is an int where it runs; a tuple's items have the type that is declared.
+        # At run time a process ID is an int, and a tuple does not carry its item type, so map each
+        # run-time type back to the declared one.
         options = {
             int if option in PROCESS_IDS else get_origin(option) or option: option
             for option in arguments
@@ -75,5 +76,5 @@ def _make_renamer(kind: Any) -> Renamer | None:
 
 
 def _kept(before: T, after: T) -> T:
-    """The very same value where renaming changes nothing: it is the quickest to compare."""
+    """Return ``before`` if renaming changed nothing, since identical objects compare fastest."""
     return before if after == before else after

@@ -1,6 +1,6 @@
-"""Servers as processes of a model: the rules of ``spec``, offered the events within bounds.
+"""Server processes: they run the rules of ``spec`` on the events that the bounds allow.
 
-``Part`` is what a model must know of each kind of its processes.
+``Part`` is the interface between the model and each kind of process.
 """
 
 from __future__ import annotations
@@ -47,14 +47,14 @@ from spec.state import Command, Follower, Index, Leader, Log, Server, ServerId, 
 
 Action = Event | DiskEvent
 Answers = tuple[tuple[tuple[int, Any], ...], tuple[Any, ...]]
-"""Messages to processes that are no servers, and facts."""
+"""Messages to clients, and facts."""
 S = TypeVar("S")
 make_outcome: Callable[..., Outcome[Any, Any, Any]] = maker(Outcome)
 make_receive: Callable[..., Receive] = maker(Receive)
-"""Both are made as fast as Python can: most messages that are delivered change nothing."""
+"""Fast constructors: most deliveries change nothing, so building these dominates their cost."""
 OF_DISKS = (WriteCompletes, Crash)
 STEPS_IN_A_TERM = 4
-"""About how much else a server does in a term."""
+"""A rough count of a server's steps in one term, for ``rank``."""
 
 
 Step = Callable[[Options, Server, Event], tuple[Server, Effects]]
@@ -62,7 +62,7 @@ Step = Callable[[Options, Server, Event], tuple[Server, Effects]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """How servers, their disks and their clients behave."""
+    """The rules for servers, disks and clients."""
 
     step: Step = spec.raft.step
     disk: ModuleType = spec.disk
@@ -70,46 +70,46 @@ class Rules:
 
 
 RULES = Rules()
-"""Those of ``spec``; others have a rule that is sabotaged."""
+"""The unmodified rules of ``spec``; a mutant has patched ones."""
 
 
 class Part(ABC, Generic[S]):
-    """One kind of process; the methods mean what those of ``Model`` mean."""
+    """One kind of process. The methods have the same meaning as those of ``Model``."""
 
     @abstractmethod
     def initial_state(self, process: int) -> S:
-        """The state in which a process begins."""
+        """Return the initial state of a process."""
 
     @abstractmethod
     def actions(self, process: int, state: S) -> Sequence[Any]:
-        """What a process may do by itself."""
+        """Return the actions that are enabled for a process."""
 
     @abstractmethod
     def act(self, process: int, state: S, action: Any) -> Outcome[S, Any, Any]:
-        """A process takes one of its actions."""
+        """Take one action of a process."""
 
     @abstractmethod
     def deliver(self, process: int, state: S, source: int, message: Any) -> Outcome[S, Any, Any]:
-        """A message arrives."""
+        """Deliver a message to a process."""
 
     @abstractmethod
     def is_obsolete(self, process: int, state: S, source: int, message: Any) -> bool:
-        """Can the message no longer change anything?"""
+        """Return whether the message can no longer have any effect."""
 
     def representative(self, process: int, state: S, source: int, message: Any) -> Any:
-        """One message for all that have the same effect on the process."""
+        """Return one canonical message for all that have the same effect on the process."""
         return message
 
     @abstractmethod
     def is_past(self, process: int, state: S, fact: Any) -> bool:
-        """Can no later step of the process contradict the fact?"""
+        """Return whether no later step of the process can contradict the fact."""
 
 
 class Servers(Part[Server]):
-    """Servers that run ``rules``, the first of them as members of the cluster."""
+    """Servers that run ``rules``; ``setup.first_members`` form the initial cluster."""
 
     def __init__(self, setup: Setup, rules: Rules, *, early_timeouts: bool = False) -> None:
-        """All servers of ``setup``; for ``early_timeouts`` see the module of this name."""
+        """Create the servers of ``setup``. For ``early_timeouts`` see the module of that name."""
         self.setup = setup
         self.rules = rules
         self.processes = tuple(range(1, setup.servers + 1))
@@ -119,14 +119,15 @@ class Servers(Part[Server]):
         self._options_when_full = replace(self.options, no_op=False)
 
     def initial_state(self, process: int) -> Server:
-        """A server starts for the first time; outside the cluster it knows no configuration."""
+        """Return a new server. One outside the initial cluster has an empty configuration."""
         ids = [ServerId(p) for p in self.setup.first_members]
         return initial_server(ServerId(process), ids if process in self.setup.first_members else ())
 
     def actions(self, process: int, state: Server) -> Sequence[Event]:
-        """Timeouts and crashes at any time; commands while the leader's log has room.
+        """Offer timeouts and crashes at any time, and commands while the leader's log has room.
 
-        A command contains the term and index of its creation, so that a misplaced copy is noticed.
+        A command contains the term and index at which it was created, so that a misplaced copy is
+        detected.
         """
         offered: list[Event] = [Restart(), HeartbeatTimeout(), RetryTimeout()]
         if self.setup.snapshots:
@@ -155,7 +156,7 @@ class Servers(Part[Server]):
         return offered
 
     def _room(self, server: Server, leader: Leader) -> Sequence[Event]:
-        """The driver may ask for any slice of the log that a leader may send."""
+        """Offer a ``Replicate`` event for every slice of the log that the leader may send."""
         end = last_index(server.log)
         return [
             Replicate(to=to, first_index=Index(first), count=count)
@@ -165,7 +166,7 @@ class Servers(Part[Server]):
         ]
 
     def _transfers(self, leader: Server) -> Sequence[Event]:
-        """No transfer in the last term: the successor could not start an election."""
+        """Offer transfers, except in the last term, where the successor could not campaign."""
         if leader.current_term == self.setup.terms:
             return ()
         others = [i for i in members(leader.configuration) if i != leader.server_id]
@@ -181,7 +182,7 @@ class Servers(Part[Server]):
         ]
 
     def state_at(self, server: Server, index: Index) -> bytes:
-        """The state of the server's state machine after the entries up to ``index``."""
+        """Return the state of the state machine after applying the entries up to ``index``."""
         return remembered(server.log, index)
 
     def _changes(self, membership: Membership, leader: Server) -> Sequence[Event]:
@@ -201,19 +202,19 @@ class Servers(Part[Server]):
         return [ChangeLearners(learners=frozenset({ServerId(i)})) for i in sorted(outside)]
 
     def _is_full(self, server: Server) -> bool:
-        """Has the log no room for a command, a no-op or the beginning of a change?"""
+        """Return whether the log has no room for a command, a no-op or a new membership change."""
         asked = isinstance(server.role, Leader) and server.role.target is not None
         if self.membership and self.membership.one_server:
-            asked = False  # it is a C_new that will be appended
+            asked = False  # it appends only a C_new, whose slot is reserved
         return self._length(server.log) + asked >= self.setup.places
 
     def _length(self, log: Log) -> int:
-        """The length of a log without the entries for which places are kept."""
+        """Return the length of a log without its C_new entries, whose slots are reserved."""
         kept = _carried(log).count(C_NEW) if self.membership else 0
         return last_index(log) - kept
 
     def act(self, process: int, state: Server, action: Action) -> Outcome[Server, Any, Any]:
-        """An event of the server's own; every write is durable at once."""
+        """Apply an event to the server, with every write durable at once."""
         assert not isinstance(action, OF_DISKS), "disks have a class of their own"
         after, effects = self.run(state, action)
         said, done = self.answers(state, action, after, effects)
@@ -228,7 +229,7 @@ class Servers(Part[Server]):
         )
 
     def run(self, state: Server, event: Event) -> tuple[Server, Effects]:
-        """One event by the rules, with every write durable at once."""
+        """Run the rules on one event, then report its log writes as durable."""
         after, effects = self.take(state, event)
         if effects and is_about_the_log(effects):
             after, counted = self.take(after, durable_up_to(after.log))
@@ -236,7 +237,7 @@ class Servers(Part[Server]):
         return after, effects
 
     def take(self, state: Server, event: Event) -> tuple[Server, Effects]:
-        """One step by the rules. The leader of a full log is elected, but appends no no-op.
+        """Run one step of the rules, within the bounds. A leader with a full log adds no no-op.
 
         In the last term no pre-votes are requested: a timeout only makes the server forget its
         leader.
@@ -250,7 +251,7 @@ class Servers(Part[Server]):
         return after, effects
 
     def _is_last_term_of(self, state: Server) -> bool:
-        """May the server stand for election no more?"""
+        """Return whether the bound on terms keeps the server from starting an election."""
         return state.current_term == self.setup.terms and not isinstance(state.role, Leader)
 
     def deliver(
@@ -259,28 +260,28 @@ class Servers(Part[Server]):
         event = self.event_of(state, source, message)
         return Outcome(state=state) if event is None else self.act(process, state, event)
 
-    # What a driver does: without clients it answers nothing.
+    # Hooks for the driver's responses to clients. Without clients there are none.
 
     def event_of(self, state: Server, source: int, message: Any) -> Event | None:
-        """The event that a message is to the server; ``None`` if the bounds refuse it.
+        """Convert a message to an event; return ``None`` if the bounds exclude it.
 
-        In the last term nobody is asked to stand for election.
+        ``TimeoutNow`` is dropped in the last term, since it would start an election.
         """
         is_last = isinstance(message, TimeoutNow) and message.term == self.setup.terms
         return None if is_last else make_receive(source, message)
 
     def answers(self, before: Server, event: Event, after: Server, effects: Effects) -> Answers:
-        """Answers to clients after a step, and facts about them."""
+        """Return the responses to clients after a step, and the facts about them."""
         return (), ()
 
     def looked_up(self, state: Server, message: Any) -> Answers | None:
-        """Answers that the driver gives without an event; ``None`` if the message needs one."""
+        """Return the responses that need no event, or ``None`` if the message needs one."""
         return None
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
         is_answer = isinstance(message, (AppendEntriesSuccess, AppendEntriesMismatch))
         is_early = self.early_timeouts and not self.setup.transfer
-        if is_answer and is_early and isinstance(state.role, Leader):  # nobody ever counts these
+        if is_answer and is_early and isinstance(state.role, Leader):  # never counted here
             state = replace(state, role=replace(state.role, answered=None))
         return is_obsolete(state, ServerId(source), message, streaming=self.options.streaming)
 
@@ -291,7 +292,7 @@ class Servers(Part[Server]):
         return is_past(state, fact)
 
     def rank(self, state: Server) -> int:
-        """About how many steps it has taken: terms, votes, finished elections, and entries."""
+        """Estimate the server's steps so far from its term, vote, finished elections and log."""
         match state.role:
             case Leader():
                 elections = 1
@@ -303,7 +304,7 @@ class Servers(Part[Server]):
         return STEPS_IN_A_TERM * state.current_term + votes + elections + last_index(state.log)
 
     def within_bounds(self, state: Server) -> bool:
-        """Only elections raise the term, only clients and elections lengthen the log."""
+        """Return whether the term, the log length and the membership changes are within bounds."""
         changes = self.membership.changes if self.membership else 0
         carried = _carried(state.log)
         return (
@@ -313,12 +314,12 @@ class Servers(Part[Server]):
         )
 
     def refuses_requests(self, state: Server) -> bool:
-        """A server refuses requests that are not allowed in its state, and does not change.
+        """Return whether the server rejects every invalid request without changing its state.
 
-        A server that does not lead refuses all. A leader refuses a transfer to itself, to a server
-        outside, or during another one. It refuses a change to an empty or to the present
-        membership, unless that gives up another change. These requests are tried in each state; as
-        actions they would lead nowhere.
+        A non-leader rejects all requests. A leader rejects a transfer to itself, to a non-member,
+        or during another transfer. It rejects a change to an empty or to the current membership,
+        unless that cancels another change. These requests are tried in each state instead of being
+        actions, because they lead to no new state.
         """
         alone = frozenset({state.server_id})
         requests: list[Event] = [
@@ -345,14 +346,14 @@ class Servers(Part[Server]):
         return True
 
     def for_term(self, term: Term) -> bool:
-        """May servers reach this term? (``spec.progress.Room``)"""
+        """Return whether servers may reach this term (``spec.progress.Room``)."""
         return term <= self.setup.terms
 
     def for_entry(self, leader: Server) -> bool:
-        """May the leader take one more command? (``spec.progress.Room``)"""
+        """Return whether the leader may accept another command (``spec.progress.Room``)."""
         return not self._is_full(leader)
 
 
 def _carried(log: Log) -> list[bytes]:
-    """What each entry of the log was, including those that its snapshot covers."""
+    """Return a summary of each entry of the log, including those that its snapshot covers."""
     return remembered(log, last_index(log)).split()

@@ -18,12 +18,12 @@ TIERS: dict[str, Tier] = {
     "refinement": Tier.SUPPORTING,
     "only_leaders_take_requests": Tier.CONFORMANCE,
 }
-"""By name."""
+"""The tier of each property, by name."""
 _TOPICS = {each.name: each.topic for each in PROPERTIES}
 
 
 def with_tiers_expanded(wanted: Iterable[str], available: Iterable[str]) -> list[str]:
-    """Return the wanted names, with the available members of each tier in the place of its name."""
+    """Return the wanted names, with each tier's name replaced by its available properties."""
     names, tiers = list(available), set(map(str, Tier))
     return [
         name

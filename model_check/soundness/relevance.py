@@ -35,9 +35,9 @@ from model_check.soundness.read_set_cache import ReadSetCache
 
 LOW = (1 << 32) - 1
 PAIRS_AT_ONCE = 1 << 18
-"""Pairs of a step and a message that are verified at once."""
+"""The batch size for verifying pairs of a step and a message."""
 MOST_VERDICTS = 1 << 18
-"""Up to this many verdicts, properties are checked for all steps that no search takes."""
+"""Up to this many verdicts, action properties are checked for every dropped or merged step."""
 RENAMED = "what is obsolete or merged is so after renaming the processes"
 
 
@@ -66,12 +66,12 @@ class RelevanceCheck:
         self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
         self.stride = 1 if checked <= MOST_VERDICTS else 64
-        """Steps that no search takes are checked in one state out of so many."""
+        """Steps that the search skips are checked in one out of this many states."""
         self.pairs = 0
-        """Pairs of a state and a message, and of a step and a message, that were verified."""
+        """The number of (state, message) and (step, message) pairs that were verified."""
 
     def failures(self) -> Iterator[SideConditionFailure]:
-        """Yield every condition that is false: about messages, then about facts."""
+        """Yield every violated condition: first those about messages, then those about facts."""
         yield from self._about_messages()
         yield from self._about_facts()
 
@@ -117,14 +117,14 @@ class RelevanceCheck:
     def _kept(self) -> Words:
         """Return the table [state, message] -> the message that is kept.
 
-        The model is asked for one of all renamings of a state.
+        The model is called for only one renaming of each state.
         """
         transitions = self.transitions
         images = transitions.images_of_states()
         states = self._states(np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist())
         found: list[list[list[int]]] = [[] for _ in states]
         while sum(map(len, found)) < len(self._all_messages()):
-            for p, columns in enumerate(found):  # a message may be kept that was never sent
+            for p, columns in enumerate(found):  # a representative may be a message never sent
                 everywhere = np.arange(len(states[p]))
                 with self._alike(states[p]) as alike:
                     for message in self._messages(p)[len(columns) :]:
@@ -160,7 +160,7 @@ class RelevanceCheck:
     def _cells(
         self, states: list[int], messages: list[int], table: Words, column: Words
     ) -> Iterator[SideConditionFailure]:
-        """Verify each cell of the table of what is kept of each message in each state."""
+        """Verify each cell of the [state, message] table of kept messages."""
         self.pairs += table.size
         again = np.take_along_axis(table, column[np.where(table == OBSOLETE, messages, table)], 1)
         wrong = [
@@ -180,7 +180,7 @@ class RelevanceCheck:
             yield SideConditionFailure("obsolete", claim, state, message)
 
     def _claim(self, state: int, message: int, kept: int, alike: ReadSetCache) -> str:
-        """Return the condition that is false if ``kept`` replaces a message, or an empty string."""
+        """Return the condition violated if ``kept`` replaces a message, or an empty string."""
         effects = self._effects(state, message)
         if kept == OBSOLETE:
             return "an obsolete message has no effect" if effects else ""
@@ -191,7 +191,7 @@ class RelevanceCheck:
     def _effects(self, state: int, message: int) -> list[object]:
         """Return the effects of a delivery, except outcomes that do nothing.
 
-        Each is the state after, what is sent, what is recorded, and which properties are false.
+        Each is the next state, the messages sent, the facts recorded, and the violated properties.
         """
         transitions, effects = self.transitions, list[object]()
         outcomes = outcomes_of(transitions.processes, *transitions.delivery(state, message))
@@ -274,7 +274,7 @@ class RelevanceCheck:
     def _past(self, facts: list[int], column: dict[int, int]) -> Words:
         """Return [state, fact] -> whether it is past.
 
-        The model is asked for one renaming of each state.
+        The model is called for only one renaming of each state.
         """
         transitions = self.transitions
         images, names = transitions.images_of_states(), transitions.images_of_tokens()
@@ -291,7 +291,7 @@ class RelevanceCheck:
         return past
 
     def _conflicts(self, facts: list[int]) -> Words:
-        """Return [fact, other fact] -> whether a property is false of them, in either order."""
+        """Return [fact, other fact] -> whether the pair violates a property, in either order."""
         clashes, values = (
             np.zeros((len(facts), len(facts)), bool),
             self.transitions.values_of(facts),
@@ -307,7 +307,7 @@ class RelevanceCheck:
         return clashes | clashes.T
 
     def _false_of(self, facts: list[int], past: Words) -> Words:
-        """Return [state, fact] -> whether the fact is past, yet a property of both may be false."""
+        """Return [state, fact] -> whether the fact is past, yet the pair may violate a property."""
         wrong, values = np.zeros_like(past), self.transitions.values_of(facts)
         for claim in self.properties:
             kinds = tuple(q.kind for q in claim.over if isinstance(q, AnyFact))
@@ -326,7 +326,7 @@ class RelevanceCheck:
 
 
 def _are_same_sets(some: list[object], others: list[object]) -> bool:
-    """Return whether two lists hold the same values. Usually they do so in the same order."""
+    """Return whether two lists hold the same values. Try the same order first, as it is usual."""
     if len(some) == len(others) and all(map(same, some, others)):
         return True
     return {*map(Content, some)} == {*map(Content, others)}

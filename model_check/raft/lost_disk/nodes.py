@@ -18,7 +18,7 @@ from spec.state import Log, Server, ServerId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Progress:
-    """History variable: how far a directory has got, according to the messages that it sent."""
+    """History variable: the progress of a directory, according to the messages that it sent."""
 
     incarnation: ServerId
     acknowledged: tuple[int, int] = (0, 0)
@@ -38,7 +38,7 @@ class Node:
     may_bootstrap: bool = True
     losses: int = 0
     is_restored: bool = False
-    """Has this machine ever been started from a backup?"""
+    """Whether this machine has ever been started from a backup."""
     has_heard: bool = False
     """History variable: was this directory, while empty, connected to an existing cluster?"""
     committed: bytes = b""
@@ -69,7 +69,7 @@ class Connect:
 
 @dataclass(frozen=True, slots=True)
 class Alone:
-    """The node has waited, and is connected to nobody."""
+    """The node has waited, and is connected to no peer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
