@@ -1,8 +1,8 @@
-"""From a data directory to a state, and from a saved snapshot to data directories; no node runs.
+"""Offline backup and restore: save a data directory's state, or create directories from a backup.
 
-A restored cluster is a new one: its servers begin with the saved state as their snapshot, with the
-members that they are given, and under a name of their own, so that a server of the former cluster
-that is still about can neither take part nor be taken for one of these.
+A restored cluster is a new cluster. Its servers start with the saved state as their snapshot, with
+the given members, and with a new cluster name. So a surviving server of the old cluster can neither
+join it nor be mistaken for one of its members.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ EMBEDDED = "has no key-value store: save an embedded member with checked_raft.ba
 
 @contextmanager
 def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owner, SqliteStorage]]:
-    """Open the data directory of a node that is not running. Raises ``StorageError``.
+    """Open the data directory of a stopped node. Raises ``StorageError``.
 
-    To open it changes files. If that cannot be, as on a disk that was rescued, a copy in
-    ``scratch`` is opened, which has to be on another disk.
+    Opening a directory modifies its files. If it is read-only, as on a rescued disk, it is copied
+    to ``scratch``, which must be on another disk, and the copy is opened.
     """
     if not (directory / "store").is_dir():
         raise StorageError(f"{directory} is no data directory of a node")
@@ -64,7 +64,7 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
                 yield found
         return
     owner = read_owner(directory / "store" / "watermark")
-    nobody = Configuration(old=frozenset())  # of a new directory; this one has its own
+    nobody = Configuration(old=frozenset())  # only a new directory would use this
     storage = open_storage(
         directory, cluster_id=owner.cluster_id, server_id=owner.server_id, configuration=nobody
     )
@@ -96,7 +96,7 @@ def save_directory(
         keys = getattr(machine, "key_count", 0)
         if may_be_embedded and not (keys or getattr(machine, "book", None)):
             raise StorageError(f"{directory} {EMBEDDED}")
-        # The clock of one machine of several does not prove that the time in the log is ahead.
+        # In a cluster of several nodes, one clock does not prove that the log's time is ahead.
         is_alone = numbers_in(covers.configuration) == (owner.server_id,)
         now_ms = time.time_ns() // 1_000_000
         with TemporaryFile(dir=path.parent) as contents:
@@ -119,10 +119,10 @@ def save_directory(
 def replayed(
     storage: SqliteStorage, owner: Owner, machine: StateMachine | None = None
 ) -> tuple[Snapshot, StateMachine]:
-    """Apply *all* entries in a directory to a new machine; return what it covers, and it.
+    """Apply *all* entries in a directory to a new machine; return snapshot metadata and machine.
 
-    A directory does not say which of its last entries were committed. All that were acknowledged
-    with this server's help are among them, and no client knows the outcome of the others.
+    A directory does not record which of its last entries were committed. They include every write
+    that this server helped to acknowledge, and no client knows the outcome of the others.
     """
     stored, machine = storage.load(), machine or WithAddresses(KeyValueStore())
     if stored.first_index == 1 and not stored.entries:
@@ -146,11 +146,11 @@ _UNREADABLE = (
     *(msgspec.MsgspecError, ConfigError, StopIteration, RecursionError),
     *(UnicodeDecodeError, LookupError, TypeError, ValueError),
 )
-"""What a state machine raises when it is given bytes that are not a state."""
+"""The exceptions that a state machine raises when given an invalid state."""
 
 
 def read_state(saved: Verified) -> WithAddresses:
-    """Read the whole state in a file. Raises ``StorageDamaged`` if the contents are no state."""
+    """Load the state in a saved snapshot. Raises ``StorageDamaged`` if it is invalid."""
     store = KeyValueStore()
     machine = WithAddresses(store)
     try:
@@ -175,7 +175,7 @@ def restore(
     members: Mapping[ServerId, Address],
     directories: Mapping[ServerId, Path],
 ) -> None:
-    """Make the data directories of some members of a new cluster: all of them, or none.
+    """Create the data directories for the given members of a new cluster: all, or none.
 
     Raises ``StorageError``.
     """
@@ -192,7 +192,7 @@ def restore(
 
 
 def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: str) -> StateMachine:
-    """Return the saved state as a new cluster with these members starts with it."""
+    """Return the saved state, adapted to be the initial state of a new cluster."""
     if saved.about.application:
         opaque = cast(StateMachine, _Opaque())
         whole = opaque if saved.about.application == REPLICA else WithAddresses(opaque)
@@ -231,7 +231,7 @@ def _must_be_free(directory: Path) -> None:
 
 
 def _draft_in(directory: Path, undo: ExitStack) -> Path:
-    """Create a draft inside the directory, which may be a mount point or a link and must stay."""
+    """Create a staging directory inside ``directory``, which may be a mount point or a symlink."""
     with disk_errors(directory):
         directory = directory.resolve()
         if not directory.exists():
@@ -243,9 +243,10 @@ def _draft_in(directory: Path, undo: ExitStack) -> Path:
 
 
 def _move_up(draft: Path, undo: ExitStack) -> None:
-    """Move the contents of a draft into its directory, and give them to that directory's owner.
+    """Move the staged files into the parent directory, and give them that directory's owner.
 
-    The journal comes last. A node refuses snapshots without one, so a crash leaves nothing usable.
+    The journal is moved last. A node rejects snapshots without a journal, so it cannot start from a
+    partial restore after a crash.
     """
     directory = draft.parent
     with disk_errors(directory):

@@ -1,4 +1,4 @@
-"""A saved snapshot: the state of a cluster as one file, outside of any data directory.
+"""The backup file format: the state of a cluster in one file, outside any data directory.
 
 A file is two lines of text, a line of JSON, and the contents:
 
@@ -7,10 +7,10 @@ A file is two lines of text, a line of JSON, and the contents:
     {"cluster": ..., "index": ..., "size": ..., "sha256": ..., ...}
     <the chunks of the state machine, each after its length>
 
-So ``head -3`` shows what it is, every byte is under a digest, and what is damaged can be named. The
-digests show damage, not malice: whoever can write the file can write another one. Therefore nothing
-in it is believed beyond its own size, and it is read into a state machine of its own before
-anything is made of it (``impl/backup/restore.py``).
+So ``head -3`` identifies a file, a digest covers every byte, and an error can name the corrupt
+part. The digests detect corruption, not tampering: anyone who can write the file can forge them. So
+no length in it is trusted beyond the file's size, and it is loaded into a scratch state machine
+before anything is created from it (``impl/backup/restore.py``).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from impl.storage.snapshots import chunks_in
 
 FORMAT = 1
 MAX_LINE = 1 << 16
-"""Bytes of a line: a configuration has no more members than that."""
+"""The maximum size of a header line, which also bounds the number of members."""
 
 _MAGIC = b"checked-raft saved snapshot "
 _PIECE = 1 << 20
@@ -42,46 +42,46 @@ _Positive = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
 class About(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
 ):
-    """What a saved snapshot is of."""
+    """The metadata of a saved snapshot."""
 
     cluster: str
     member: _Positive
-    """Whose state it was."""
+    """The member whose state was saved."""
     index: _Positive
-    """The last entry of the log that it covers, and"""
+    """The index of the last log entry that the snapshot covers."""
     term: _Positive
-    """the term of that entry."""
+    """The term of that entry."""
     members: list[_Positive]
-    """The configuration at that entry;"""
+    """The members at that entry (C_old during joint consensus)."""
     joining: list[_Positive] | None
-    """while it was being changed, the members that there were to be."""
+    """The members of C_new during joint consensus, otherwise ``None``."""
     keys: _Natural
     saved_at: str
-    """In ISO 8601, with the offset from UTC."""
+    """The time of saving in ISO 8601, with the UTC offset."""
     version: str
     size: _Natural
-    """Bytes of the contents."""
+    """The size of the contents, in bytes."""
     sha256: str
-    """Their digest."""
+    """The digest of the contents."""
     application: str = ""
-    """The kind of embedded member that it is of; empty for the key-value store."""
+    """The application name of an embedded member; empty for the key-value store."""
 
     @property
     def saved_at_ms(self) -> int:
-        """``saved_at`` in milliseconds since 1970; raises ``ValueError`` if it is no time."""
+        """``saved_at`` in Unix milliseconds. Raises ``ValueError`` if it is malformed."""
         return int(1000 * datetime.fromisoformat(self.saved_at).timestamp())
 
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """A file that was read to its end, and is what was saved."""
+    """A saved snapshot whose size and digests have been verified."""
 
     path: Path
     about: About
     size: int
-    """Of the file."""
+    """The size of the whole file, in bytes."""
     sha256: str
-    """Of the file, as ``sha256sum`` prints it."""
+    """The digest of the whole file, as ``sha256sum`` prints it."""
 
     def chunks(self) -> Iterator[bytes]:
         """Yield the chunks of the state machine."""
@@ -97,7 +97,7 @@ def head(about: About) -> bytes:
 
 
 def verify(path: Path) -> Verified:
-    """Read a whole file, a piece at a time; raises ``StorageDamaged`` naming what is damaged."""
+    """Check a file's size and digests. Raises ``StorageDamaged``, naming the corrupt part."""
     whole, contents, size = sha256(), sha256(), 0
     with disk_errors(path), open(path, "rb") as file:
         about = _read_head(path, file)

@@ -1,8 +1,8 @@
-"""Snapshots that are being fetched through the clients' port, piece by piece.
+"""Serves snapshots for download through the client port, in pieces.
 
-Each is a file without a name beside the node's own snapshots: its state machine as it was at one
-moment, whatever is applied, or compacted, while it is written and read. The system removes it when
-it is closed, or when the process ends in whatever way.
+Each export is an anonymous temporary file in the node's snapshot directory. It holds the state
+machine at one point in time, regardless of what is applied or compacted while it is written and
+read. The operating system deletes it when it is closed or the process ends, even in a crash.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from spec.identity import member_numbers
 from spec.state import ServerId, Snapshot
 
 MAX_OPEN = 2
-"""When there are more, the one that was read longest ago is closed."""
+"""The maximum number of open exports. The least recently read is closed first."""
 IDLE_S = 60.0
 """A snapshot that nobody has read for this long is closed."""
 PIECE_BYTES = 512 << 10
@@ -63,7 +63,7 @@ def describe(
 
 @dataclass(eq=False, kw_only=True)
 class Exports:
-    """Those of one node; all calls come from its loop."""
+    """The open snapshot exports of one node. All calls must come from its event loop."""
 
     node: Node
     directory: Path
@@ -76,9 +76,9 @@ class Exports:
         self._open: dict[str, _Export] = {}
 
     async def take(self) -> About:
-        """Write the state as it is now to a file; raises ``StorageError``.
+        """Write the current state to a file and return its metadata. Raises ``StorageError``.
 
-        Each chunk is made in the loop and written in a thread.
+        Each chunk is produced in the event loop and written in a thread.
         """
         while (image := self.node.begin_export()) is None:
             await asyncio.sleep(POLL_S)
@@ -88,7 +88,7 @@ class Exports:
             if snapshot.last_included_index == 0:
                 raise StorageError("there is nothing to save yet: nothing was committed")
             with disk_errors(self.directory):
-                place = self.directory if self.directory.exists() else None  # it may be a rescue
+                place = self.directory if self.directory.exists() else None  # gone in a rescue
                 file: IO[bytes] = TemporaryFile(dir=place)  # noqa: SIM115 (kept open)
             try:
                 written = Chunked(self.directory, file)
@@ -129,7 +129,7 @@ class Exports:
             return os.pread(export.file.fileno(), PIECE_BYTES, offset)
 
     def close_idle(self) -> None:
-        """Close those that nobody reads any more."""
+        """Close the exports that have not been read for ``IDLE_S``."""
         before = self.node.clock.now() - IDLE_S
         for sha256 in [name for name, export in self._open.items() if export.used_at < before]:
             self._close(sha256)

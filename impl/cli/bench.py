@@ -1,4 +1,4 @@
-"""``python -m impl bench``: clients that each wait for their answer, and how long they waited."""
+"""``python -m impl bench``: a closed-loop load generator that measures throughput and latency."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ from impl.config.address import Address
 from impl.connection import Connection, encode, why_unreachable
 
 WARM_UP_S = 0.5
-"""Time before the measurement."""
+"""The warm-up time before the measurement starts."""
 KEYS_AT_ONCE = 500
 FILLED_AT_ONCE = 1 << 20
-"""Bytes of values in one command."""
+"""The maximum bytes of values in one MSET that prepares the keys."""
 PERCENTILES = {"p50_ms": 50, "p90_ms": 90, "p99_ms": 99, "p999_ms": 99.9}
 ABOUT = (
     "Closed loop: a client sends its next request when it has the answer to the last one. While "
@@ -41,7 +41,7 @@ ABOUT = (
 
 @dataclass(slots=True)
 class Load:
-    """The requests to send, the time that counts, and the results."""
+    """The workload, the measurement interval, and the results."""
 
     reads: float
     keys: list[bytes]
@@ -53,7 +53,7 @@ class Load:
     latencies: dict[str, list[float]] = field(default_factory=lambda: {"read": [], "write": []})
     errors: Counter[str] = field(default_factory=Counter)
     ended: list[asyncio.Future[None]] = field(default_factory=list)
-    """Of each client that has begun."""
+    """One future for each started client, which completes when that client ends."""
 
     def next(self) -> tuple[str, bytes]:
         """Return the kind and the bytes of the next request."""
@@ -63,7 +63,7 @@ class Load:
         return "write", encode((b"SET", key, self.value))
 
     def note(self, kind: str, began: float, now: float, reply: object) -> None:
-        """Count an answer."""
+        """Record the latency or the error of a reply."""
         if isinstance(reply, hiredis.ReplyError):
             self.errors[str(reply)[:100]] += 1
         elif kind in self.latencies and self.begins <= now < self.ends:
@@ -71,7 +71,7 @@ class Load:
 
 
 class BenchClient(Connection):
-    """One connection with one request under way."""
+    """A connection with one request in flight at a time."""
 
     def begin(self, load: Load) -> None:
         """Send the first request."""
@@ -98,7 +98,7 @@ class BenchClient(Connection):
             self._ask(*self._load.next())
 
     def connection_lost(self, error: Exception | None) -> None:
-        """End the client; a request that was under way counts as an error."""
+        """End the client; a request in flight counts as an error."""
         super().connection_lost(error)
         if self._kind:
             self._load.errors["the connection was lost before the answer"] += 1
@@ -187,7 +187,7 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
             *(_connect(access, targets[i % len(targets)], load) for i in range(clients))
         )
         await asyncio.wait(load.ended, timeout=WARM_UP_S + load.seconds)
-    finally:  # also at a signal: no write may come after the keys are removed
+    finally:  # also on a signal: no write may follow the removal of the keys
         load.ends = min(load.ends, time.perf_counter())
         late = (await asyncio.wait(load.ended, timeout=access.timeout_s))[1] if load.ended else ()
     if late:
@@ -195,7 +195,7 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
 
 
 async def _must_be_free(access: Access, keys: list[bytes]) -> None:
-    """Refuse if one of the keys exists: all are removed at the end."""
+    """Raise ``Refused`` if any of the keys exists, since the benchmark deletes them all."""
     for part in _parts(keys, KEYS_AT_ONCE):
         if await ask_any(access, "EXISTS", *part):
             name = part[0].decode(errors="replace")

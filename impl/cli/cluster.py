@@ -1,4 +1,4 @@
-"""The commands that look at a running cluster, change its members, and read and write keys."""
+"""The commands that inspect a running cluster, change its members, and read and write keys."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ def _ask(access: Access, *words: bytes | str) -> Any:
 
 
 def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
-    """Ask for a change, once."""
+    """Send a command that changes state, without retrying if its outcome is unknown."""
     return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
 
 
-# --- Looking ------------------------------------------------------------------------------------
+# --- Status -------------------------------------------------------------------------------------
 
 
 @click.command()
@@ -100,7 +100,7 @@ def _health_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
 
 
 async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, dict[str, Any] | str]:
-    """Return the status or the error of the endpoints, and of the members that these name."""
+    """Return the status or error of each endpoint, and of the members discovered through them."""
     found: dict[str, dict[str, Any] | str] = {}
     waiting = list(access.endpoints)
     while waiting:
@@ -122,11 +122,11 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
         for member in answer["addresses"]
         if member["role"] == "removed"
     }
-    # An endpoint may be another name of a node that has announced its own address.
+    # An endpoint may be an alias of a node's advertised address, so list each node once.
     by_node: dict[object, str] = {}
     for endpoint, answer in found.items():
         if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
-            continue  # it was stopped, as it should be
+            continue  # a removed node is expected to be down
         key = answer["member"] if isinstance(answer, dict) else endpoint
         by_node.setdefault(key, endpoint)
     return {by_node[key]: found[by_node[key]] for key in sorted(by_node, key=str)}
@@ -291,8 +291,8 @@ def watch(prefix: str, after: str, access: Access) -> None:
 
 
 async def _watch(access: Access, prefix: str, after: str) -> None:
-    """Print changes; go on at another node if one fails."""
-    if after == "$":  # a position that stays, whatever happens before the first change
+    """Print changes, failing over to another node if necessary."""
+    if after == "$":  # pin the position, so that a failover cannot skip changes
         after = str(await ask_any(access, "REVISION"))
     reported = ""
     with exit_codes(), contextlib.closing(access.failover()) as failover:
@@ -311,7 +311,7 @@ async def _watch(access: Access, prefix: str, after: str) -> None:
 
 
 async def _watch_once(stream: bytes, after: str, node: Connection) -> tuple[str, list[str]]:
-    """Wait for changes; return the revision to go on after, and a line for each change."""
+    """Wait for changes; return the revision to resume from, and a line for each change."""
     now, lines = str(await node.ask("REVISION")), []
     reply = await node.ask("XREAD", "COUNT", 1000, "BLOCK", WATCH_MS, "STREAMS", stream, after)
     for _, entries in reply or ():
@@ -320,14 +320,14 @@ async def _watch_once(stream: bytes, after: str, node: Connection) -> tuple[str,
             change = dict(zip(fields[::2], fields[1::2], strict=True))
             line = {name.decode(): _text(value) for name, value in change.items()}
             lines.append(json.dumps({"revision": after, **line}))
-    return after if reply else now, lines  # other keys may have changed very often meanwhile
+    return after if reply else now, lines  # skip past other keys' changes, which may be many
 
 
 def _text(data: bytes) -> str:
     return data.decode("utf-8", "backslashreplace")
 
 
-# --- Inside -------------------------------------------------------------------------------------
+# --- The log ------------------------------------------------------------------------------------
 
 
 @click.group()

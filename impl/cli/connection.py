@@ -38,14 +38,14 @@ class NotReached(click.ClickException):
 
 
 class OutcomeUnknown(click.ClickException):
-    """It may have been done, or may still be done."""
+    """The operation may have taken effect, or may still do so."""
 
     exit_code = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Access:
-    """How the nodes' client ports are reached."""
+    """The addresses, TLS options and credentials for connecting to the nodes' client ports."""
 
     endpoints: tuple[Address, ...]
     tls: ssl.SSLContext | None = None
@@ -53,13 +53,14 @@ class Access:
     user: bytes | None = None
     password: bytes | None = None
     tls_option: str = "--cacert"
-    """How somebody asks for TLS."""
+    """The option that enables TLS, for use in hints."""
     timeout_s: float = 5.0
 
     def failover(self, *addresses: Address) -> Failover:
-        """Return a loop that tries each endpoint once, or each of the given addresses.
+        """Return a ``Failover`` that tries each endpoint, or each given address, once.
 
-        A node must answer a greeting before it is sent a change, whose outcome would be unknown.
+        A node must answer a PING or AUTH first, so that a write to an unresponsive node does not
+        end with an unknown outcome.
         """
         who = [word for word in (self.user, self.password) if word is not None]
         hint = "it does not answer as a node does: is this its client port"
@@ -78,7 +79,7 @@ class Access:
 
 @contextmanager
 def exit_codes() -> Iterator[None]:
-    """End the command with the message and the exit code that a failed request calls for."""
+    """Convert a failed request into the command's error message and exit code."""
     try:
         yield
     except errors.OutcomeUnknown as error:
@@ -104,7 +105,7 @@ async def ask_any(
 
 
 async def ask_one(access: Access, address: Address, *words: str, extra_s: float = 0.0) -> Any:
-    """Return the JSON with which one node answers, or as text why it does not."""
+    """Return one node's decoded JSON reply, or an error message as a string."""
     try:
         with closing(access.failover(address)) as failover:
             return json.loads(await failover.ask(*words, extra_s=extra_s))
@@ -114,7 +115,7 @@ async def ask_one(access: Access, address: Address, *words: str, extra_s: float 
         return str(error)
 
 
-# --- How answers are shown ----------------------------------------------------------------------
+# --- Output -------------------------------------------------------------------------------------
 
 Row = Mapping[str, object]
 
@@ -186,7 +187,7 @@ def reaches_cluster(command: Callable[..., None]) -> Callable[..., None]:
 
 @contextmanager
 def usage(of: str = "") -> Iterator[None]:
-    """End the command with exit code 2 if an argument does not fit."""
+    """End the command with exit code 2 if an argument is invalid."""
     try:
         yield
     except (ConfigError, ValueError) as error:
@@ -209,7 +210,7 @@ def shows_rows(command: Command) -> Command:
 def _file_option(name: str, what: str) -> Callable[[Any], Any]:
     kind = click.Path(exists=True, dir_okay=False, path_type=Path)
     known = name.replace("-", "_")
-    variable = f"RAFTCTL_{known.upper()}"  # the argument of a command may be called key, too
+    variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a clash with a KEY argument
     return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=what)
 
 

@@ -55,16 +55,16 @@ class LocalCluster:
         self.removed = removed
         """Nodes that were removed from the cluster: they are not started again."""
         self.http: dict[int, int] = {}
-        """Ports for ``/status`` and the like, chosen at each start."""
+        """The HTTP port of each node, chosen at each start."""
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.record = False
-        """Does every node keep a record of its events, to be replayed?"""
+        """Whether every node records its events for replay."""
         self.halted: set[int] = set()
-        """Nodes that were stopped by a button of the page, which can start them again."""
+        """The nodes that were stopped from the web page, which can restart them."""
 
     @property
     def actions(self) -> dict[str, Callable[[int], None]]:
-        """What the page can do to a node."""
+        """The actions that the web page offers for a node, by button name."""
         return {
             "stop": self.halt,
             "start": self.bring_back,
@@ -85,7 +85,7 @@ class LocalCluster:
             self.processes[i].kill()
 
     def bring_back(self, i: int) -> None:
-        """Start a node that does not run."""
+        """Start a node unless it is running."""
         process = self.processes.get(i)
         if process is None or process.poll() is not None:
             self.start_node(i)
@@ -175,7 +175,7 @@ class LocalCluster:
                 stdout=output,
                 stderr=output,
                 env={**os.environ, "PYTHONPATH": path},
-                start_new_session=True,  # Ctrl-C reaches this process alone, which stops them
+                start_new_session=True,  # only this process gets Ctrl-C, and stops the nodes
             )
 
     def wait(self, say: Callable[[str], None]) -> None:
@@ -237,7 +237,7 @@ def _read(file: Path) -> tuple[str, dict[int, Ports], frozenset[int]]:
 
 
 def ask_http(port: int, path: str) -> dict[str, Any]:
-    """Return the JSON with which a node answers, which is empty if it does not."""
+    """Return a node's JSON response, or an empty dict if the request fails."""
     try:
         with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
             connection.request("GET", path)

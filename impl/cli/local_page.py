@@ -1,7 +1,7 @@
-"""The page of a local cluster: all its nodes at a glance, and buttons to inject faults.
+"""The web page of a local cluster: an overview of all nodes, with buttons to inject faults.
 
-It listens on the loopback address. Nothing but this page can press the buttons: other sites are
-shown by ``Origin`` and ``Host``.
+It listens on the loopback address. Requests from other sites are rejected by their ``Origin`` and
+``Host`` headers.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from impl.cli.local_cluster import HOST, ask_http
 from impl.health.metrics import PAGE
 
 Actions = Mapping[str, Callable[[int], None]]
-"""What can be done to a node, by the name of the button."""
+"""The actions on a node, by button name."""
 
 
 class LocalPage(ThreadingHTTPServer):
@@ -28,7 +28,7 @@ class LocalPage(ThreadingHTTPServer):
     daemon_threads = True
 
     def __init__(self, nodes: Mapping[int, int], actions: Actions, port: int = 0) -> None:
-        """``nodes`` are the HTTP ports by member, as they are at each moment."""
+        """Start serving. ``nodes`` is a live mapping from member numbers to HTTP ports."""
         super().__init__((HOST, port), _Handler)
         self.nodes = nodes
         self.actions = actions

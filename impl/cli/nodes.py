@@ -1,4 +1,4 @@
-"""The commands for a node's host: run it, check its settings, try a cluster or certificates."""
+"""The commands that run on a node's host: serve, config check, cluster up and dev-certs."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ FORMS = {
     "int": "COUNT",
     "bool": "[true|false]",
 }
-"""The form of a setting's value, by its type."""
+"""The metavar of a setting in ``--help``, by its type."""
 
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -72,11 +72,11 @@ def _help(setting: Field[Any]) -> str:
 
 
 def prepare_process() -> None:
-    """Adapt thread switching and garbage collection to a node.
+    """Tune thread switching and garbage collection for a node.
 
-    The log's entries live long and form no cycles. A full collection walks over all of them, which
-    stops the loop for longer than a snapshot does. So only young objects are collected; connections
-    free their memory without it.
+    Log entries are long-lived and form no cycles. A full collection traverses all of them, which
+    pauses the event loop for longer than a snapshot does. So only the young generations are
+    collected; connections free their memory without a full collection.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     gc.set_threshold(*GC_THRESHOLDS)

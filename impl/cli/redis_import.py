@@ -1,7 +1,7 @@
 """``raftctl import``: copy the strings of a running Redis into a cluster.
 
-Every command here can be repeated without harm, so it is sent until it is answered. A value is
-written only if the cluster has another one, which keeps the last run before the switch short.
+Every command used here is idempotent, so it is retried until it is answered. A value is written
+only if it differs from the cluster's, which keeps the last run before the cutover short.
 """
 
 from __future__ import annotations
@@ -42,23 +42,26 @@ from impl.store.store import DATABASES
 
 KEYS_AT_ONCE = 500
 BYTES_AT_ONCE = 4 << 20
-"""Of values that are under way together."""
+"""The approximate limit on the bytes of values in one batch."""
 AWAY_S = 60.0
-"""How long Redis or the cluster may be away."""
+"""How long to retry while Redis or the cluster is unavailable."""
 EARLIER_MS, LATER_MS = 100, 2_000
-"""A copy counts as unchanged if it seems to expire at most this much earlier or later. Earlier is
-only what the time between the two readings can explain, because a lock must not end early."""
+"""How much earlier or later a copy may expire and still count as unchanged.
+
+An earlier expiry is tolerated only up to the time between the two reads, because a lock must not
+expire early.
+"""
 LEFT_OUT = 5
-"""The exit code if there are keys that a cluster cannot have."""
+"""The exit code if some keys cannot be stored in a cluster."""
 
 
 class Server:
-    """Redis or the cluster. Commands go to the database with the number ``database``."""
+    """A client of Redis or of the cluster. Commands go to the database number ``database``."""
 
     def __init__(self, name: str, access: Access) -> None:
         self.database = 0
         self.connections = 0
-        """How many have been used. Each may lead to another process."""
+        """The number of connections used so far. Each may have reached a different process."""
         self._name = name
         self._connection: Connection | None = None
         self._selected = 0
@@ -122,7 +125,7 @@ class Copy:
     unchanged: int = 0
     deleted: int = 0
     left_out: Counter[str] = field(default_factory=Counter)
-    """How many keys, by the reason."""
+    """The number of skipped keys, by reason."""
     examples: dict[str, bytes] = field(default_factory=dict)
 
     async def run(self, size: int) -> None:
@@ -199,11 +202,11 @@ class Copy:
 
     @property
     def has_keys(self) -> bool:
-        """Whether there was anything to do."""
+        """Whether any key was copied, unchanged, deleted or skipped."""
         return bool(self.copied or self.unchanged or self.deleted or self.left_out)
 
     def row(self) -> Row:
-        """Return what was done."""
+        """Return the counts for this database as an output row."""
         return {
             "database": self.number,
             "copied": self.copied,
@@ -214,7 +217,7 @@ class Copy:
 
 
 async def _check_source(redis: Server, *, deletes: bool) -> None:
-    """Refuse a Redis that may lack keys. A deletion needs proof that it does not.
+    """Reject a source that may lack keys. With ``deletes``, require proof that it is complete.
 
     HELLO needs no permission, and INFO also works before Redis 6.
     """

@@ -1,4 +1,4 @@
-"""``python -m impl snapshot``: from a cluster to a file, and from a file to a new cluster."""
+"""``python -m impl snapshot``: save a cluster to a file, and restore a new cluster from one."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ from impl.storage.files import StorageError, disk_errors
 from spec.state import ServerId
 
 DOWNLOAD_S = 86_400.0
-"""The longest that one node may take to send a snapshot, while pieces keep coming."""
+"""The overall timeout of a download from one node. Each piece has its own, shorter timeout."""
 _FILE = click.argument("file", type=click.Path(exists=True, dir_okay=False, path_type=Path))
 
 
@@ -117,7 +117,7 @@ def _about(answer: bytes) -> About:
         raise Refused(f"the node seems to run another version: {error}") from None
 
 
-# --- Looking ------------------------------------------------------------------------------------
+# --- Inspecting ---------------------------------------------------------------------------------
 
 
 @snapshot.command("verify")

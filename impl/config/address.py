@@ -10,7 +10,7 @@ from spec.state import ServerId
 
 
 class ConfigError(Exception):
-    """A setting is missing, unknown or does not fit; the message says which one and what to do."""
+    """A setting is missing, unknown or invalid. The message names it and gives the remedy."""
 
 
 def whole(text: str) -> int | None:
@@ -20,7 +20,7 @@ def whole(text: str) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where something listens: ``127.0.0.1:7001``, ``[::1]:7001`` or ``host:7001``."""
+    """A network address: ``127.0.0.1:7001``, ``[::1]:7001`` or ``host:7001``."""
 
     host: str
     port: int
@@ -68,7 +68,7 @@ Members = tuple[tuple[ServerId, Address], ...]
 
 
 def parse_members(text: str) -> Members:
-    """Read ``1=127.0.0.1:7001,2=...``, ascending by number. Raises ``ConfigError``."""
+    """Parse ``1=127.0.0.1:7001,2=...``, sorted by member number. Raises ``ConfigError``."""
     members: dict[ServerId, Address] = {}
     for part in filter(None, (part.strip() for part in text.split(","))):
         number, equals, address = part.partition("=")

@@ -1,4 +1,4 @@
-"""``dev-certs``: an authority and certificates to try TLS with, on this machine alone."""
+"""``dev-certs``: generates a CA and certificates for trying TLS on the local machine."""
 
 from __future__ import annotations
 
@@ -44,10 +44,10 @@ def make_development_certificates(directory: Path, cluster: str, members: int) -
 
 
 def _signed(name: str, authority: Signed | None = None, uri: str = "") -> Signed:
-    """Return a certificate and its key; without an authority, a self-signed CA certificate.
+    """Return a certificate and its key; without ``authority``, a self-signed CA certificate.
 
-    Python 3.13 and later require the purpose of the key, and the identifiers of both keys (RFC
-    5280, 4.2.1.1 to 3).
+    Python 3.13 and later require the key usage extension and both key identifiers (RFC 5280,
+    4.2.1.1 to 4.2.1.3).
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])

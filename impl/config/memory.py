@@ -1,4 +1,4 @@
-"""The default of ``maxmemory``, which follows the memory that this process may use."""
+"""Derives the default ``maxmemory`` from the memory available to this process."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 
 RESERVED = 128 << 20
-"""For the program, the log and the recent changes of a small store."""
+"""The memory reserved for the program, the log and the change history of a small store."""
 COPIES = 4
-"""The log, snapshots and the allocator make a node need this many times its data."""
+"""A node needs this multiple of its data size, because of the log, snapshots and the allocator."""
 
 
 def default_maxmemory(root: Path = Path("/")) -> int:
@@ -29,5 +29,5 @@ def _cgroup_limits(root: Path) -> Iterator[int]:
             mount, name = root / "sys/fs/cgroup" / controllers, Path(group.lstrip("/"))
             for folder in (name, *name.parents):
                 file = mount / folder / ("memory.limit_in_bytes" if controllers else "memory.max")
-                with suppress(OSError, ValueError):  # a container sees only its own; "max" is none
+                with suppress(OSError, ValueError):  # hidden in a container, or "max" (no limit)
                     yield int(file.read_text())

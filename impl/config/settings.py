@@ -32,7 +32,7 @@ CONFIG_FILE = "RAFT_CONFIG"
 OF_A_SERVICE = re.compile(
     r"(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
 )
-"""Variables, after ``RAFT_``, that Kubernetes sets for a Service ``raft`` or ``raft-...``."""
+"""Matches the variables (after ``RAFT_``) that Kubernetes sets for a Service ``raft[-...]``."""
 
 Seconds = NewType("Seconds", float)
 Size = NewType("Size", int)
@@ -109,9 +109,9 @@ _MEANT_FOR_A_SHELL = re.compile(r"""^[$"'\u2018\u201c\u201e]|["']$|(?<=/)\$|\$[{
 
 
 def _parse_path(text: str) -> Path:
-    """Parse a path, and refuse quotes, variables and comments that no shell has expanded.
+    """Parse a path, rejecting quotes, variables and comments that no shell has expanded.
 
-    Data under such a name would lie elsewhere than meant. A file that has that very name is meant.
+    Such a name would put the data in an unintended place. It is accepted if the path exists.
     """
     if os.path.exists(text):
         return Path(text)
@@ -249,7 +249,7 @@ class Settings:
     )
 
     def __post_init__(self) -> None:
-        """Refuse settings that do not fit together. Raises ``ConfigError``."""
+        """Reject inconsistent settings. Raises ``ConfigError``."""
         _check_timing(self)
         _check_tls(self)
         _check_membership(self)
@@ -430,7 +430,7 @@ def _parsed(name: str, parse: Callable[[str], Any], text: str, source: str) -> A
 def _unquoted(text: str) -> str:
     """Strip surrounding quotes, which remain where no shell is involved, as in a container.
 
-    A file whose very name has quotes is still meant.
+    The quotes are kept if a file with exactly that name exists.
     """
     bare = text.strip()
     is_quoted = len(bare) > 1 and bare[0] == bare[-1] and bare[0] in "\"'"
@@ -440,7 +440,7 @@ def _unquoted(text: str) -> str:
 def read_text(path: Path, what: str) -> str:
     """Read a UTF-8 text file, with or without a byte-order mark.
 
-    Raises ``ConfigError``, which begins with ``what`` the file is.
+    Raises ``ConfigError``, whose message starts with ``what``, the file's description.
     """
     try:
         data = path.read_bytes()
@@ -480,7 +480,8 @@ def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
 def _is_of_a_service(name: str, text: str) -> bool:
     """Return whether Kubernetes has set this variable for a Service.
 
-    ``RAFT_PORT`` may come from either. That of a Service is a URL such as ``tcp://10.0.0.1:7001``.
+    ``RAFT_PORT`` may come from a user or from Kubernetes, which sets it to a URL such as
+    ``tcp://10.0.0.1:7001``.
     """
     is_url_of_port = name.rpartition("_")[2] == "PORT" and "://" in text
     return is_url_of_port or bool(OF_A_SERVICE.fullmatch(name))
@@ -511,7 +512,8 @@ def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
 def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
     """Convert keyword arguments to flags, omitting ``None``. Raises ``ConfigError``.
 
-    An unknown or ineffective name is only logged unless ``is_strict``: programs may have one.
+    Unless ``is_strict``, an unknown or ineffective name is only logged, because existing programs
+    may pass one.
     """
     found = {}
     for name, value in given.items():

@@ -1,9 +1,9 @@
-"""TLS for members and clients, and the names in their certificates.
+"""TLS for members and clients, and the identity checks on member certificates.
 
-A member's certificate has the URI ``raft:CLUSTER/member/N`` among its subject alternative names.
-The signature of the right authority is not enough, because clients may have certificates of the
-same authority. So both ends of a connection between members check that name. Host names do not
-matter between members: a member is its number, wherever it runs.
+A member's certificate has the URI ``raft:CLUSTER/member/N`` among its subject alternative names. A
+signature by the right CA is not enough, because the same CA may issue client certificates. So both
+ends of a connection between members check that URI. Host names are not checked between members: a
+member is identified by its number, wherever it runs.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from spec.state import ServerId
 log = logging.getLogger("impl.admin.tls")
 
 Certificate = Mapping[str, object]
-"""As ``SSLObject.getpeercert`` gives it."""
+"""A certificate in the form that ``SSLObject.getpeercert`` returns."""
 
 
 _revocations = re.compile(b"-----BEGIN X509 CRL.*?END X509 CRL-----", re.DOTALL).findall
@@ -48,7 +48,7 @@ def names_member(certificate: Certificate | None, cluster: str, member: ServerId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Files:
-    """PEM files: certificate, private key, and the authorities that are trusted."""
+    """The PEM files of a certificate, its private key, and the trusted CAs."""
 
     cert: Path
     key: Path
@@ -66,32 +66,32 @@ class Files:
 
 @dataclass(frozen=True, slots=True)
 class Validity:
-    """A certificate, an authority or a revocation list: what is valid for a while."""
+    """The validity period of a certificate, a CA or a revocation list."""
 
     what: str
     begins: datetime
     ends: datetime
     is_needed_by_clients: bool = False
-    """Can no client connect once it has ended?"""
+    """Whether its expiry prevents all clients from connecting."""
 
     @property
     def replace_by(self) -> datetime:
-        """When a tenth of its lifetime is left, by which automatic renewal has happened."""
+        """The time when a tenth of the lifetime is left; automatic renewal happens earlier."""
         return self.ends - (self.ends - self.begins) / 10
 
 
 class _WithClient(ssl.SSLObject):
-    """The server's end of a connection: it sends an alert if it refuses a certificate.
+    """The server side of a TLS connection, which sends an alert when it rejects a certificate.
 
-    An event loop drops a connection whose handshake fails, and with it the alert that OpenSSL has
-    made. It sends that if the handshake seems to go on.
+    The event loop drops a connection whose handshake fails, without sending OpenSSL's alert.
+    Pretending that the handshake continues makes it send the alert first.
     """
 
     other = "client"
     _failure: ssl.SSLError | None = None
 
     def do_handshake(self) -> None:
-        """Continue the handshake; after a failure, end it when the other side has answered."""
+        """Continue the handshake. After a failure, raise it once the other side has responded."""
         if self._failure is not None:
             raise self._failure
         try:
@@ -114,13 +114,13 @@ class _WithMember(_WithClient):
 
 
 class Contexts:
-    """TLS for one port, from files that may be exchanged while the node runs.
+    """The TLS contexts of one port, whose files can be rotated while the node runs.
 
-    OpenSSL only adds to what a context trusts, so new files need new contexts. A port listens with
-    ``server`` as long as it is open. That context gives each new connection a context with the
-    files that were read last.
+    OpenSSL can only add to what a context trusts, so new files need new contexts. The port listens
+    with ``server`` for as long as it is open. That context switches each new connection to the
+    context built from the latest files.
 
-    Raises ``ConfigError``, which names the file that does not fit.
+    Raises ``ConfigError``, which names the invalid file.
     """
 
     def __init__(self, files: Files, owner: tuple[str, ServerId] | None = None) -> None:
@@ -132,9 +132,9 @@ class Contexts:
         self.server.sslobject_class = _WithMember if owner else _WithClient
 
     def reload(self) -> None:
-        """Read the files again for new connections.
+        """Reload the files for new connections.
 
-        If they do not fit, raises ``ConfigError`` and changes nothing.
+        If they are invalid, raise ``ConfigError`` and keep the old contexts.
         """
         stamp = self.files.stamp()
         accepting = _context(ssl.PROTOCOL_TLS_SERVER, self.files)
@@ -148,18 +148,17 @@ class Contexts:
         """Used for each new connection to another member."""
         self._read_at, self.stamp = time.time(), stamp
         self.validities = validities
-        """All that this node shows and trusts."""
-        # A connection has these flags from the context that it begins with.
+        """The validity periods of everything that this node presents or trusts."""
+        # A connection takes these flags from its initial context, not from the one it switches to.
         self.server.verify_flags = accepting.verify_flags
 
     def _choose(
         self, connection: ssl.SSLObject, _name: str | None, _: ssl.SSLContext
     ) -> int | None:
-        """Give a connection the present context. Called in every handshake, with or without a name.
+        """Switch a connection to the current context. Called in every handshake, even without SNI.
 
-        OpenSSL has resumed the client's session before this call, without checking its certificate
-        again. A session that is older than the files is refused, so that the client begins a new
-        one.
+        OpenSSL has already resumed the client's session, without checking its certificate again. A
+        session older than the last reload is rejected, so that the client starts a new one.
         """
         if connection.session_reused:
             session = connection.session
@@ -173,7 +172,7 @@ def _context(protocol: int, files: Files) -> ssl.SSLContext:
     """Create a context for TLS 1.2 or later. With a CA, the peer needs a certificate from it."""
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.check_hostname = False  # the name that counts is the member's, see ``names_member``
+    context.check_hostname = False  # ``names_member`` checks the member's URI instead
     context.verify_mode = ssl.CERT_NONE if files.cacert is None else ssl.CERT_REQUIRED
     _load(context, files)
     return context
@@ -181,7 +180,7 @@ def _context(protocol: int, files: Files) -> ssl.SSLContext:
 
 def _load(context: ssl.SSLContext, files: Files) -> None:
     try:
-        context.load_cert_chain(files.cert, files.key, password="")  # ask nobody for one
+        context.load_cert_chain(files.cert, files.key, password="")  # never prompt for one
     except (OSError, ssl.SSLError) as error:
         reason = _reason(error, files.cert, files.key)
         raise ConfigError(
@@ -228,7 +227,7 @@ def for_clients(settings: Settings) -> Contexts | None:
     return Contexts(Files(cert=settings.cert, key=settings.key, cacert=settings.cacert))
 
 
-# --- What every other member would complain of --------------------------------------------------
+# --- Checks that other members would apply to this node's certificate ---------------------------
 
 
 def check_names(path: Path, cluster: str, member: ServerId) -> None:
@@ -242,10 +241,10 @@ def check_names(path: Path, cluster: str, member: ServerId) -> None:
 
 
 def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files: Files) -> None:
-    """Connect the node to itself in memory. Raises ``ConfigError`` if that fails.
+    """Run an in-memory handshake of the node with itself. Raises ``ConfigError`` if it fails.
 
-    So OpenSSL checks the certificate as other members will: its signature and those between it and
-    the authority, its dates, its revocation, and its usage at both ends.
+    OpenSSL thereby checks the certificate as other members will: its chain up to the CA, its dates,
+    its revocation, and its key usage as both client and server.
     """
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     server = accepting.wrap_bio(to_server, to_client, server_side=True)
@@ -292,7 +291,7 @@ def _certificates(path: Path) -> list[x509.Certificate]:
 
 
 def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:
-    """Yield everything that connections depend on. A superseded CA may stay in the file."""
+    """Yield the validity periods that connections depend on, ignoring superseded CAs."""
     own = _certificates(files.cert)
     for each in own:
         yield _validity(f"certificate {files.cert}", each, of_clients)
@@ -303,7 +302,7 @@ def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:
     chain = [own[-1]]
     while (signer := newest.get(chain[-1].issuer)) is not None and signer not in chain[1:]:
         chain.append(signer)
-    for each in newest.values() if of_clients else chain[1:]:  # any of them may sign for clients
+    for each in newest.values() if of_clients else chain[1:]:  # any CA may sign for clients
         what = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
         yield _validity(what, each, of_clients and (each is trusted[-1] or each in chain))
     lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))

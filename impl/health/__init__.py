@@ -1,4 +1,4 @@
-"""What operators see of a node.
+"""Observability: health checks, status, metrics and logging.
 
 ``monitor`` keeps the one list of a node's health conditions, which it collects from ``checks``.
 ``readiness`` answers ``/readyz`` from that list. ``status`` is the document of RAFT STATUS,

@@ -24,7 +24,7 @@ from spec.replacement import is_voter
 from spec.state import ServerId
 
 NEARLY_FULL = 0.8
-"""The share of ``maxmemory`` from which a node warns."""
+"""The fraction of ``maxmemory`` above which a node warns."""
 
 
 class Monitored(Protocol):
@@ -39,7 +39,7 @@ class Monitored(Protocol):
 
 
 def of_data(member: Monitored) -> Iterator[Problem]:
-    """Yield what keeps the node from storing, who has lost data, and who is of no cluster."""
+    """Report disk problems, data loss, and nodes that belong to no cluster or to another one."""
     yield from _of_disk(member)
     for peer, why in sorted(member.admission.exclusions.items()):
         if text := _loss_of_peer(member, peer, why):
@@ -67,7 +67,7 @@ def _loss_of_peer(member: Monitored, peer: ServerId, why: str) -> str:
 
 
 def _why_no_cluster(member: Monitored) -> str:
-    """Return why an empty node stays outside of any cluster, once it had time to join one."""
+    """Return why an empty node is still in no cluster after it has had time to join one."""
     admission, where = member.admission, member.settings.data_dir
     own, others = admission.introduction, admission.introductions
     if own.has_entries or not admission.has_waited or member.node.leader_id is not None:
@@ -95,7 +95,7 @@ def _why_no_cluster(member: Monitored) -> str:
 
 
 def _strangers(member: Monitored) -> Iterator[Problem]:
-    """Yield the nodes that were refused, whichever side has opened the connection."""
+    """Report peers that were rejected as outdated or foreign, whichever side connected."""
     admission, peers = member.admission, member.peers
     met = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
     met += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
@@ -190,7 +190,7 @@ def _of_disk(member: Monitored) -> Iterator[Problem]:
 
 
 def of_addresses(member: Monitored) -> Iterator[Problem]:
-    """Report two processes with one number, and a node that its peers look for elsewhere."""
+    """Report duplicate member numbers, and that peers cannot connect to this node's address."""
     peers, settings = member.peers, member.settings
     twins = {
         each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
@@ -218,7 +218,7 @@ def of_addresses(member: Monitored) -> Iterator[Problem]:
 
 
 def unreachable(member: Monitored, servers: Iterable[ServerId]) -> dict[ServerId, str]:
-    """Return those of the servers that cannot be reached, each with its name and the reason."""
+    """Return the unreachable servers, each with a text that gives its name and the reason."""
     troubles, servers = member.admission.troubles(), sorted(servers, key=member_of)
     return {i: f"n{member_of(i)} {troubles[i]}" for i in servers if i in troubles}
 
@@ -263,7 +263,7 @@ def of_membership(member: Monitored) -> Problem | None:
 
 
 def absent_peers(member: Monitored) -> Iterator[Problem]:
-    """Report members that cannot be reached. This is only logged: the node itself is well."""
+    """Report unreachable members. This is only logged, because the node itself is healthy."""
     everyone = numbers_in(member.node.server.configuration)
     remedy = "start it, repair the network, or replace it, before another member is stopped"
     for peer, reason in member.peers.troubles().items():
@@ -297,7 +297,7 @@ def of_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
 
 
 def of_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator[Problem]:
-    """Report certificates near their end. Connections outlive them, so nobody else would notice."""
+    """Report expiring certificates. Open connections outlive them, which would hide the expiry."""
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
     for validity in validities:
         if now > validity.replace_by:

@@ -1,8 +1,8 @@
-"""Structured logs: one line for each event, as text for people or JSON for machines.
+"""Structured logging: one line per event, as text or JSON.
 
-Each line has the node's number, and the term and index that the caller passes in ``extra={"term":
-..., "index": ...}``. A message that comes more than ``BURST`` times within ``WINDOW_S`` is held
-back, and the next one says how many were. So a peer that is down does not fill the disk.
+Each line has the node's number, and the term and index that the caller passes in ``extra``. A
+message that occurs more than ``BURST`` times within ``WINDOW_S`` is suppressed, and the next one
+reports how many were. So a peer that is down does not fill the disk.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ from spec.state import ServerId
 log = logging.getLogger("impl.admin.logs")
 
 BURST = 5
-"""Lines of one kind that pass in each window."""
+"""The number of lines of one kind that are logged in each window."""
 WINDOW_S = 10.0
 MOST_LINES = 1000
-"""Lines that wait to be written."""
+"""The maximum number of lines queued for writing."""
 FINISH_S = 1.0
-"""How long a node that ends waits until its last lines are written."""
+"""How long an exiting node waits for its last lines to be written."""
 FIELDS = ("term", "index", "peer")
-"""Fields of a line beside its message, where they are known."""
+"""The optional fields of a line, in addition to its message."""
 
 
 class RateLimit(logging.Filter):
-    """Holds back repetitions: lines of one kind have the same message and peer."""
+    """Suppresses repeated lines. Lines are of one kind if they have the same message and peer."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         super().__init__()
@@ -45,7 +45,7 @@ class RateLimit(logging.Filter):
         self._kinds: dict[tuple[object, ...], tuple[float, int]] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Pass a line, or hold it back and count it."""
+        """Return whether to log a record, and count it if it is suppressed."""
         if record.levelno >= logging.ERROR:
             return True
         kind = (record.name, record.msg, getattr(record, "peer", None))
@@ -60,9 +60,10 @@ class RateLimit(logging.Filter):
 
 
 class Formatter(logging.Formatter):
-    """One line, also for an exception: ``2026-01-31T12:00:00.000Z info  n1 t3 i17 became leader``.
+    """Formats each record, even an exception, as one line of text or JSON.
 
-    Or a JSON object; its keys are ``time level logger node message`` and ``FIELDS``.
+    Text looks like ``2026-01-31T12:00:00.000Z info  n1 t3 i17 became leader``. The JSON keys are
+    ``time level logger node message`` and ``FIELDS``.
     """
 
     def __init__(self, member: ServerId, form: str) -> None:
@@ -109,9 +110,9 @@ def _time(record: logging.LogRecord) -> str:
 
 
 class NonBlockingStream:
-    """Lines for a file that may not take them, as a terminal after Ctrl-S, or a full pipe.
+    """A log stream that never blocks the node, even on a full pipe or a terminal after Ctrl-S.
 
-    They are written by a thread. What it has no room for is lost; the node never waits.
+    A thread writes the lines from a bounded queue. Lines are dropped while the queue is full.
     """
 
     def __init__(self, descriptor: int) -> None:
@@ -133,7 +134,7 @@ class NonBlockingStream:
     def _write_all(self) -> None:
         while True:
             data = self._lines.get().encode(errors="backslashreplace")
-            with suppress(OSError):  # nobody will ever read it
+            with suppress(OSError):  # the reader is gone
                 while data:
                     data = data[os.write(self._descriptor, data) :]
             if self._lost and self._lines.empty():
@@ -142,7 +143,7 @@ class NonBlockingStream:
             self._lines.task_done()
 
     def finish(self) -> None:
-        """Wait for the last lines, but not for long."""
+        """Wait up to ``FINISH_S`` for the queued lines to be written."""
         deadline = time.monotonic() + FINISH_S
         while self._lines.unfinished_tasks and time.monotonic() < deadline:
             time.sleep(0.001)

@@ -39,13 +39,13 @@ from spec.state import ServerId, Term
 
 PAGE = Path(__file__).with_name("page.html")
 LATENCY_BUCKETS = tuple(2**i * 1e-4 for i in range(17))
-"""From 0.1 ms to 6.6 s."""
+"""The histogram buckets, from 0.1 ms to 6.6 s."""
 MOST_CONNECTIONS = 24
-"""To the HTTP port, at one time."""
+"""The maximum number of concurrent HTTP connections."""
 SOON_S = 0.01
 EXPOSITION = {"Content-Type": "text/plain; version=0.0.4"}
 IDLE_S = 75.0
-"""After so long without a request, a connection to it is closed."""
+"""An HTTP connection is closed after this long without a request."""
 
 
 class Observed(Protocol):
@@ -55,7 +55,7 @@ class Observed(Protocol):
 
 
 class Metrics(Collector):
-    """Counts events; everything else is taken from ``Status`` when it is asked for."""
+    """The Prometheus metrics. Events are counted here; all else is read from ``Status``."""
 
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
@@ -97,7 +97,7 @@ class Metrics(Collector):
         self.rejected_frames.labels(why).inc()
 
     def note_leader(self, leader: ServerId, term: Term) -> None:
-        """Count a new leader, but not one that was only out of sight for a while."""
+        """Count a leader change, unless the same leader of the same term has merely reappeared."""
         if self._leads != (leader, term):
             self._leads = leader, term
             self.leader_changes.inc()
@@ -221,10 +221,10 @@ def application(
 
 
 async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRunner, int]:
-    """Listen. Returns the runner, which must be cleaned up at the end, and the port in use.
+    """Start the HTTP server; return the runner, which the caller must clean up, and the port.
 
-    Programs that never close their connections cannot take the files that the node needs: of too
-    many connections the oldest are closed.
+    Beyond ``MOST_CONNECTIONS`` the oldest connections are closed, so that clients which leak
+    connections cannot exhaust the node's file descriptors.
     """
     listeners: list[asyncio.Server] = []
 
@@ -243,7 +243,7 @@ async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRun
             oldest.force_close()
 
     def accept() -> asyncio.Protocol:
-        loop.call_later(SOON_S, make_room)  # it is no connection of the server yet
+        loop.call_later(SOON_S, make_room)  # the server has not registered this one yet
         return server()
 
     loop = asyncio.get_running_loop()

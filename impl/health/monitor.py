@@ -24,9 +24,9 @@ from spec.state import ServerId
 log = logging.getLogger("impl.faults")
 
 LASTS_S = 2.0
-"""A condition that is over sooner, like an election, is not logged."""
+"""A condition that ends sooner than this, such as an election, is not logged."""
 EFFECTS = ("no-leader", "behind")
-"""The conditions of every start and every election."""
+"""The transient conditions that every start and every election cause."""
 PROBE_S = 1.0
 """The pause between two probe reads."""
 
@@ -38,7 +38,7 @@ class Monitor:
         self._member, self._node = member, member.node
         self._now = member.node.clock.now
         self.sources: list[Callable[[], Iterable[Problem]]] = []
-        """Further checks, of what surrounds the member."""
+        """Additional checks, for components outside the member."""
         self.on_stale: Callable[[NotDone], None] = lambda refusal: None
         """Called after each probe read that fails: the state of this node may be stale."""
         self._since: dict[str, float] = {}
@@ -46,7 +46,7 @@ class Monitor:
         self._unready_since: float | None = self._now()
         self._next_probe_at = 0.0
         self._reads_wait_since: float | None = -float("inf")
-        """Since when no probe read was answered. A node that has just started is not up to date."""
+        """The time since which probe reads have gone unanswered. A new node counts as stale."""
         self._commit_index, self._committed_at = self._node.server.commit_index, self._now()
         """The commit index, and when it last advanced or nothing was waiting for it."""
 
@@ -174,11 +174,11 @@ class Monitor:
         return f"n{node.leader} leads, and {self._name} lacks what it has written: ask another node"
 
     def lasting(self) -> tuple[str, ...]:
-        """Return the texts that peers are sent: not those that every election brings."""
+        """Return the problem texts to send to peers, omitting transient ones such as elections."""
         return tuple(p.text for p in self.problems() if p.kind not in EFFECTS or self.is_down)
 
     def reports(self) -> dict[ServerId, str]:
-        """Return the conditions that peers have reported of themselves."""
+        """Return the conditions that each peer has reported about itself."""
         heard = self._member.peers.heard.items()
         return {peer: text for peer, each in heard if (text := "; ".join(each.health.problems))}
 

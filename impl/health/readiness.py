@@ -1,4 +1,4 @@
-"""The answer of ``/readyz``."""
+"""The readiness check behind ``/readyz``."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from impl.health.status import Status
 
 
 def why_not_ready(status: Status, contact_within_s: float, serial: bool) -> str:
-    """Return why clients should go to another node, or ``""`` if they need not.
+    """Return why the node is not ready, or ``""`` if it is.
 
-    A ``serial`` client accepts stale reads, so only a node that has stopped for good is not ready.
-    The node's own list requires contact with a quorum within an election timeout; a caller may
-    require less with ``contact_within_s``.
+    A ``serial`` client accepts stale reads, so only a permanently stopped node is not ready for it.
+    The health monitor requires contact with a quorum within an election timeout; a caller may set a
+    stricter limit with ``contact_within_s``.
     """
     if status.stopped or serial:
         return status.stopped

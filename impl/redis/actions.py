@@ -1,4 +1,4 @@
-"""What a client's command asks for, and how its result becomes a reply.
+"""Actions: the work that a client's command requires, and how its result becomes a reply.
 
 ``Write`` goes through the log. ``Read`` queries the state machine once this node has confirmed that
 its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.redis.scripts``, and
@@ -30,7 +30,7 @@ class Local(msgspec.Struct, frozen=True):
     """A command that the connection answers by itself."""
 
     reply: bytes | Callable[[], bytes]
-    """A long reply is built only when it is due, so that thousands of them take no memory."""
+    """A long reply is built just before it is sent, so that queued replies take no memory."""
     close: bool = False
     """Close the connection when the reply is sent."""
     follows: bool = False
@@ -42,7 +42,7 @@ class Local(msgspec.Struct, frozen=True):
 
 
 class Admin(msgspec.Struct, frozen=True):
-    """``RAFT words...``: for the node, whose reply is sent as it is."""
+    """A ``RAFT ...`` command. The node's reply is sent unchanged."""
 
     words: list[bytes]
 
@@ -56,12 +56,12 @@ class _Asking(msgspec.Struct, eq=False):
 
 
 class Script(_Asking):
-    """EVAL and related commands: the node reads and writes for them; the result is the reply."""
+    """EVAL or a related command, which ``impl.redis.scripts`` runs."""
 
     database: int
     words: list[bytes]
     answer: Callable[[list[bytes]], bytes]
-    """Returns the reply to a command that is not on data, if the script calls one."""
+    """Returns the reply to a non-data command that the script calls."""
     call: tuple[int, int, int] | None = None
     """The session, the serial number and the oldest pending number, for ``SESSION CALL``."""
 
@@ -125,17 +125,17 @@ class DerivedRead(Read):
 
 
 class LoggedRead(Write):
-    """A read between writes, which goes through the log with them and so costs no round."""
+    """A read between writes. It joins their log entry, which saves a ReadIndex round."""
 
     read: Read
 
     def render(self, result: Result) -> bytes:
-        """Return the reply for the result, which is that of a transaction."""
+        """Return the reply for the single result of the transaction that wraps the read."""
         return self.read.render(result[0] if isinstance(result, list) else result)
 
 
 Watched: TypeAlias = dict[tuple[int, bytes], tuple[int, int]]
-"""By database and key: the key's revision, and the store's at the time of WATCH, or else -1."""
+"""Maps (database, key) to the key's revision and the store's revision at WATCH (-1 if unknown)."""
 NOT_KNOWN = (-1, -1)
 
 
@@ -146,7 +146,7 @@ class Watch(Read):
     watched: Watched
 
     def render(self, result: Result) -> bytes:
-        """Record the revisions. A key that is watched twice counts from the first time."""
+        """Record the revisions. A key that is watched twice keeps its first revision."""
         if not isinstance(result, list):
             return super().render(result)
         revisions, now = cast(tuple[list[int], int], result)

@@ -29,9 +29,9 @@ class Identity:
         self.address = ""
         """The client's address."""
         self.local_address = ""
-        """The address that it has connected to."""
+        """The server address that the client connected to."""
         self.library = {"lib-name": "", "lib-ver": ""}
-        """The name and version of its library, from CLIENT SETINFO."""
+        """The name and version of the client's library, from CLIENT SETINFO."""
         self.library_bytes = 0
         self.reset()
 

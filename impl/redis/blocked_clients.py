@@ -1,4 +1,4 @@
-"""XREAD, which takes turns with other clients and may wait for a change."""
+"""Execution of XREAD, which is scheduled fairly among clients and may block until a change."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class StreamRead:
         self._stop_watching: Callable[[], None] = lambda: None
 
     def answer(self, results: Sequence[Result] = ()) -> None:
-        """Look for changes in a turn of its own: thousands may be confirmed or woken at once."""
+        """Schedule a check for changes, since thousands of readers may become ready at once."""
         self.listener.stream_turns.add(self._look)
 
     def _look(self) -> None:

@@ -22,7 +22,7 @@ _FIELDS = (
     *("multi", "qbuf", "qbuf-free", "argv-mem", "multi-mem", "rbs", "rbp", "obl", "oll", "omem"),
     *("tot-mem", "events", "cmd", "user", "redir", "resp", "lib-name", "lib-ver"),
 )
-"""In Redis' order; fields that a node lacks are 0."""
+"""The fields of CLIENT LIST, in Redis' order. Fields that a node lacks are 0."""
 _TYPES = (b"normal", b"pubsub", b"master", b"replica", b"slave")
 _NOBODY = Failure("ERR", "No such client")
 _UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
@@ -41,7 +41,7 @@ class ClientRegistry:
         self._ends_at = 0.0
         self._end: asyncio.TimerHandle | None = None
 
-    # --- Looking --------------------------------------------------------------------------------
+    # --- Listing --------------------------------------------------------------------------------
 
     def info(self, session: Session) -> bytes:
         """Handle ``CLIENT INFO``."""
@@ -93,7 +93,7 @@ class ClientRegistry:
         asking = (c.session.identity for c in self.followers if c.session.takes_for_sentinel)
         return {identity.host for identity in asking}
 
-    # --- Ending and waking ----------------------------------------------------------------------
+    # --- Killing and unblocking -----------------------------------------------------------------
 
     def kill(self, words: Sequence[bytes], given: Options, asker: Session) -> object:
         """Handle ``CLIENT KILL ip:port``, or its form with filters, which spares the caller."""
@@ -109,7 +109,7 @@ class ClientRegistry:
             raise Refused(_NOBODY)
         for client in found:
             if client.session is asker:
-                client.close()  # when it has the reply
+                client.close()  # after the reply is sent
             else:
                 client.disconnect()
         return "OK" if is_old else len(found)

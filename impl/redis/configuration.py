@@ -1,4 +1,4 @@
-"""CONFIG GET and CONFIG SET, by the names of Redis.
+"""CONFIG GET and CONFIG SET, with Redis' setting names.
 
 ``maxmemory`` takes effect on this node until it restarts. Settings that tune only Redis' internals
 are remembered, since libraries set them. Any other setting accepts only the value that describes
@@ -46,7 +46,7 @@ _FIXED = {
 
 
 class RedisConfig:
-    """The settings of one node; ``fixed`` are further ones that cannot be changed."""
+    """The Redis settings of one node; ``fixed`` adds read-only settings."""
 
     def __init__(self, store: KeyValueStore, fixed: Mapping[str, int] = {}) -> None:
         self._store = store

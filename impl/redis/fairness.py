@@ -4,8 +4,8 @@
 parsed, and many replies are built, a slice at a time and one client after another.
 
 ``LogTurns``: the log takes commands in their order of arrival. If ten clients could each put 40 MB
-into it at once, all others would wait for seconds. So only a little of the large requests is in
-flight at a time.
+into it at once, all others would wait for seconds. So the total size of large requests in flight is
+limited.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from collections import deque
 from collections.abc import Callable
 
 SLICE_BYTES = 16 << 10
-"""Input that is parsed in one go: a few hundred commands, about a millisecond."""
+"""The input parsed in one turn: a few hundred commands, or about a millisecond."""
 UNAUTHENTICATED_SLICE_BYTES = 4 << 10
-"""The same before authentication: each command is refused, which takes longer."""
+"""The same limit before authentication. It is lower because rejecting a command takes longer."""
 SLICE_S = 0.001
-"""How long one client gets replies before the others have a turn."""
+"""The time spent on one client's replies in one turn."""
 LARGE = 64 << 10
 """The cost above which a write request is large."""
 MAX_IN_FLIGHT = 2 << 20
 """The limit on the cost of all large requests in flight; a single one may exceed it."""
 COMMAND_COST = 100
-"""The cost of a command beside its bytes."""
+"""The fixed cost of a command, added to its size in bytes."""
 
 
 class LoopTurns:

@@ -13,7 +13,7 @@ UNCOUNTED = 64 << 10
 
 
 class ClientMemory:
-    """The memory of each connection that is counted."""
+    """Tracks the memory of each connection that holds more than ``UNCOUNTED``."""
 
     def __init__(self, most: int) -> None:
         self.most = most

@@ -1,4 +1,4 @@
-"""Results to bytes: replies in RESP2 and RESP3."""
+"""Encoding of results as RESP2 and RESP3 replies."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from impl.node.requests import NotDone, Unknown
 
 
 class Rendered(msgspec.Struct, frozen=True):
-    """A reply, or a part of one, that is in RESP already."""
+    """A reply, or part of one, that is already encoded in RESP."""
 
     data: bytes
 
@@ -20,19 +20,19 @@ class Rendered(msgspec.Struct, frozen=True):
 OK = b"+OK\r\n"
 NIL = b"$-1\r\n"
 NO_ARRAY = b"*-1\r\n"
-"""In RESP2, nil where an array would stand."""
+"""The null array of RESP2."""
 RETRIED = "TRYAGAIN"
-"""Begins an error after which the command can be sent again without harm.
+"""The prefix of an error after which the command can safely be retried.
 
-Of such codes of Redis it is the one that go-redis, rueidis and redis-rs retry by themselves, and
-that this project's own client has always retried. The code that gives the cause, as NOLEADER,
-follows it: programs find it in the text, and redis-py gives the text without the first code.
+go-redis, rueidis and redis-rs retry this Redis error code automatically, as does this project's
+client. The code for the cause, such as NOLEADER, follows it, so programs can find it in the message
+even though redis-py strips the first code.
 """
 CODES = (
     *("ERR", "NOLEADER", "SHUTDOWN", "UNKNOWN", "DISKFULL", "OOM", "NOAUTH", "WRONGPASS"),
     *("EXECABORT", "NOSCRIPT", "TRIMMED", "SESSIONEXPIRED", "REFUSED", "other"),
 )
-"""The labels of the metric of errors. Scripts can invent codes, so the list is closed."""
+"""The labels of the error metric. The list is fixed because scripts can invent codes."""
 _HEADS = [b"$%d\r\n" % size for size in range(1 << 12)]
 
 

@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 MAX_SECONDS = 2.0
 """How long a script may run."""
 ATTEMPTS = 100
-"""How often a script runs again because other clients have changed its keys."""
+"""The maximum number of runs of a script whose keys other clients keep changing."""
 LONG_S = 0.05
 """A script that takes longer runs in a separate worker the next time."""
 WAIT_FOR_KEY_S = 5.0
@@ -73,22 +73,23 @@ class Job(msgspec.Struct, array_like=True):
     found: list[tuple[int, list[bytes], Any]] = []
     """The results of ``key_query``: database, keys, result."""
     time_us: int = 0
-    """The time in the cluster."""
+    """The cluster time, in microseconds."""
 
 
 class Computed(msgspec.Struct, array_like=True):
     """The outcome of a script."""
 
     reply: bytes
-    """As ``encode_result`` makes it; for clients of RESP3, their reply."""
+    """The output of ``encode_result``. For a RESP3 client it wraps the encoded reply."""
     changes: list[msgspec.Raw]
     """Operations of ``KeyValueStore``, in order."""
     condition: list[Any]
-    """The keys that it has read, each in the form of ``unchanged``."""
+    """The keys that the script read, each in the form of ``unchanged``."""
     notes: list[tuple[int, bytes]]
-    """The levels and lines of its calls to ``redis.log``."""
+    """The levels and messages of the script's calls to ``redis.log``."""
     question: tuple[Any, ...] | None = None
-    """If set, the other fields mean nothing: the script waits for the result of this query."""
+    """If set, the script is waiting for the result of this query, and the other fields are unused.
+    """
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -101,7 +102,7 @@ def digest(source: bytes) -> bytes:
 
 
 class Process:
-    """A worker that runs one script at a time. It starts with the first one."""
+    """A worker process that runs one script at a time. It is started on first use."""
 
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
@@ -114,7 +115,7 @@ class Process:
     async def _start(self) -> None:
         ours, theirs = socket.socketpair()
         with theirs:
-            # The loop would fork, which takes the longer the more memory the node has.
+            # The event loop's subprocess API forks, which is slow if the node uses much memory.
             command, end = [sys.executable, "-m", "impl.scripting.lua"], theirs.fileno()
             self._process = subprocess.Popen(command, stdin=end, stdout=end)
         self._reader, self._writer = await asyncio.open_connection(sock=ours)
@@ -136,7 +137,7 @@ class Process:
             except (EOFError, OSError) as error:
                 code, cause = self.close(), error
             except BaseException:
-                self.close()  # it waits for an answer that the next script must not give
+                self.close()  # the worker still awaits a reply, so it cannot be reused
                 raise
         if code == -signal.SIGPROF:
             text = f"the script was stopped after {MAX_SECONDS:g} s of computing"
@@ -185,7 +186,7 @@ class Lanes:
         return computed
 
     def close(self) -> None:
-        """End both processes."""
+        """Kill both workers."""
         self._quick.close()
         self._slow.close()
 
@@ -216,8 +217,8 @@ class Scripts:
             if words[0].upper() == b"SCRIPT":
                 return _done(await self._manage(words))
             job = self._job(words)
-            # Any node may be asked again for the reply to a numbered request, also one that knows
-            # no rendered replies.
+            # A SESSION CALL may be retried on any node, including one that cannot handle
+            # pre-rendered replies, so it always uses RESP2.
             job.database, job.protocol = action.database, 2 if call else action.protocol
         except Refused as refused:
             return _done(refused.failure)
@@ -262,7 +263,8 @@ class Scripts:
                 if looked_once or self.query(("exec", condition, [])) is not None:
                     return _reply(job, computed.reply)
             else:
-                # The reply goes with the changes: it is remembered for a request that comes again.
+                # Replicate the reply with the changes, so that a retried request gets the same
+                # reply.
                 change: Operation = ("exec", [], [("echo", computed.reply), *computed.changes])
                 if call is not None:
                     change = ("session_call", *call, change)
@@ -319,9 +321,7 @@ class Scripts:
         match words[1].upper():
             case b"LOAD":
                 source = words[2]
-                check = (
-                    b"do return end " + without_shebang(source)[0]
-                )  # understood, not carried out
+                check = b"do return end " + without_shebang(source)[0]  # compiled but not executed
                 computed = await self.process.compute(Job(check, [], [], False, 0), self.query)
                 if isinstance(computed, Failure):
                     return computed
@@ -349,11 +349,11 @@ def without_shebang(source: bytes) -> tuple[bytes, bool]:
         flags |= set(option.removeprefix(b"flags=").split(b",")) - {b""}
     if unknown := flags - FLAGS:
         raise _refused(f"Unexpected flag in script shebang: {shown(min(unknown))}")
-    return end + rest, b"no-writes" in flags  # the numbers of the lines stay
+    return end + rest, b"no-writes" in flags  # keep the newline, to preserve line numbers
 
 
 def key_query(database: int, keys: Sequence[bytes]) -> Operation:
-    """Return the query for all that a script may need to know of these keys."""
+    """Return the query for the revisions, TTLs and values of these keys."""
     left: Operation = ("exec", [], [within(database, ("pttl", key)) for key in keys])
     revisions, values = (within(database, (name, *keys)) for name in ("revisions", "mget"))
     return ("exec", [], [revisions, left, values])

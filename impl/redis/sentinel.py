@@ -1,11 +1,10 @@
-"""Answers as Redis Sentinel does, so that unchanged clients find the leader and follow it.
+"""Redis Sentinel emulation, so that unmodified clients can find and follow the leader.
 
-Clients ask a sentinel where the master is, and connect there. Every node answers these questions:
-the master is the node that leads, the replicas and the other sentinels are the other members. A
-node that knows no leader it can reach names itself: it passes commands on as soon as there is one.
-If it is cut off or was removed, it says that the master is down: then clients ask the next node.
-
-Clients that subscribe to ``+switch-master`` are told when the leader changes.
+Clients ask a sentinel for the master's address and connect to it. Every node acts as a sentinel: it
+reports the leader as the master, and the other members as replicas and sentinels. A node that knows
+no reachable leader reports itself, because it forwards commands as soon as there is one. A node
+that is partitioned or was removed reports that the master is down, so clients ask the next node.
+Clients that subscribe to ``+switch-master`` are notified when the leader changes.
 """
 
 from __future__ import annotations
@@ -20,25 +19,27 @@ from impl.redis.commands.data import Refused
 from impl.store.glob import matches
 
 DEFAULT_NAME = b"mymaster"
-"""The name in Redis' own documentation; it is understood beside the name of the cluster."""
+"""The master name used in Redis' documentation. It is accepted as well as the cluster's name."""
 SWITCH = b"+switch-master"
 """The channel on which a change of the leader is announced."""
 SUBSCRIPTION_COST = 100
-"""Bytes that a subscription takes beside its name, about."""
+"""The approximate memory overhead of one subscription, in bytes."""
 INVALIDATE = b"__redis__:invalidate"
-"""The channel on which a client of RESP2 hears what another one must forget."""
+"""The channel on which a RESP2 client receives invalidations redirected from another client."""
 _FIRST = (b"+", b"-", INVALIDATE), (b"+", b"-", b"*", b"?", b"[", b"switch-master")
-"""The channels of sentinels begin with these, and patterns that such channels match. node-redis
-sends one without the sign, too, which matches none."""
+"""The accepted prefixes of channels and of patterns.
+
+node-redis also subscribes to ``switch-master`` without the sign, which matches no channel.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """Where clients reach the members, as one node sees them."""
+    """One node's view of the members' client addresses."""
 
     own: Address
     leader: Address | None
-    """Whom clients should connect to; ``None`` if this node cannot tell."""
+    """The address that clients should connect to; ``None`` if this node does not know."""
     everyone: tuple[Address, ...]
     down: frozenset[Address] = frozenset()
     """The members that cannot be reached, or have not been ready for a while."""
@@ -50,14 +51,14 @@ class Members:
 
 
 class Sentinel:
-    """See the module."""
+    """Builds the replies to SENTINEL, ROLE and INFO replication."""
 
     def __init__(self, cluster: str, members: Callable[[], Members]) -> None:
         self._names = (cluster.encode(), DEFAULT_NAME)
         self.members = members
 
     def answer(self, words: list[bytes]) -> object:
-        """``SENTINEL subcommand ...``, of which the table of commands knows all."""
+        """Handle ``SENTINEL subcommand ...``. The command table has validated the subcommand."""
         match [words[1].upper(), *words[2:]]:
             case [b"GET-MASTER-ADDR-BY-NAME", name]:
                 leader = self.members().leader
@@ -66,7 +67,7 @@ class Sentinel:
                 return [self._master(name) for name in dict.fromkeys(self._names)]
             case [b"MASTER", name]:
                 self._must_know(name)
-                if self.members().leader is None:  # node-redis goes on only after an error
+                if self.members().leader is None:  # only an error makes node-redis move on
                     raise Refused(Failure("ERR", "the master is down: ask the next sentinel"))
                 return self._master(name)
             case [b"REPLICAS" | b"SLAVES", name]:
@@ -89,7 +90,7 @@ class Sentinel:
         return _number(self.members().own)  # MYID
 
     def role(self) -> list[object]:
-        """ROLE: the part that SENTINEL gives this node, since clients compare the two."""
+        """Handle ROLE. The reply must agree with SENTINEL, because clients compare the two."""
         members = self.members()
         if members.own != members.leader:
             master, state = members.leader or members.own, b"connected"
@@ -100,7 +101,7 @@ class Sentinel:
         return [b"master", 0, [[*_place(address), b"0"] for address in others]]
 
     def replication(self) -> dict[str, object]:
-        """INFO replication, which says the same as ROLE."""
+        """Return the fields of INFO replication, which agree with ROLE."""
         match self.role():
             case [b"slave", bytes(host), port, state, _]:
                 link = "up" if state == b"connected" else "down"
@@ -156,7 +157,7 @@ class Sentinel:
         ]
 
     def switched(self, before: Address, now: Address) -> list[bytes]:
-        """What to announce when the leader changes: a message for each name."""
+        """Return the messages that announce a leader change, one for each master name."""
         places = b" ".join((*_place(before), *_place(now)))
         return [b"%b %b" % (name, places) for name in dict.fromkeys(self._names)]
 
@@ -166,12 +167,12 @@ def _place(address: Address) -> list[bytes]:
 
 
 def _number(address: Address) -> bytes:
-    """The run id of a node: it need only differ from those of others."""
+    """Return a node's run ID, which only has to differ from those of other nodes."""
     return hashlib.sha1(str(address).encode(), usedforsecurity=False).hexdigest().encode()
 
 
 def _instance(address: Address, role: str) -> dict[bytes, object]:
-    """What is said of a member, whatever its part."""
+    """Return the fields that describe a member in any role."""
     host, port = _place(address)
     return {
         b"name": str(address).encode(),
@@ -189,24 +190,24 @@ def _instance(address: Address, role: str) -> dict[bytes, object]:
 
 
 class Subscriptions:
-    """The channels and patterns that one client listens to."""
+    """The channels and patterns that one client subscribes to."""
 
     def __init__(self) -> None:
         self._channels: dict[bytes, None] = {}
         self._patterns: dict[bytes, None] = {}
         self.size = 0
-        """Bytes that they take, about."""
+        """The approximate memory of the subscriptions, in bytes."""
 
     def counts(self) -> dict[str, object]:
-        """For CLIENT LIST."""
+        """Return the subscription counts for CLIENT LIST."""
         return {"sub": len(self._channels), "psub": len(self._patterns)}
 
     def __len__(self) -> int:
-        """How many there are."""
+        """Return the number of subscriptions."""
         return len(self._channels) + len(self._patterns)
 
     def change(self, words: list[bytes]) -> list[list[object]]:
-        """(P)SUBSCRIBE or (P)UNSUBSCRIBE: one reply for each channel or pattern."""
+        """Handle (P)SUBSCRIBE or (P)UNSUBSCRIBE; return one reply for each channel or pattern."""
         kind = words[0].lower()
         is_pattern = kind.startswith(b"p")
         of = self._patterns if is_pattern else self._channels
@@ -233,7 +234,7 @@ class Subscriptions:
         return replies or [[kind, None, len(self)]]
 
     def messages(self, channel: bytes, message: object) -> list[list[object]]:
-        """How the client is told of a message."""
+        """Return one push message for each subscription that matches the channel."""
         found: list[list[object]] = []
         if channel in self._channels:
             found.append([b"message", channel, message])

@@ -65,7 +65,8 @@ class Tracker:
         self._client = client
         self._target: Client | None = client
         self._held: list[tuple[int, bytes]] | None = None
-        """The revisions and keys that are held back, while they are."""
+        """The revisions and keys of delayed invalidations; ``None`` if they are sent immediately.
+        """
         self._holds_all = False
 
     def invalidate(self, events: Sequence[Event] | None) -> None:

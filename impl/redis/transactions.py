@@ -16,7 +16,7 @@ ABORTED = Failure("EXECABORT", "Transaction discarded because of previous errors
 TOO_LARGE = Failure("ERR", f"the transaction is too large: at most {MAX_QUEUED_BYTES} bytes")
 
 Delayed: TypeAlias = list[bytes]
-"""A command on the connection, which runs at EXEC."""
+"""A connection-level command, which runs at EXEC."""
 
 
 class Transaction:
@@ -29,7 +29,7 @@ class Transaction:
         """Whether one of the commands was refused."""
         self.steps: list[Step | Delayed] = []
         self.size = 0
-        """Bytes that it keeps."""
+        """The bytes counted against ``MAX_QUEUED_BYTES``."""
 
     def add(self, step: Step | Delayed, size: int) -> None:
         """Queue a command. Raise ``Refused`` if the transaction becomes too large."""

@@ -1,13 +1,13 @@
-"""A Lua script as a function: the values at its keys in, its reply and its changes out.
+"""Runs a Lua script as a function from the values of its keys to a reply and a list of changes.
 
-This module knows neither Raft nor clients. ``impl/redis/scripts.py`` runs it as a separate process:
-scripts take no time of the node, and the system ends a script that takes too long.
+This module knows nothing of Raft or clients. ``impl/redis/scripts.py`` runs it as a separate
+process, so scripts do not block the node, and the operating system kills one that runs too long.
 
-A script calls the commands of ``impl/redis/commands/data.py`` on a store that holds only the values
-at its keys. The commands that change this store are the changes that the script asks for. What it
-does not hold, this process asks for.
+A script calls the commands of ``impl/redis/commands/data.py`` on a scratch store that holds only
+its keys. The commands that modify this store are recorded as the script's changes. Other keys are
+fetched from the node on demand.
 
-``sandbox.lua`` is what a script finds around it, ``libraries.lua`` has cjson and the others.
+``sandbox.lua`` sets up a script's environment; ``libraries.lua`` has cjson and the other libraries.
 """
 
 from __future__ import annotations
@@ -55,9 +55,9 @@ MAX_PROCESS_BYTES = 1 << 30
 """The limit on the whole worker, including the values of the keys."""
 MAX_CHANGES = 10_000
 MAX_CHANGED_BYTES = 16 << 20
-"""How much a script may change, as a transaction."""
+"""The limits on a script's changes; the byte limit is that of a transaction."""
 MAX_NOTES, MAX_NOTE_BYTES = 100, 1024
-"""How many lines a script may write to the log of its node, and how long they are."""
+"""The limits on the number and length of the lines that a script writes to the node's log."""
 MAX_DEPTH = 100
 """The deepest nesting of tables in a reply."""
 DRAWS = 20
@@ -100,7 +100,7 @@ class _Calls:
         self.protocol = 2
         """The version of RESP in which the script sees replies."""
         self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
-        """By database, the keys that ``store`` holds, and whether the node has them."""
+        """For each database, the keys loaded so far, and whether each exists on the node."""
         self.condition: list[tuple[object, ...]] = []
         self.changes: list[msgspec.Raw] = []
         self.notes: list[tuple[int, bytes]] = []
@@ -114,7 +114,7 @@ class _Calls:
         self.condition += [unchanged(number, *item) for item in zip(keys, revisions, strict=True)]
         for key, value, left in zip(keys, values, left_ms, strict=True):
             if value is not None:
-                # A key is there as long as the log does not say that its time has come.
+                # A key exists until the Raft log records its expiry, so keep its TTL positive.
                 expiry = ("in", max(1, left)) if left >= 0 else ("none", 0)
                 operation = "set_with", key, value, "", False, expiry
                 self._store.apply(self._time_ms, [_encode(within(number, operation))])
@@ -196,7 +196,7 @@ class _Calls:
         return found
 
     def _other(self, words: list[bytes]) -> Result:
-        """Execute a command that is not on data."""
+        """Execute a non-data command."""
         match [words[0].lower(), *words[1:]]:
             case [b"ping"]:
                 return "PONG"
@@ -276,7 +276,7 @@ def _run(job: Job, calls: _Calls) -> bytes:
     }
     reply: Any
     try:
-        # A blank is before it, as what is compiled already begins otherwise.
+        # The leading space prevents Lua from loading the source as precompiled bytecode.
         script = compiled(b" " + job.source, b"@user_script")
         tables = map(lua.table_from, (job.keys, job.arguments, node))
         value, bare = lua.execute(_FILES["sandbox.lua"], script, job.name, *tables)
@@ -320,7 +320,7 @@ class _Reply:
     client: int
     """The client's version of RESP."""
     bare: Callable[[Any], Any]
-    """Takes the metatable away from a table, so that its fields are read as they are."""
+    """Removes a table's metatable, so that its fields are read raw."""
 
     def of(self, value: Any, depth: int = 0) -> Any:
         """Convert a value, or a part of one."""
@@ -380,10 +380,10 @@ def _line(text: bytes) -> bytes:
 
 
 def main() -> None:
-    """Answer each job on standard input, until there are no more."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # it ends with the node
+    """Run each job from standard input, until end of file."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the worker exits with the node
     given = {*resource.getrlimit(resource.RLIMIT_AS)} - {resource.RLIM_INFINITY}
-    most = min({MAX_PROCESS_BYTES, *given})  # a limit of the operator cannot be raised
+    most = min({MAX_PROCESS_BYTES, *given})  # never raise a limit set by the operator
     with suppress(ValueError, OSError):  # macOS refuses; Lua's own memory limit still holds
         resource.setrlimit(resource.RLIMIT_AS, (most, most))
     interpreter = Interpreter()

@@ -1,8 +1,8 @@
-"""Scripts as code of Lua 5.1 that remembers who called whom.
+"""Compiles scripts to Lua 5.1 bytecode without tail calls, so that errors name the right line.
 
-A tail call leaves no trace of its caller. In Redis ``return redis.call(...)`` is none, as functions
-in C have no frame of their own, and errors say in which line it stands. Ours are written in Lua. So
-tail calls become ordinary ones, which differ in nothing else but the depth that they reach.
+A tail call discards its caller's frame. In Redis, ``return redis.call(...)`` keeps that frame,
+because the callee is a C function, so errors report the calling line. Here the callee is written in
+Lua, so tail calls are rewritten as ordinary calls. The only other effect is a deeper stack.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from struct import calcsize
 from lupa.lua51 import LuaRuntime
 
 CALL, TAIL_CALL = 28, 29
-"""The last 6 bits of an instruction."""
+"""The opcodes, which are the low 6 bits of an instruction."""
 CACHED_BYTES = 64 << 10
-"""The code of longer scripts is not kept."""
+"""The bytecode of scripts longer than this is not cached."""
 
 _dump = LuaRuntime(encoding=None, register_eval=False, register_builtins=False).eval("""
 function(source, name)
@@ -72,7 +72,7 @@ def _without_tail_calls(code: bytes) -> bytes:
                 skip_text()
         for _ in range(number()):
             function()
-        skip(4 * number())  # where the lines begin
+        skip(4 * number())  # line numbers
         for _ in range(number()):  # local variables
             skip_text()
             skip(8)

@@ -1,4 +1,4 @@
-"""Numbers of Lua scripts, which are all floats: as text, as bytes, and as 32 bits."""
+"""Conversions of Lua numbers, which are all floats, to text, bytes and 32-bit integers."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from functools import reduce
 from operator import and_, or_, xor
 
 EXACT = 1 << 62
-"""Up to here, a whole number is written with all its digits."""
+"""Integers up to this magnitude are formatted without an exponent."""
 
 
 def text_of(number: float) -> bytes:

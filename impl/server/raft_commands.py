@@ -1,4 +1,4 @@
-"""What administrators ask of a node: ``RAFT <VERB> ...`` on the port for clients.
+"""The administrative commands, ``RAFT <VERB> ...``, which a node serves on its client port.
 
     RAFT STATUS | LEADER | MEMBER LIST
     RAFT MEMBER LEARN n=host:port | ADD n=host:port | PROMOTE n | REMOVE n | REPLACE n m=host:port
@@ -43,18 +43,18 @@ from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
 log = logging.getLogger("impl.admin.membership")
 
 MAX_DUMPED = 10_000
-"""Most entries in one answer to ``RAFT LOG``."""
+"""The maximum number of entries in one reply to ``RAFT LOG``."""
 TRANSFER_S = 2.0
-"""How long another member may take to lead."""
+"""The timeout of a leadership transfer."""
 COMPACT_S = 300.0
-"""How long a snapshot may take that was asked for."""
+"""The timeout of ``RAFT COMPACT``."""
 TEND_S = 0.2
-"""How often ``tend`` looks."""
+"""The polling interval of ``tend``."""
 
 
 @dataclass(eq=False, kw_only=True)
 class Administration:
-    """The administrator's side of one node."""
+    """Handles the RAFT commands of one node."""
 
     member: Member
     machine: WithAddresses
@@ -71,7 +71,7 @@ class Administration:
     # --- The book -------------------------------------------------------------------------------
 
     async def tend(self) -> None:
-        """Keep this node's addresses in the book, until cancelled.
+        """Keep this node's addresses in the address book, until cancelled.
 
         Each process announces them at least once. So every run of a node acknowledges an entry,
         by which peers recognise a copy of its directory from before that run.
@@ -152,7 +152,7 @@ class Administration:
         if what == "LIST" and not words:
             await self._must_belong()
             if reaches_quorum(self.member):
-                await self._confirm()  # or else a follower may lack the last change
+                await self._confirm()  # a follower may otherwise miss the latest change
             # A new cluster has a leader a moment before its log has the addresses of its members.
             await soon(lambda: self.machine.book, TRANSFER_S)
             rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
@@ -206,7 +206,7 @@ class Administration:
             self._is_taking = False
 
     async def _compact(self) -> dict[str, Any]:
-        """Wait until a snapshot has taken the place of all that is applied now."""
+        """Compact the log, and wait until a snapshot covers every entry applied so far."""
         index = self.node.applied_index
         node = self.node
         node.compact()
@@ -246,7 +246,7 @@ class Administration:
         return {"leader": member}
 
     async def hand_over(self) -> None:
-        """Let the best successor lead before this node stops: without problems, if there is one."""
+        """Transfer leadership before this node stops, preferably to a healthy member."""
         ill = set(filter(None, map(self.member.admission.server_at, self.member.health.reports())))
         heir = self.node.heir(ill=ill)
         if heir is None:
@@ -273,7 +273,7 @@ def _entry_row(entries: Log, index: Index) -> dict[str, Any]:
 
 
 def parse_number(text: str) -> int:
-    """Read a whole number from 0 on. Raises ``ConfigError``."""
+    """Parse a non-negative integer. Raise ``ConfigError`` if it is invalid."""
     number = whole(text)
     if number is None:
         raise ConfigError(f"{text[:80]!r} is no whole number")

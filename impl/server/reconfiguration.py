@@ -1,7 +1,8 @@
-"""Changes of the membership, one safe step at a time.
+"""Membership changes requested by operators, executed one at a time.
 
-Raft decides whether a change is possible. This file decides whether it is wise: it refuses a change
-after which too few members could be reached, because the cluster would stop as soon as it begins.
+Raft decides whether a change is safe. This module also checks availability: it refuses a change if
+no quorum of the new members is reachable, because the cluster would stop as soon as the change
+began.
 """
 
 from __future__ import annotations
@@ -31,11 +32,11 @@ POLL_S = 0.01
 ELECTION_S = 2.0
 """How long a change waits for a leader before it is refused."""
 CONNECT_S = 5.0
-"""How long a new member may take to be reached."""
+"""The timeout for connecting to a new member."""
 
 
 class Refusal(Exception):
-    """The answer is an error: a code, the cause, and what to do."""
+    """An error reply: a code, the cause, and the remedy."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(f"{code} {text}")
@@ -43,18 +44,18 @@ class Refusal(Exception):
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """A change of the membership that was asked for."""
+    """A requested membership change."""
 
     staying: frozenset[ServerId]
-    """Server IDs; all others here are member numbers."""
+    """The server IDs of the remaining members. The other fields use member numbers."""
     new: Mapping[ServerId, Address]
     away: Mapping[ServerId, Address] = field(default_factory=dict)
-    """Those that were to return, and are not wanted any more."""
+    """Learners and rejoining members that must no longer be added."""
 
 
 @dataclass(eq=False)
 class MembershipChanges:
-    """Carries out changes of the membership at one node."""
+    """Executes membership changes on one node."""
 
     member: Member
     machine: WithAddresses
@@ -90,7 +91,7 @@ class MembershipChanges:
         return await self._change(current, change, dry_run)
 
     async def must_lead(self) -> None:
-        """Refuse unless this node leads; during an election, wait for its end."""
+        """Raise ``Refusal`` unless this node is the leader. Wait for an election to end first."""
         await soon(lambda: self.node.leads or self.leader_address(), ELECTION_S)
         if not self.node.leads:
             if address := self.leader_address():
@@ -198,10 +199,11 @@ class MembershipChanges:
             )
 
     async def _execute(self, current: Configuration, after: frozenset[ServerId]) -> int:
-        """Ask for the new members, and wait until C_new is committed; return its index.
+        """Request the new configuration, wait until C_new is committed, and return its index.
 
-        Those that are new catch up first. To ask again begins another round, if one takes longer
-        than an election timeout (D4.2.1); who cannot catch up is given up.
+        New members catch up first. If a catch-up round takes longer than an election timeout, the
+        request is repeated, which starts another round (D4.2.1). The change is abandoned if a new
+        member stays unreachable.
         """
         node, new, wanted = self.node, after - current.old, Configuration(old=after)
         now = node.clock.now
@@ -249,7 +251,7 @@ def must_be_done(outcome: Outcome) -> None:
 
 
 async def soon(is_so: Callable[[], object], within_s: float) -> bool:
-    """Wait until something is so, but not for longer than this; is it so?"""
+    """Poll ``is_so`` for at most ``within_s`` seconds, and return whether it became true."""
     with suppress(TimeoutError):
         async with asyncio.timeout(within_s):
             while not is_so():

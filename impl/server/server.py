@@ -1,4 +1,4 @@
-"""The server process: a member with a key-value store, Redis clients and operators' views."""
+"""The server process: a Raft member, the key-value store, the Redis port and the HTTP port."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ log = logging.getLogger("impl.admin.server")
 CERTIFICATES_S = 1.0
 """How often the certificate files are checked for changes."""
 _RUN = secrets.token_hex(20)
-"""By this clients know that a node was restarted, and has forgotten their scripts."""
+"""INFO's ``run_id``, by which clients detect that a node restarted and lost its script cache."""
 
 
 class Server:
@@ -75,7 +75,7 @@ class Server:
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
         self._unusable: dict[str, str] = {}
-        """What could not be reloaded, with the error."""
+        """The error for each item that could not be reloaded."""
         self.metrics = Metrics()
         self._store = store = KeyValueStore(settings.history_bytes, settings.quota)
         self.machine = WithAddresses(store)
@@ -136,14 +136,17 @@ class Server:
         self.metrics.observe(self, self.listener.commands, self.listener.errors)
 
     def _own_place(self) -> Place:
-        """Return where others reach this node. If it listens on all addresses, the book knows."""
+        """Return this node's advertised addresses.
+
+        Resolve a wildcard host from the address book.
+        """
         peers, clients = self._settings.advertised_peer_address, self._settings.client_address
         if peers.is_anywhere and (known := self.machine.book.get(self._settings.member)):
             peers = known.peers
         return Place(peers, Address(peers.host, clients.port) if clients.is_anywhere else clients)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
-        """Return this node's conditions, and whether the peer was removed."""
+        """Return this node's lasting health problems, and whether the peer was removed."""
         is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
         return self.health.lasting(), is_removed
 
@@ -161,7 +164,7 @@ class Server:
         yield from of_clients(self.listener.crowd, self._settings.max_clients)
 
     async def run(self, stop: asyncio.Event) -> str | None:
-        """Serve until ``stop`` is set, or something breaks: then the reason."""
+        """Serve until ``stop`` is set or a fatal error occurs; return the error, if any."""
         _, contexts = self._tls
         settings = self._settings
         with listening("listen-peers", settings.peer_address):
@@ -193,7 +196,7 @@ class Server:
         return failure
 
     async def _observe(self) -> AppRunner | None:
-        """Open the HTTP port, if there is to be one."""
+        """Open the HTTP port, if one is configured."""
         address = self._settings.listen_http
         if address is None:
             return None
@@ -204,7 +207,7 @@ class Server:
         return runner
 
     def cut_off(self, is_cut_off: bool) -> None:
-        """Let nothing reach this node from the other members, or everything again."""
+        """Start or end a simulated network partition between this node and the other members."""
         self.peers.is_cut_off = is_cut_off
         log.warning("%s the other members", "cut off from" if is_cut_off else "reaches")
 
@@ -353,7 +356,7 @@ class Server:
         if self.health.is_down:
             down.add(self._settings.member)
         is_lost = False
-        if leader is None or leader in troubles:  # it forwards as soon as there is a leader
+        if leader is None or leader in troubles:  # this node forwards once there is a leader
             leader, is_lost = self._settings.member, self.health.is_down
         return Members(
             own=own,
@@ -364,7 +367,7 @@ class Server:
         )
 
     def about(self) -> About:
-        """Return the fields of INFO. Those that Redis has too mean the same here."""
+        """Return the fields of INFO. Fields that Redis also has keep their Redis meaning."""
         node, server, problems = self.node, self.node.server, self.health.problems()
         return {
             "Server": {
@@ -414,10 +417,10 @@ class Server:
 
 
 async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str | None:
-    """Open the data directory and serve until SIGTERM or SIGINT; the reason if something broke.
+    """Open the data directory and serve until SIGTERM or SIGINT; return the fatal error, if any.
 
-    At SIGHUP ``read_again`` gives the settings as they are now; it raises ``ConfigError``. SIGUSR1
-    cuts the node off from the other members, to try what happens then; SIGUSR2 ends that.
+    On SIGHUP, ``read_again`` returns the current settings or raises ``ConfigError``. SIGUSR1
+    simulates a network partition between this node and the other members; SIGUSR2 ends it.
     """
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
@@ -443,7 +446,7 @@ def listening(flag: str, address: Address) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        # uvloop repeats the address in its own words; a name without an address has a number < 0.
+        # uvloop's message repeats the address. A failed name lookup has a negative errno.
         number = error.errno or 0
         cause = os.strerror(number) if number > 0 else error.strerror
         if number == errno.EADDRNOTAVAIL or number < 0:  # as behind a forwarded port, or a service

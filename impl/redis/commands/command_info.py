@@ -1,4 +1,4 @@
-"""COMMAND: what client libraries and redis-cli ask about commands."""
+"""The COMMAND command, by which client libraries and redis-cli inspect the command table."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _CATEGORIES = (
     *("keyspace", "read", "write", "string", "stream", "pubsub", "admin", "fast", "slow"),
     *("blocking", "dangerous", "connection", "transaction", "scripting"),
 )
-"""In the order of Redis."""
+"""The ACL categories, in Redis' order."""
 _GROUPS = {"keyspace": "generic", "transaction": "transactions"}
 
 
@@ -32,7 +32,7 @@ def find(known: Known, words: Sequence[bytes]) -> Command[Any] | None:
 
 
 def _named(known: Known, names: Sequence[bytes]) -> Iterator[Command[Any] | None]:
-    """Return the commands with these names, such as ``client|list``; all, without names."""
+    """Yield the commands with these names, such as ``client|list``, or all if none is named."""
     if not names:
         yield from known.values()
     for name in names:
@@ -111,7 +111,7 @@ def keys(known: Known, words: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
 
 
 def _categories(command: Command[Any]) -> list[str]:
-    """Return the categories that Redis derives from a command's flags, and its own."""
+    """Return a command's ACL categories: those implied by its flags, and its explicit ones."""
     flags = {*command.flags}
     found = flags | {*command.groups} | {_IMPLIED[flag] for flag in flags & _IMPLIED.keys()}
     found.add("fast" if "fast" in flags else "slow")

@@ -1,6 +1,6 @@
-"""Redis' commands: each becomes an operation of ``impl.store.database``, or is refused.
+"""The data commands: each is converted to an operation of ``impl.store.database``, or rejected.
 
-Names, options and the texts of errors are those of Redis 7, so that its clients work unchanged.
+Names, options and error messages are those of Redis 7, so that its clients work unchanged.
 ``impl/redis/session.py`` has the commands that depend on the connection (MULTI, HELLO, ...).
 """
 
@@ -22,14 +22,14 @@ Convert: TypeAlias = Callable[[list[bytes]], Operation]
 """Converts a command's arguments to an operation; raises ``Refused``."""
 T = TypeVar("T")
 MANY = 1 << 30
-"""The most arguments of a command without a limit of its own."""
+"""The argument limit of a command that has no limit of its own."""
 
 SYNTAX = Failure("ERR", "syntax error")
 INVALID_CURSOR = Failure("ERR", "invalid cursor")
 
 _MAX_TIME_MS = (1 << 63) - 1
 _MAX_NOW_MS = 1 << 45
-"""No clock exceeds it, so the present time plus a duration cannot overflow."""
+"""An upper bound on any clock, so that the current time plus a duration cannot overflow."""
 
 
 class Refused(Exception):
@@ -42,12 +42,12 @@ class Refused(Exception):
 
 @dataclass(slots=True, eq=False)
 class Command(Generic[T]):
-    """A command with all that COMMAND reports of it. Flags and categories are those of Redis 7."""
+    """A command and its metadata for COMMAND. Flags and categories are those of Redis 7."""
 
     name: str
-    """In lower case; ``client|id`` is a subcommand."""
+    """The lower-case name; a subcommand is written as ``client|id``."""
     usage: str
-    """What follows the name, in the notation of ``impl/redis/commands/syntax.py``."""
+    """The arguments, in the notation of ``impl/redis/commands/syntax.py``."""
     operation: T
     """Its handler."""
     summary: str
@@ -55,7 +55,7 @@ class Command(Generic[T]):
     groups: Sequence[str]
     """The categories that do not follow from its flags."""
     access: Sequence[Sequence[str]]
-    """How it accesses its keys; with two keys, each of them."""
+    """The key access flags: one list for all keys, or one for each of two keys."""
     subcommands: dict[str, Command[T]] = field(default_factory=dict)
     parts: tuple[syntax.Part, ...] = field(init=False)
     least: int = field(init=False)
@@ -84,9 +84,10 @@ class Command(Generic[T]):
 
 
 def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
-    """Build a table of commands, each below a line with its flags, categories and key access.
+    """Build a command table.
 
-    A subcommand follows its command, which is created here if it does nothing by itself.
+    A string gives the flags, categories and key access of the commands that follow it. A subcommand
+    follows its parent; a parent that is not listed is created automatically.
     """
     found: dict[str, Command[T]] = {}
     flags, groups, access = list[str](), list[str](), list[list[str]]()
@@ -218,7 +219,7 @@ def _expire(kind: str, unit: int) -> Convert:
             text = "GT and LT options at the same time are not compatible"
             raise Refused(Failure("ERR", text))
         time_ms = _time(words[2], kind, unit, _named(words).name)
-        # A key that GT or LT lets pass has a time already, or none, as XX would ask.
+        # GT already implies XX, since a key without a TTL never passes it. LT does not.
         condition = next((o.decode() for o in (b"GT", b"LT", b"NX", b"XX") if o in options), "")
         if condition == "LT" and b"XX" in options:
             condition = "XX LT"
@@ -243,7 +244,7 @@ def _scan(words: list[bytes]) -> Operation:
     count = number(given.get(b"COUNT", [b"10"])[-1])
     if count < 1:
         raise Refused(SYNTAX)
-    if given.get(b"TYPE", [b"string"])[-1].lower() != b"string":  # of other types there is nothing
+    if given.get(b"TYPE", [b"string"])[-1].lower() != b"string":  # the store has only strings
         return "echo", [b"0", []]
     pattern = given.get(b"MATCH", [b"*"])[-1]
     return "scan", int(words[1]), None if pattern == b"*" else pattern, count
@@ -289,7 +290,7 @@ def _same(name: str) -> Convert:
 
 
 def shown(word: bytes) -> str:
-    """Return a client's argument as an error shows it."""
+    """Truncate and decode a client's argument for use in an error message."""
     return word[:128].partition(b"\0")[0].decode(errors="replace")
 
 
@@ -378,4 +379,4 @@ COMMANDS: Mapping[str, Command[Convert]] = table(
     "loading,stale,fast - -",
     ("time", _same("time"), "Seconds since 1970, and microseconds"),
 )
-"""All commands on data, by their names in lower case."""
+"""All data commands, by lower-case name."""

@@ -1,4 +1,4 @@
-"""The commands that are not on data: those on the connection, on other clients, and on the node.
+"""The non-data commands, which concern the connection, other clients, or the node.
 
 Clients send most of them when they connect or inspect the server.
 """
@@ -40,7 +40,7 @@ _NO_SLOTS = "This instance has cluster support disabled"
 
 
 def _tell(find: Find) -> Handler:
-    """Return a handler whose reply is computed when it is due."""
+    """Return a handler whose reply is computed just before it is sent."""
     return lambda session, words: session.tell(lambda: find(session, words))
 
 
@@ -172,15 +172,16 @@ def _tracking_info(session: Session, words: list[bytes]) -> object:
     return {b"flags": flags, b"redirect": tracking.redirect, b"prefixes": prefixes}
 
 
-# --- The node, and who leads --------------------------------------------------------------------
+# --- The node and the leader --------------------------------------------------------------------
 
 
 def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> bool:
-    """Return whether INFO calls this node a master.
+    """Return whether INFO reports this node as a master.
 
-    A follower is none, though it takes every command. But two libraries refuse to write to a
-    replica, so with one address they need a master: Valkey GLIDE, and StackExchange.Redis unless it
-    also uses this node as a sentinel to follow the leader.
+    A follower normally reports itself as a replica, although it accepts every command. But two
+    libraries refuse to write to a replica, so they need a master when given a single address:
+    Valkey GLIDE, and StackExchange.Redis unless it also uses this node as a sentinel to follow the
+    leader.
     """
     is_glide = session.identity.library["lib-name"].startswith("Glide")
     knows_one = "sentinel" in session.said and session.identity.host not in asking_hosts
@@ -201,7 +202,7 @@ def _find_leader(session: Session, words: list[bytes]) -> Action:
 
 
 def _info(session: Session, words: list[bytes]) -> Action:
-    """Handle INFO. A client that also asks for the leader keeps the role until it reconnects."""
+    """Handle INFO. A client that also uses SENTINEL is disconnected when this role changes."""
     sections = {word.lower().decode(errors="replace") for word in words[1:]}
     is_whole = not sections or sections & {"all", "default", "everything"}
     follows = "sentinel" in session.said

@@ -1,9 +1,9 @@
-"""The syntax of a command, written as in Redis' documentation.
+"""A parser for command syntax, in the notation of Redis' documentation.
 
-``key value [NX | XX] [EX seconds | PX milliseconds]``: words in capitals are given as they are.
-What stands in brackets may be missing, ``...`` means one or more, parentheses hold words together.
-From this follow how many words a command has, where its keys stand, which options fit together,
-and the hints that redis-cli shows.
+In ``key value [NX | XX] [EX seconds | PX milliseconds]``, upper-case words are literal tokens.
+Brackets mark optional parts, ``...`` means one or more, and parentheses group words. The syntax
+determines a command's arity, the positions of its keys, which options can be combined, and the
+hints that redis-cli shows.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ class Part:
     """An argument, an option, a choice, or several parts that belong together."""
 
     name: str = ""
-    """The name of its argument."""
+    """The name of the argument, if any."""
     token: str = ""
-    """The word that begins it."""
+    """The literal token that starts this part, if any."""
     parts: tuple[Part, ...] = ()
     is_choice: bool = False
     """Whether only one of its parts is given."""
@@ -42,26 +42,26 @@ class Part:
 
     @property
     def type(self) -> str:
-        """As COMMAND DOCS calls it."""
+        """The argument type that COMMAND DOCS reports."""
         if self.parts:
             return "oneof" if self.is_choice else "block"
         return _TYPES.get(self.name, "string") if self.name else "pure-token"
 
     @property
     def size(self) -> int:
-        """The fewest words that follow its token, or that it has without one."""
+        """The minimum number of words in this part, excluding its token."""
         sizes = [part.least for part in self.parts]
         least = min(sizes, default=0) if self.is_choice else sum(sizes)
         return max(1, least) if self.parts else bool(self.name)
 
     @property
     def least(self) -> int:
-        """The fewest words that it has."""
+        """The minimum number of words in this part, including its token; 0 if it is optional."""
         return 0 if self.is_optional else self.size + bool(self.token)
 
     @property
     def is_open(self) -> bool:
-        """Whether it may have more words."""
+        """Whether this part may have more than ``least`` words."""
         return self.is_optional or self.repeats or any(part.is_open for part in self.parts)
 
     @property
@@ -70,7 +70,7 @@ class Part:
         return bool(self.name) and not (self.token or self.is_optional or self.repeats)
 
     def options(self, rivals: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
-        """Return the tokens in it, each with its part and the choice that it belongs to."""
+        """Yield the tokens in this part, each with its own part and the choice it belongs to."""
         if self.token:
             yield self.token.encode(), (self, rivals)
         else:
@@ -78,7 +78,7 @@ class Part:
                 yield from part.options(self if self.is_choice else part)
 
     def described(self) -> dict[bytes, object]:
-        """Describe it for COMMAND DOCS."""
+        """Return this part's description for COMMAND DOCS."""
         flags = {"optional": self.is_optional, "multiple": self.repeats}
         found: dict[bytes, object] = {
             b"name": (self.name or self.token.lower() or self.type).encode(),
@@ -141,7 +141,7 @@ class OptionReader:
         }
 
     def read(self, words: list[bytes]) -> Options | None:
-        """Return the options in their order, or ``None`` if they conflict."""
+        """Return the options in order, or ``None`` if one is unknown, incomplete or in conflict."""
         found: Options = {}
         chosen: dict[int, bytes] = {}
         at = self._begin
@@ -159,7 +159,7 @@ class OptionReader:
 
 
 def places_of_keys(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
-    """Return the positions of the first and last key, and the step; the parts begin ``at``."""
+    """Return the first and last key position and the step. ``at`` is the first part's position."""
     firsts = [(part.parts or (part,))[0] for part in parts]
     places = [
         place
