@@ -146,13 +146,13 @@ def bench(
     form: str,
     access: Access,
 ) -> None:
-    """Put a load on a running cluster for a while, and show how fast it answers.
+    """Measure the throughput and latency of a running cluster.
 
-    Each client sends one request and waits for its answer before it sends the next one (a closed
-    loop). While the cluster pauses nothing is sent, so a pause counts as one slow request for each
-    client, and not as all requests that could have been sent meanwhile. All clients are in this one
-    process, whose own time is part of the result. Writes are durable on a majority when they are
-    answered, reads are linearizable. Exit 1 if any request failed.
+    Each client waits for a reply before it sends its next request (a closed loop). So a pause of
+    the cluster counts as one slow request per client, not as all the requests that could have been
+    sent meanwhile. All clients run in this one process, whose overhead is part of the result.
+    Writes are durable on a majority when they are acknowledged, and reads are linearizable. Exits
+    with 1 if any request failed.
     """
     names = [f"{prefix}{number}".encode() for number in range(keys)]
     load = Load(reads, names, bytes(value_size), seconds, access.password)

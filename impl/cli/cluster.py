@@ -49,7 +49,7 @@ def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
 @reaches_cluster
 @shows_rows
 def status(form: str, access: Access) -> None:
-    """Ask every node how it is; those that cannot be reached are shown with the reason."""
+    """Show the status of every node, or the reason why it is unreachable."""
     answers = asyncio.run(_status_of_all(access))
     running = {answer["member"] for answer in answers.values() if isinstance(answer, dict)}
     show([_status_row(endpoint, answer, running) for endpoint, answer in answers.items()], form)
@@ -203,8 +203,8 @@ def _one_member(text: str) -> str:
 def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access) -> None:
     """Let node N at its peer address catch up, then make it a member.
 
-    Start the node first, with --join. It has no vote before it has caught up, so that adding it
-    cannot cost the cluster its quorum.
+    Start the node first, with --join. It does not vote until it has caught up, so adding it cannot
+    cost the cluster its quorum.
     """
     words = ["LEARN" if learner else "ADD", _one_member(new)]
     _change(access, words, dry_run, form)
@@ -239,7 +239,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Acce
 @_NUMBER
 @reaches_cluster
 def transfer(number: int, access: Access) -> None:
-    """Hand leadership over to member N."""
+    """Transfer leadership to member N."""
     _ask_once(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} leads")
 
@@ -272,7 +272,7 @@ def set_command(key: str, value: str, access: Access) -> None:
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
 @reaches_cluster
 def del_command(keys: tuple[str, ...], access: Access) -> None:
-    """Delete keys; print how many there were."""
+    """Delete keys, and print how many existed."""
     click.echo(_ask_once(access, "DEL", *keys))
 
 
@@ -281,10 +281,10 @@ def del_command(keys: tuple[str, ...], access: Access) -> None:
 @click.option("--after", default="$", show_default=True, help="Revision to go on after; 0: oldest.")
 @reaches_cluster
 def watch(prefix: str, after: str, access: Access) -> None:
-    """Print every change of the keys that begin with PREFIX, one JSON object a line, until Ctrl-C.
+    """Print every change to the keys that begin with PREFIX, as JSON lines, until Ctrl-C.
 
-    The keys are those of database 0. Nothing is left out and nothing comes twice; the revision of
-    the last line goes on from there, on any node.
+    Only database 0 is watched. No change is skipped or repeated. To resume, on any node, pass the
+    revision of the last line to --after.
     """
     with contextlib.suppress(KeyboardInterrupt):
         asyncio.run(_watch(access, prefix, after))
@@ -332,7 +332,7 @@ def _text(data: bytes) -> str:
 
 @click.group()
 def log() -> None:
-    """Look into the replicated log."""
+    """Inspect the replicated log."""
 
 
 @log.command("dump")
@@ -350,10 +350,10 @@ def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
 @reaches_cluster
 @shows_rows
 def compact(form: str, access: Access) -> None:
-    """Let every node replace its log by a snapshot now, instead of when it is due.
+    """Make every node compact its log into a snapshot now.
 
-    The nodes go on serving, and use again the memory and the disk space that this frees. A member
-    that is away is sent the whole state when it comes back, instead of the entries that it lacks.
+    The nodes keep serving, and reuse the freed memory and disk space. A member that is down
+    receives the whole state when it returns, instead of the entries that it missed.
     """
     rows = asyncio.run(_compact_all(access))
     show(rows, form)

@@ -215,7 +215,7 @@ def cluster_up(size: int | None, data_dir: Path, port: int, record: bool) -> Non
 @click.option("-n", "size", type=click.IntRange(1, 99), default=3, show_default=True)
 @click.option("--cluster", default="raft", show_default=True, help="The name of the cluster.")
 def dev_certs(directory: Path, size: int, cluster: str) -> None:
-    """Make an authority, and certificates for N members and a client, to try TLS."""
+    """Create a CA, and certificates for N members and a client, to try TLS."""
     try:
         parse_cluster(cluster)
         paths = make_development_certificates(directory, cluster, size)

@@ -299,16 +299,15 @@ def import_command(
     form: str,
     access: Access,
 ) -> None:
-    """Copy all strings from a running Redis, with the time that they have left.
+    """Copy all strings from a running Redis, with their TTLs.
 
-    Redis is only read. Without /DATABASE all databases are copied, each to that with its number.
-    Run it while the program still uses Redis, and again: only what has changed is written. Then
-    stop the program, run it a last time with --delete, and start the program with the new address.
+    Redis is only read. Without /DATABASE, every database is copied to the one with the same number.
+    Run this while your application still uses Redis, and repeat it: only changes are written. Then
+    stop the application, run this a last time with --delete, and start the application with the new
+    address. --delete is refused if Redis is empty, is part of a Redis Cluster, is a replica whose
+    link is not known to be up, or if the connection to it breaks.
 
-    --delete is refused if Redis is empty, is part of a Redis Cluster, is a replica whose link is
-    not known to be up, or if the connection to it breaks.
-
-    Exit code 5: all is copied but the keys that are listed, which a cluster cannot have.
+    Exit code 5: everything was copied except the listed keys, which a cluster cannot store.
     """
     copies: list[Copy] = []
     with usage():

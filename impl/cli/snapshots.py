@@ -72,9 +72,9 @@ def _refusing() -> Iterator[None]:
 def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Access) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
-    The first endpoint that can answer is asked, and goes on serving. The file has every write
-    that was acknowledged before the command began, as of one moment. It is checked at the end; if
-    anything fails, no file is left.
+    The snapshot comes from the first endpoint that can answer, which keeps serving. It is a
+    point-in-time copy with every write that was acknowledged before the command began. The file is
+    verified at the end; if anything fails, no file is left.
     """
     with _refusing(), new_file(file) as draft:
         if data_dir is None:
@@ -123,7 +123,7 @@ def _about(answer: bytes) -> About:
 @snapshot.command("verify")
 @_FILE
 def verify_command(file: Path) -> None:
-    """Read all of FILE; exit 1 and say what is damaged unless every byte is as it was saved."""
+    """Verify the checksums of FILE. If it is corrupt, name the part and exit with 1."""
     with _refusing():
         verified = verify(file)
     click.echo(f"{file} is whole: {verified.about.keys} keys up to index {verified.about.index}")
@@ -133,7 +133,7 @@ def verify_command(file: Path) -> None:
 @_FILE
 @shows_rows
 def inspect(file: Path, form: str) -> None:
-    """Check FILE as `verify` does, and show what it is.
+    """Check FILE as `verify` does, and show its metadata.
 
     `sha256` is that of the file, as sha256sum prints it.
     """
@@ -169,14 +169,12 @@ def _show(verified: Verified, form: str) -> None:
 def restore_command(
     file: Path, directories: Sequence[str], members: str, cluster: str | None, form: str
 ) -> None:
-    """Make data directories of a *new* cluster that begins with the state in FILE.
+    """Create the data directories of a *new* cluster that starts with the state in FILE.
 
-    N=DIRECTORY is where member N of the new cluster will have its data, on this host; it must be
-    empty or not there. The new cluster has another name than the former one, which is printed:
-    start each node with it, as in `serve --cluster NAME --data-dir DIRECTORY ...`, and have TLS
-    certificates of members made out to it. If anything fails, no directory is made.
-
-    All hosts must be given the same FILE, --members and --cluster.
+    N=DIRECTORY is the data directory of member N on this host; it must be empty or not exist. The
+    new cluster gets a new name, which is printed. Start each node with it, as in `serve --cluster
+    NAME --data-dir DIRECTORY ...`, and issue the members' TLS certificates for it. If anything
+    fails, no directory is created. All hosts must be given the same FILE, --members and --cluster.
     """
     with usage("--members"):
         listed = dict(parse_members(members))

@@ -12,7 +12,7 @@ local function bad(place, name, text)
   fail("bad argument #%d to '%s' (%s)", place, name, text)
 end
 
--- An argument of a function; a number may stand for a string, and a string for a number.
+-- Check a function's argument. Numbers and strings are converted to each other as needed.
 local function expect(kind, name, place, ...)
   local given = select(place, ...)
   local value = kind == 'number' and tonumber(given) or given
@@ -27,7 +27,7 @@ end
 -- --- JSON ---------------------------------------------------------------------------------------
 
 local MOST = 2 ^ 31 - 1
-local SETTINGS = { -- of each function: what its arguments are at first, and the least and the most
+local SETTINGS = { -- for each function: the default, minimum and maximum of its arguments
   encode_sparse_array = {{false}, {2, 0, MOST}, {10, 0, MOST}},
   encode_max_depth = {{1000, 1, MOST}},
   decode_max_depth = {{1000, 1, MOST}},
@@ -44,18 +44,18 @@ local LETTERS = {
 local ESCAPES = {['\127'] = '\\u007f'}
 for code = 0, 31 do ESCAPES[char(code)] = format('\\u%04x', code) end
 for letter, meant in pairs(LETTERS) do ESCAPES[meant] = '\\' .. letter end
-local MARKS = { -- by bytes
+local MARKS = { -- by byte value
   [123] = 'T_OBJ_BEGIN', [125] = 'T_OBJ_END', [91] = 'T_ARR_BEGIN', [93] = 'T_ARR_END',
   [58] = 'T_COLON', [44] = 'T_COMMA',
 }
 local null = newproxy() -- equals nothing else
-local WORDS = { -- by their first bytes
+local WORDS = { -- by first byte
   [116] = {'true', 'T_BOOLEAN', true},
   [102] = {'false', 'T_BOOLEAN', false},
   [110] = {'null', 'T_NULL', null},
 }
 local VALUES = {T_STRING = true, T_NUMBER = true, T_BOOLEAN = true, T_NULL = true}
-local NUMBERS = { -- as C reads them, the longest first
+local NUMBERS = { -- the formats that C accepts, longest first
   '^[+-]?0[xX]%x+', '^[+-]?%d*%.?%d*[eE][+-]?%d+', '^[+-]?%d*%.?%d*',
   '^[+-]?[iI][nN][fF][iI][nN][iI][tT][yY]', '^[+-]?[iI][nN][fF]', '^[+-]?[nN][aA][nN]',
 }
@@ -69,7 +69,7 @@ local function utf8(code)
   return char(256 - 2 * room + code) .. rest
 end
 
--- What ``\uXXXX`` at a place stands for, and where it ends; nothing, if it is wrong.
+-- Decode the ``\uXXXX`` escape at ``at``. Return its UTF-8 and its end, or nil if it is invalid.
 local function unescaped(text, at)
   local code = tonumber(match(text, '^\\u(%x%x%x%x)', at) or '', 16)
   if not code or code < 0xD800 or code > 0xDFFF then return code and utf8(code), at + 6 end
@@ -113,8 +113,8 @@ local function new_cjson()
   end
 
   local converts, ratio, safe, deepest, invalid, form
-  local out, last = {}, 0 -- the pieces of what is encoded, and their number
-  local heads, known = {}, 0 -- keys as they are encoded, and their number
+  local out, last = {}, 0 -- the output pieces, and their count
+  local heads, known = {}, 0 -- a cache of encoded keys, and its size
 
   local function cannot(kind, text)
     fail('Cannot serialise %s: %s', kind, text)
@@ -194,12 +194,12 @@ local function new_cjson()
     local sparse, digits = settings.encode_sparse_array, settings.encode_number_precision[1]
     converts, ratio, safe = sparse[1], sparse[2], sparse[3]
     deepest, invalid = settings.encode_max_depth[1], settings.encode_invalid_numbers[1]
-    form, last = digits < 14 and '%.' .. digits .. 'g', 0 -- 14 are what Lua writes by itself
+    form, last = digits < 14 and '%.' .. digits .. 'g', 0 -- Lua's default is 14
     encode((...), 0)
     return concat(out, '', 1, last)
   end
 
-  -- What is decoded and where to go on; then the last token, where it began, and its value.
+  -- The decoder's state: the input, the position, and the last token with its start and value.
   local text, at, token, start, value
 
   local function read_number()
@@ -243,7 +243,7 @@ local function new_cjson()
     end
   end
 
-  -- Go on to the next token; if there is none, ``token`` says what is wrong.
+  -- Advance to the next token. On failure, ``token`` describes the error.
   local function read()
     start = at
     local code = byte(text, at)
@@ -288,7 +288,7 @@ local function new_cjson()
     fail('Expected %s but found %s at character %d', what, token, start)
   end
 
-  -- The value that begins with the last token.
+  -- Parse the value that starts with the last token.
   local function decoded(depth)
     local is_list = token == 'T_ARR_BEGIN'
     if not is_list and token ~= 'T_OBJ_BEGIN' then
@@ -353,8 +353,8 @@ end
 local cmsgpack = {_NAME = 'cmsgpack', _VERSION = 'lua-cmsgpack 0.4.0'}
 local DEEPEST = 16
 
--- A code and an integer behind it, the highest byte first. Codes go up with the bytes that it
--- takes: 1, 2, 4 or 8, and ``least`` at least.
+-- Encode a type code and a big-endian integer. The code increases with the integer's size, which
+-- is 1, 2, 4 or 8 bytes, and at least ``least``.
 local function head(code, number, least)
   local size = number < 0 and -2 * number - 1 or number
   if size < 256 and least == 1 then return char(code, number % 256) end
@@ -371,7 +371,7 @@ end
 
 local CHARS = {}
 for code = 0, 255 do CHARS[code] = char(code) end
-local out, last -- the pieces of what is packed, and their number
+local out, last -- the output pieces, and their count
 
 local function pack(value, depth)
   local kind, piece = type(value), '\192'
@@ -422,7 +422,7 @@ function cmsgpack.pack(...)
   return concat(out)
 end
 
-local data, at -- what is unpacked, and where to go on
+local data, at -- the input, and the position in it
 
 local function go(size)
   at = at + size
@@ -509,7 +509,7 @@ end
 
 local SIZES = {b = 1, h = 2, l = 8, t = 8, f = 4, d = 8, x = 1}
 
--- Call ``each`` for the elements of a format: letter, size, order of bytes, where it is aligned to.
+-- Call ``each`` for every element of a format, with its letter, size, byte order and alignment.
 local function read_format(name, form, each)
   local is_big, most, place = false, 1, 1
   while place <= #form do

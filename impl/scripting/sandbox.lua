@@ -1,14 +1,14 @@
--- What a script finds around it, as in Redis 7.2. ``impl/scripting/lua.py`` runs this for each script.
+-- A script's environment, as in Redis 7.2. ``impl/scripting/lua.py`` runs this for each script.
 --
 -- Scripts read the globals and the libraries, but cannot change them. Lua 5.1 cannot lock a table,
--- so a script gets an empty one that stands before the real one.
+-- so a script gets an empty proxy table in place of the real one.
 local code, name, keys, arguments, node = ...
 local error, getinfo, loadstring, pcall, setfenv = error, debug.getinfo, loadstring, pcall, setfenv
 local HERE = getinfo(1, 'S').source
 local READ_ONLY = 'Attempt to modify a readonly table'
 
--- From where the script called a function of ours: the first function that is neither ours nor, if
--- functions in C do not count, one of them.
+-- Return the stack frame that called into the sandbox: the first one outside the sandbox's code,
+-- also skipping C functions if ``skips_c`` is set.
 local function caller(skips_c)
   local level, place = 1
   repeat
@@ -19,7 +19,7 @@ local function caller(skips_c)
   return place
 end
 
--- An error of a library, which begins with the line that called it.
+-- Raise a library error, prefixed with the calling line.
 local function fail(text, ...)
   local place = caller()
   local is_known = place and place.currentline > 0
@@ -45,7 +45,7 @@ for known in ([[
   unpack xpcall
 ]]):gmatch('%S+') do globals[known] = _G[known] end
 
--- These look past the front of a table.
+-- These functions operate on the real table behind a proxy.
 for known, changes in pairs({
   next = false, pairs = false, rawget = false, rawset = true, setmetatable = true,
 }) do
@@ -62,12 +62,12 @@ for known, changes in pairs({
   end
 end
 
--- The text of an error, without a line of ours.
+-- Return an error's message without the sandbox's line number.
 local function text_of(problem)
   return (tostring(problem):gsub('^redis:%d+: ', ''))
 end
 
--- Errors of ``redis.call`` are tables, but for ``pcall`` they are their text, as they once were.
+-- ``redis.call`` raises tables, but ``pcall`` returns their message, as in older Redis versions.
 local function plain(is_done, problem, ...)
   if not is_done then
     local kind = type(problem)
@@ -82,7 +82,7 @@ function globals.pcall(...)
 end
 
 function globals.loadstring(text, title)
-  local loaded, problem = loadstring(' ' .. text, title or text) -- compiled code begins otherwise
+  local loaded, problem = loadstring(' ' .. text, title or text) -- the space rules out bytecode
   if loaded then setfenv(loaded, globals._G) end
   return loaded, problem
 end
@@ -163,7 +163,7 @@ end
 
 function redis.set_repl(...)
   if select('#', ...) ~= 1 then refuse('redis.set_repl() requires one argument.') end
-  if not ({[0] = 1, 1, 1, 1})[...] then -- what is chosen makes no difference: all is replicated
+  if not ({[0] = 1, 1, 1, 1})[...] then -- the flag has no effect: everything is replicated
     refuse('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
   end
 end
@@ -213,5 +213,5 @@ local function result()
   return {err = ('%s script: %s, on %s:%d.'):format(text, name, reply.source, reply.line)}
 end
 
--- What the script returns, and a function that lets the fields of a table be read as they are.
+-- Return the script's result, and a function that removes a table's metatable for raw reads.
 return result(), function(value) return debug.setmetatable(value, nil) end
