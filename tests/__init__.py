@@ -1,1 +1,1 @@
-"""Tests: the paper, the claims, the checker."""
+"""The test suite of the specification, the model checker, the proof and the server."""

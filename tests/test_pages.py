@@ -61,7 +61,7 @@ def test_long_commands_print_what_the_page_says(page: Path, repository: Path) ->
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
-def test_no_command_is_shown_that_is_not_run(page: Path) -> None:
+def test_every_documented_command_is_run(page: Path) -> None:
     targets = re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
     shown = [line for block in blocks(page, "") for line in block.splitlines() if line]
     for line in shown:
@@ -136,11 +136,11 @@ def test_three_replicated_counters_count_together(tmp_path: Path) -> None:
         (["a+"], ["aa"], False),
     ],
 )
-def test_dots_stand_for_what_differs(promised: list, printed: list, holds: bool) -> None:
+def test_an_ellipsis_matches_varying_output(promised: list, printed: list, holds: bool) -> None:
     assert fits(promised, printed) == holds
 
 
-def test_a_command_may_go_on_in_the_next_line(tmp_path: Path) -> None:
+def test_a_command_can_continue_on_the_next_line(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text("```console\n$ cat <<END\n> a\n> END\na\n$ true\n```\n")
     assert list(commands(page)) == [Command("cat <<END\na\nEND", ("a",)), Command("true", ())]

@@ -1,4 +1,4 @@
-"""The mistakes of ``tests/sabotages`` fit the sources; ``make check-all`` sees each noticed."""
+"""The mutants in ``tests/sabotages`` apply to the sources; ``make check-all`` kills each one."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 
 @pytest.mark.parametrize("name", names())
-def test_a_sabotage_fits_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
+def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
     sabotage = find(name)
     assert sabotage.patches
     for file in {patch.file for patch in sabotage.patches}:
@@ -34,7 +34,7 @@ def test_a_sabotage_fits_the_sources_and_its_test_exists(name: str, tmp_path: Pa
         ("test_never_green", False, "the test is red without the sabotage: FAILED"),
     ],
 )
-def test_only_a_test_that_fails_for_the_sabotage_notices_it(
+def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
     test: str, noticed: bool, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "it.py").write_text("TWO = 2\n")

@@ -1,1 +1,1 @@
-"""The proof without bounds."""
+"""Tests of the unbounded proof."""

@@ -1,4 +1,4 @@
-"""The functions of ``spec`` take steps of the abstract protocol, whatever the server is."""
+"""The functions of ``spec`` refine the abstract protocol, from any server state."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
         ("E25", "start_election", "the effects of become_leader are kept", "become_leader("),
     ],
 )
-def test_a_known_bug_is_refuted_by_a_small_step(capsys, mutant, event, guard, line) -> None:
+def test_a_mutant_is_refuted_by_a_small_step(capsys, mutant, event, guard, line) -> None:
     code, said = proved(capsys, "--mutant", mutant, "--only", event)
     assert code == 12
     assert guard in said
@@ -80,20 +80,20 @@ def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> 
     assert "AttributeError" not in said
 
 
-def test_bugs_that_the_bounded_refinement_refuses_are_tried() -> None:
+def test_mutants_rejected_by_the_bounded_refinement_must_fail_the_code_proof() -> None:
     """By ``prove --code --mutants``, which takes minutes."""
     assert [name for name in REFUSED if not must_be_refused(find(name))] == []
 
 
 @pytest.mark.long
-def test_a_server_that_remembers_more_is_not_proved(capsys) -> None:
+def test_a_server_with_an_extra_role_is_not_proved(capsys) -> None:
     """The proof is of any server, but not of one with a role of its own."""
     code, said = proved(capsys, "--mutant", "B28", "--only", "StaleTerm")
     assert code == 3
     assert "role=FormerLeader(" in said
 
 
-def test_what_changes_no_rule_is_usage(capsys) -> None:
+def test_a_mutant_that_changes_no_rule_is_a_usage_error(capsys) -> None:
     for mutant in ("B39", "B36", "B999"):
         assert main(["prove", "--code", "--mutant", mutant]) == 2
         assert mutant in capsys.readouterr().err
@@ -107,7 +107,7 @@ VAGUE = {"it is among them", "all others, too", "first of term"}
 @pytest.mark.parametrize(
     "event", [*QUICK, *(pytest.param(e, marks=pytest.mark.long) for e in EVENTS if e not in QUICK)]
 )
-def test_unknown_values_do_what_real_ones_do(event) -> None:
+def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
     """On values that take a path, the real rules do what the path says; so it is no empty one."""
     proof, pending, same = proof_of(Subject("server")), [()], 0
     for ended in islice(proof.explorer(event).paths(pending), 10):
@@ -127,12 +127,12 @@ def test_unknown_values_do_what_real_ones_do(event) -> None:
     assert same >= 3
 
 
-def test_an_unknown_rule_is_usage(capsys) -> None:
+def test_an_unknown_rule_is_a_usage_error(capsys) -> None:
     assert main(["prove", "--code", "--only", "on_request_votes"]) == 2
     assert "none that uses such a function" in capsys.readouterr().err
 
 
-def test_many_commands_are_requests_one_after_another() -> None:
+def test_a_batch_of_commands_equals_consecutive_requests() -> None:
     """By induction: one is ``client_request``, and one more after any number is one more."""
     command = z3.Function("command", z3.IntSort(), S.entry_value.range())
     count, t, i = z3.Ints("count t i")

@@ -1,4 +1,4 @@
-"""Exchanges lead to a leader and to a committed log, and rest on each claim that they name."""
+"""Message exchanges lead to a leader and a committed log, and need each property they cite."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ def is_open(exchange: str) -> bool:
 
 
 @pytest.mark.parametrize("exchange", EXCHANGES)
-def test_an_exchange_leads_on(exchange: str) -> None:
+def test_an_exchange_is_proved_to_make_progress(exchange: str) -> None:
     assert not is_open(exchange)
 
 
 @pytest.mark.parametrize(
     ("exchange", "claim"), [(name, claim) for name, claims in PREMISES.items() for claim in claims]
 )
-def test_an_exchange_rests_on_each_claim(monkeypatch, exchange: str, claim: str) -> None:
+def test_an_exchange_needs_each_of_its_properties(monkeypatch, exchange: str, claim: str) -> None:
     """If one says nothing, it does not follow."""
     monkeypatch.setitem(proof_of(Subject("paper")).told, claim, lambda step: True)
     assert is_open(exchange)
@@ -49,13 +49,15 @@ def test_an_exchange_rests_on_each_claim(monkeypatch, exchange: str, claim: str)
     ("exchange", "claim"),
     [("election", "older_requests_are_rejected"), ("replication", "leaders_are_answered")],
 )
-def test_a_claim_that_says_nothing_of_a_step_shows_no_message(monkeypatch, exchange, claim) -> None:
+def test_a_property_that_does_not_apply_to_a_step_proves_no_message(
+    monkeypatch, exchange, claim
+) -> None:
     told = proof_of(Subject("paper")).told
     says = told[claim]
     monkeypatch.setitem(told, claim, lambda step: says(step) and None)
     assert is_open(exchange)
 
 
-def test_an_exchange_rests_only_on_what_is_proved(monkeypatch) -> None:
+def test_an_exchange_assumes_only_proved_properties(monkeypatch) -> None:
     monkeypatch.setattr(exchanges, "PROVED", ())
     assert is_open("election")

@@ -1,4 +1,4 @@
-"""What is assumed of any server and of what happens to it is needed: nothing is idle."""
+"""Every hypothesis about a server or an event is needed by the proof."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def fresh():
 
 
 @pytest.mark.parametrize(("name", "event"), NEEDED.items())
-def test_what_is_assumed_of_a_server_is_needed(monkeypatch, name, event) -> None:
+def test_every_hypothesis_about_a_server_is_needed(monkeypatch, name, event) -> None:
     def weaker(known):
         return lambda *of: [(n, z3.BoolVal(True) if n == name else fact) for n, fact in known(*of)]
 
@@ -78,7 +78,7 @@ def test_what_is_assumed_of_a_server_is_needed(monkeypatch, name, event) -> None
 @pytest.mark.parametrize(
     ("event", "number"), [(event, n) for event, count in FACTS.items() for n in range(count)]
 )
-def test_what_is_assumed_of_an_event_is_needed(monkeypatch, event, number) -> None:
+def test_every_hypothesis_about_an_event_is_needed(monkeypatch, event, number) -> None:
     suppose = events.suppose
 
     def fewer(*facts) -> None:

@@ -1,4 +1,4 @@
-"""Facts about single functions of ``spec``, for all numbers: by running them on unknown ones."""
+"""Properties of single functions of ``spec``, proved for all numbers by symbolic execution."""
 
 from __future__ import annotations
 

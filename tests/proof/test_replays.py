@@ -1,4 +1,4 @@
-"""Every line of the rules lies on a path that was taken again with real values."""
+"""Every line of the rules lies on a symbolic path that is also replayed with concrete values."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ OUTSIDE = {
 
 
 @pytest.mark.long
-def test_every_line_that_is_proved_was_taken_again_with_real_values() -> None:
+def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
     of_rules = {name: lines_of(code) for name, code in rules().items()}
     texts = {
         line: f"{name}: {linecache.getline(*line).strip()}"

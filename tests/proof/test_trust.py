@@ -1,4 +1,4 @@
-"""Whoever judges the proof is judged: no path is lost, and what is false is proved of no event."""
+"""Soundness of the proof checker: it loses no path and proves nothing false for any event."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ A, B = z3.Ints("a b")
 
 
 @pytest.mark.parametrize("event", ALL)
-def test_what_is_false_is_proved_of_no_event(event: str) -> None:
+def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
     """Not as a guard, a lemma or a claim, nor does an exception say that the path is impossible."""
     proof = proof_of(SERVER)
     taken = [e for e in islice(proof.explorer(event).paths([()]), 3) if not e.error]
@@ -47,7 +47,7 @@ def test_what_is_false_is_proved_of_no_event(event: str) -> None:
     assert explore(SERVER, event, [()], 0.1)[0].open == []
 
 
-def test_an_exception_makes_no_path_impossible() -> None:
+def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
     """What no rule may raise is a mistake of the executor, even where nothing can happen."""
     proof = proof_of(SERVER)
     ended = next(proof.explorer("StaleTerm").paths([()]))
@@ -68,7 +68,7 @@ def compared() -> int:
     return larger + 2 * path().decide(A > B + 1) + 4 * path().decide(A > -1)
 
 
-def test_the_paths_of_a_function_are_all_that_may_happen() -> None:
+def test_the_paths_of_a_function_cover_all_inputs() -> None:
     ended = list(Explorer(compared).paths([()]))
     assert sorted(each.result for each in ended) == [4, 5, 7]
     assert sum(each.path.share for each in ended) == 1
@@ -87,7 +87,7 @@ def is_valid(claim: object) -> bool:
 
 
 @pytest.mark.parametrize("lie", [True, False])
-def test_a_side_that_is_wrongly_called_impossible_is_noticed(monkeypatch, lie: bool) -> None:
+def test_a_branch_wrongly_pruned_as_infeasible_is_detected(monkeypatch, lie: bool) -> None:
     """As if z3 had said so of each side that was asked for first, or second."""
     possible, asked = Path._possible, []
 
@@ -100,7 +100,7 @@ def test_a_side_that_is_wrongly_called_impossible_is_noticed(monkeypatch, lie: b
     assert not all(is_valid(each.path.misses_nothing()) for each in ended)
 
 
-def test_a_merged_path_that_is_lost_is_noticed(monkeypatch) -> None:
+def test_a_lost_merged_path_is_detected(monkeypatch) -> None:
     """``outcomes`` follows the paths of a function within one path."""
     merged = lambda: path().outcomes(compared)  # noqa: E731
     (ended,) = Explorer(merged).paths([()])
@@ -119,7 +119,7 @@ def test_an_undecided_solver_excludes_nothing(monkeypatch) -> None:
     assert now._possible(z3.Not(A > B))
 
 
-def test_a_proof_without_some_of_its_paths_is_none(monkeypatch) -> None:
+def test_a_proof_with_missing_paths_is_incomplete(monkeypatch) -> None:
     """Whatever loses them: here the pool hands out less than it was given."""
     found, left = explore(SERVER, "RequestVote", [()], 0.2)
     assert left
@@ -132,7 +132,7 @@ def test_a_proof_without_some_of_its_paths_is_none(monkeypatch) -> None:
     assert found.status == "proved"
 
 
-def test_several_processes_judge_all_paths(monkeypatch) -> None:
+def test_several_processes_check_all_paths(monkeypatch) -> None:
     monkeypatch.setattr(check, "PART_S", 0.1)
     (found,) = prove(SERVER, ["PreVoteResponse"], 2)
     assert found.status == "proved"
@@ -144,7 +144,7 @@ def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
     assert prove_code.run(SERVER, ["StaleTerm"], None, quiet=True) == EXIT_STOPPED
 
 
-def test_of_what_cannot_happen_nothing_is_proved(monkeypatch) -> None:
+def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:
     """If what is assumed contradicts itself, all that is claimed follows from it."""
     proof = proof_of(SERVER)
     proof.solver.push()

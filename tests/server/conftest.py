@@ -1,4 +1,4 @@
-"""Three real nodes that tests share, because to start them takes longer than most tests."""
+"""A shared cluster of three real nodes, because starting one takes longer than most tests."""
 
 from __future__ import annotations
 

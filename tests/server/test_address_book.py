@@ -1,4 +1,4 @@
-"""The book of addresses beside a state machine."""
+"""The member addresses that are replicated alongside a state machine."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def test_the_addresses_survive_a_power_cut(tmp_path: Path) -> None:
     assert load(tmp_path / "after") == book
 
 
-def test_the_hint_survives_and_damage_is_named(tmp_path: Path) -> None:
+def test_the_address_file_round_trips_and_corruption_is_reported(tmp_path: Path) -> None:
     assert load(tmp_path) == {}
     book = {ServerId(2): Place(Address("127.0.0.1", 7), None)}
     save(tmp_path, book)
@@ -117,7 +117,7 @@ def test_the_hint_survives_and_damage_is_named(tmp_path: Path) -> None:
             load(tmp_path)
 
 
-def test_who_tells_its_place_does_not_decide_what_it_is() -> None:
+def test_announcing_a_client_address_does_not_change_learner_status() -> None:
     """A learner says where clients reach it before it has heard that it is one."""
     book = WithAddresses(Appender())
     four, peers, clients = ServerId(4), Address("h", 1), Address("h", 2)

@@ -1,4 +1,4 @@
-"""``bench`` before a node that is slow to answer."""
+"""``bench`` against a node that is slow to respond."""
 
 from __future__ import annotations
 
@@ -47,9 +47,9 @@ async def interrupted(without_leader):
         return [*happened, "ended"]
 
 
-def test_no_write_is_under_way_when_the_keys_are_removed():
+def test_no_write_is_in_flight_when_the_keys_are_removed():
     assert asyncio.run(interrupted(without_leader=0)) == ["asked", "written", "ended"]
 
 
-def test_it_waits_for_the_end_of_an_election():
+def test_bench_waits_for_the_end_of_an_election():
     assert asyncio.run(interrupted(without_leader=2))[:3] == ["asked"] * 3

@@ -1,4 +1,4 @@
-"""The client: every write once, whatever happens on the way, or an exception that says so."""
+"""The client applies every write exactly once despite faults, or raises an error that says why."""
 
 from __future__ import annotations
 
@@ -171,7 +171,7 @@ def test_transactions_do_not_lose_updates(faults: list[str], tasks: int) -> None
 
 
 @pytest.mark.parametrize("fault", ["lost after", "unknown before", "silent"])
-def test_an_outcome_that_is_not_known_is_its_own_error(fault: str) -> None:
+def test_an_unknown_outcome_raises_its_own_error(fault: str) -> None:
     async def test() -> None:
         async with cluster("none", *[fault] * 100) as made:
             client = Client(made.addresses, timeout_s=0.3, attempt_s=0.1)
@@ -199,7 +199,7 @@ def test_a_leader_that_cannot_write_is_worked_around(fault: str) -> None:
     run(test)
 
 
-def test_what_was_certainly_not_done_is_unavailable() -> None:
+def test_a_write_that_was_certainly_not_applied_raises_unavailable() -> None:
     async def test() -> None:
         async with cluster(*["not done"] * 100) as made:
             client = Client(made.addresses, timeout_s=0.3)
@@ -214,7 +214,7 @@ def test_what_was_certainly_not_done_is_unavailable() -> None:
     run(test)
 
 
-def test_a_client_of_another_database() -> None:
+def test_a_client_uses_only_its_selected_database() -> None:
     async def add_one(transaction: Transaction) -> None:
         transaction.set("n", int(await transaction.get("n") or b"0") + 1)
 
@@ -234,7 +234,7 @@ def test_a_client_of_another_database() -> None:
     run(test)
 
 
-def test_a_session_that_ended_before_is_begun_anew() -> None:
+def test_an_expired_session_is_reopened() -> None:
     async def test() -> None:
         async with cluster("none", "none", "expired") as made, Client(made.addresses) as client:
             assert [await client.increment("n"), await client.increment("n")] == [1, 2]
@@ -242,7 +242,7 @@ def test_a_session_that_ended_before_is_begun_anew() -> None:
     run(test)
 
 
-def test_a_session_that_ended_on_the_way_leaves_the_outcome_unknown() -> None:
+def test_a_session_that_ends_during_a_request_leaves_the_outcome_unknown() -> None:
     async def test() -> None:
         async with cluster("none", "lost after", "expired") as made:
             client = Client(made.addresses)
@@ -264,7 +264,7 @@ def test_a_wrong_command_fails_at_once() -> None:
     run(test)
 
 
-def test_the_methods() -> None:
+def test_the_convenience_methods_return_the_expected_values() -> None:
     async def test() -> None:
         async with cluster() as made, Client(made.addresses) as client:
             assert await client.set("a", 1)
@@ -287,7 +287,7 @@ def test_the_methods() -> None:
     run(test)
 
 
-def test_a_node_that_takes_no_more_clients_is_passed_over() -> None:
+def test_a_node_at_its_client_limit_is_skipped() -> None:
     async def refuse(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(TOO_MANY)
         writer.close()
@@ -304,7 +304,7 @@ def test_a_node_that_takes_no_more_clients_is_passed_over() -> None:
     run(test)
 
 
-def test_the_password_is_given() -> None:
+def test_the_client_sends_its_password() -> None:
     async def test() -> None:
         async with cluster(password="secret") as made:
             async with Client(made.addresses, password="secret") as client:
@@ -355,7 +355,7 @@ def test_watching_misses_nothing_and_repeats_nothing(faults: list[str], before: 
     run(test)
 
 
-def test_a_watcher_is_told_of_changes_that_are_gone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_watcher_gets_an_error_for_trimmed_changes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", 2)
 
     async def test() -> None:
@@ -395,7 +395,7 @@ def test_a_watcher_is_cancelled_even_while_its_connection_is_lost() -> None:
     run(test)
 
 
-def test_a_slip_in_an_argument_is_named_at_once() -> None:
+def test_invalid_arguments_get_a_clear_error() -> None:
     with pytest.raises(Unavailable, match=r"\(localhost:[12]: .*; localhost:[12]: "):
         asyncio.run(Client("localhost:1, localhost:2", timeout_s=1).get("a"))
     with pytest.raises(ValueError, match="'localhost' is no address: give host:port"):

@@ -1,6 +1,6 @@
-"""What the client says of a write is true of what the nodes saw, whatever faults come in a row.
+"""The outcome that the client reports matches what the nodes saw, for any sequence of faults.
 
-Neither time nor the network is real here, so that thousands of histories take seconds.
+Time and the network are simulated, so thousands of histories take seconds.
 """
 
 from __future__ import annotations
@@ -131,7 +131,7 @@ async def increment_in_a_transaction(client: Client) -> object:
 
 
 @pytest.mark.parametrize(("write", "in_a_row"), [(increment, 3), (increment_in_a_transaction, 2)])
-def test_what_the_client_says_is_true(
+def test_reported_outcomes_match_what_the_nodes_applied(
     monkeypatch: pytest.MonkeyPatch, write: Callable[[Client], Awaitable[object]], in_a_row: int
 ) -> None:
     have_little_room(monkeypatch)

@@ -57,7 +57,7 @@ def add_one(pipeline: Any, key: str) -> None:
     pipeline.set(key, value + 1)
 
 
-def test_databases_of_urls(nodes: Nodes) -> None:
+def test_a_url_selects_the_database(nodes: Nodes) -> None:
     def client(number: int) -> Any:
         return redis.Redis.from_url(f"redis://127.0.0.1:{nodes.follower().clients}/{number}")
 
@@ -76,7 +76,7 @@ def test_databases_of_urls(nodes: Nodes) -> None:
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_a_blocked_reader_gets_what_another_node_was_told(nodes: Nodes, protocol: int) -> None:
+def test_a_blocked_reader_sees_a_write_to_another_node(nodes: Nodes, protocol: int) -> None:
     port = nodes.follower().clients
     reader = connected(port, protocol)
     writer = connected(nodes.leader().clients, 2)
@@ -96,7 +96,7 @@ def test_a_blocked_reader_gets_what_another_node_was_told(nodes: Nodes, protocol
     assert fields == {b"op": b"set", b"key": b"w1", b"value": b"y"}
 
 
-def test_locks_of_redis_py_let_in_one_at_a_time(nodes: Nodes) -> None:
+def test_redis_py_locks_are_mutually_exclusive(nodes: Nodes) -> None:
     for node in nodes.values():
         lock = connected(node.clients, 2).lock("lock", timeout=100)
         assert lock.acquire()
@@ -123,7 +123,7 @@ def test_locks_of_redis_py_let_in_one_at_a_time(nodes: Nodes) -> None:
     assert connected(nodes.leader().clients, 2).get("visits") == b"30"
 
 
-def test_scripts_are_computed_beside_the_node(nodes: Nodes) -> None:
+def test_a_running_script_does_not_block_the_node(nodes: Nodes) -> None:
     node = nodes.leader()
     client = connected(node.clients, 2)
     count = client.register_script("return redis.call('incrby', KEYS[1], ARGV[1])")
@@ -141,7 +141,7 @@ def test_scripts_are_computed_beside_the_node(nodes: Nodes) -> None:
     assert count(["a"], [1]) == 8, "and so do scripts"
 
 
-def test_the_process_of_scripts_ends_with_its_node(nodes: Nodes) -> None:
+def test_the_script_process_exits_with_its_node(nodes: Nodes) -> None:
     node = nodes.follower()
     assert connected(node.clients, 2).eval("return 1", 0) == 1
     assert node.process is not None
@@ -254,7 +254,7 @@ def test_a_client_with_a_connection_to_each_node_hears_of_another_leader(nodes: 
         assert another.client_id() == number, "who does not ask for the leader stays connected"
 
 
-def test_a_client_chooses_what_it_hears(nodes: Nodes) -> None:
+def test_a_client_gets_only_the_notifications_it_asked_for(nodes: Nodes) -> None:
     node, other = nodes.follower(), connected(nodes.leader().clients, 2)
     reader = hiredis.Reader()
     with socket.create_connection(("127.0.0.1", node.clients), PATIENCE_S) as one:

@@ -150,7 +150,7 @@ def test_a_single_member_counts_the_time_in_which_its_machine_was_suspended() ->
 
 
 @pytest.mark.parametrize("wrong_ms", [0, HOUR_MS, -DECADE_MS])
-def test_a_node_that_starts_again_asks_what_time_it_is(wrong_ms: int) -> None:
+def test_a_restarted_node_asks_its_peers_for_the_time(wrong_ms: int) -> None:
     world = cluster(0, 0, 0)
     world.start(2, wrong_ms)
     world.nodes[2].not_before(START_MS)  # the last entry of its log
@@ -160,7 +160,7 @@ def test_a_node_that_starts_again_asks_what_time_it_is(wrong_ms: int) -> None:
 
 
 @pytest.mark.parametrize("wrong_ms", [0, HOUR_MS, -HOUR_MS, DECADE_MS])
-def test_the_time_that_all_were_down_counts(wrong_ms: int) -> None:
+def test_cluster_downtime_counts_as_elapsed_time(wrong_ms: int) -> None:
     world = cluster(0, 0, 0)
     last_ms = world.nodes[1].now_ms()
     world.nodes.clear()
@@ -176,7 +176,7 @@ def test_the_time_that_all_were_down_counts(wrong_ms: int) -> None:
 
 
 @pytest.mark.parametrize("wrong_ms", [HOUR_MS, -HOUR_MS, -DECADE_MS])
-def test_one_clock_does_not_tell_that_the_log_is_ahead(wrong_ms: int) -> None:
+def test_one_wrong_clock_does_not_make_the_log_appear_ahead(wrong_ms: int) -> None:
     world = cluster(wrong_ms, 0, 0)
     assert abs(world.nodes[1].most_walls_ms(world.members) - world.nodes[2].now_ms()) < 10
     last_ms = world.nodes[1].now_ms()
@@ -204,7 +204,7 @@ def test_time_does_not_go_back_behind_the_log() -> None:
     assert "restore it" in problem.text
 
 
-def test_a_leader_waits_long_for_a_majority_only() -> None:
+def test_a_leader_keeps_waiting_only_for_a_majority_of_clocks() -> None:
     world = World()
     for number in (1, 2, 3):
         world.start(number)
@@ -227,7 +227,7 @@ def test_nodes_of_the_former_version_need_not_answer() -> None:
     assert world.nodes[1].can_stamp(world.members)
 
 
-def test_a_node_learns_the_time_from_a_former_version_that_leads_only_later() -> None:
+def test_a_node_learns_the_time_from_an_older_version_that_becomes_leader_later() -> None:
     """Without the time it would answer no read."""
     world = World(former={0, 2, 3})  # nobody leads
     for number in (1, 2, 3):

@@ -1,4 +1,4 @@
-"""The page of a cluster shows every node, and only the page itself can trouble them."""
+"""The cluster's web page shows every node, and only that page can inject faults."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_nodes_that_do_not_answer_are_shown(page):
     assert ask(page, "GET", "/")[0] == 200
 
 
-def test_a_button_works_for_the_page_alone(page):
+def test_buttons_accept_only_same_origin_requests(page):
     own = page.url.rstrip("/")
     assert ask(page, "POST", "/nodes/2/stop", Origin=own)[0] == 200
     assert ask(page, "POST", "/nodes/2/stop")[0] == 403

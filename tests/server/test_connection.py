@@ -1,4 +1,4 @@
-"""A client that does not wait for replies gets the same ones as a client that does."""
+"""A pipelining client gets the same replies as a client that waits for each one."""
 
 from __future__ import annotations
 
@@ -199,7 +199,7 @@ class Unread(Transport):
 
 
 @pytest.mark.parametrize("memory", [1 << 30, 1 << 20])
-def test_a_pipeline_is_answered_before_anything_is_read_or_is_too_much(monkeypatch, memory):
+def test_an_unread_pipeline_is_answered_or_closed_at_the_memory_limit(monkeypatch, memory):
     monkeypatch.setattr(connection, "STALLED_S", 0.001)
 
     async def send():
@@ -250,7 +250,7 @@ async def lose(client, transport):
     await until_all_is_answered(client)
 
 
-def test_what_a_client_has_sent_is_carried_out_when_it_is_gone():
+def test_received_commands_are_executed_after_the_client_disconnects():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -263,7 +263,7 @@ def test_what_a_client_has_sent_is_carried_out_when_it_is_gone():
     assert asyncio.run(send()) == b"2001"
 
 
-def test_what_was_sent_behind_a_transaction_is_on_the_database_that_it_left():
+def test_commands_after_a_transaction_use_the_database_it_left_selected():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -275,7 +275,7 @@ def test_what_was_sent_behind_a_transaction_is_on_the_database_that_it_left():
     assert asyncio.run(send()) == b"after"
 
 
-def test_nothing_is_read_for_a_client_that_is_gone():
+def test_reads_of_a_disconnected_client_are_skipped():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -287,7 +287,7 @@ def test_nothing_is_read_for_a_client_that_is_gone():
 
 
 @pytest.mark.parametrize("after_s", [0, 0.01])
-def test_a_client_that_is_gone_waits_for_no_change(after_s):
+def test_a_disconnected_client_waits_for_no_change(after_s):
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -300,7 +300,7 @@ def test_a_client_that_is_gone_waits_for_no_change(after_s):
     assert asyncio.run(send()) == (b"2", None)
 
 
-def test_much_is_not_kept_for_a_client_that_is_gone():
+def test_a_large_backlog_of_a_disconnected_client_is_dropped():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport, commands_at_once=1)
@@ -312,7 +312,7 @@ def test_much_is_not_kept_for_a_client_that_is_gone():
     assert asyncio.run(send()) == b"1"
 
 
-def test_a_client_that_has_sent_all_gets_its_replies():
+def test_a_client_that_has_finished_sending_gets_its_replies():
     async def send():
         transport = Transport()
         client = connect(Node(), transport)
@@ -351,7 +351,7 @@ def held(listener):
     return [state_of(part) for part in (*parts, *waiting)]
 
 
-def test_no_limit_stops_the_clients_of_a_node_for_good(monkeypatch):
+def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
     """Each is reached all the time, by clients of which some are refused, and some go away."""
     for module in (connection, gathering):
         monkeypatch.setattr(module, "LARGE", 300)

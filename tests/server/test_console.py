@@ -1,4 +1,4 @@
-"""The command line against whatever answers: one line with the cause, and the right exit code."""
+"""The command line against faulty endpoints: one line with the cause, and the right exit code."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ READS = [["get", "k"], ["member", "list"], ["log", "dump"], ["status"], ["watch"
 CHANGES = [["set", "k", "v"], ["del", "k"], ["transfer", "1"], ["member", "remove", "1"]]
 
 
-def test_the_first_process_of_a_container_can_be_told_to_end(
+def test_pid_1_of_a_container_can_be_terminated(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Where a process has no handler for a signal, the first one does not get it."""
@@ -71,14 +71,16 @@ def test_the_first_process_of_a_container_can_be_told_to_end(
 
 
 @pytest.mark.parametrize("words", [*READS, *CHANGES, ["bench"]], ids=" ".join)
-def test_nobody_there_ends_with_3(words: list[str]) -> None:
+def test_a_refused_connection_exits_with_3(words: list[str]) -> None:
     code, output = run(*words, "--endpoints", "127.0.0.1:1")
     assert (code, "connection refused" in output) == (3, True), output
 
 
 @pytest.mark.parametrize("words", [*READS, *CHANGES, ["bench"]], ids=" ".join)
 @pytest.mark.parametrize("answers", [[], [HTTP]], ids=["hangs up", "http"])
-def test_what_is_no_node_is_asked_for_nothing(words: list[str], answers: list[bytes]) -> None:
+def test_an_endpoint_that_is_not_a_node_exits_with_3(
+    words: list[str], answers: list[bytes]
+) -> None:
     with something(*answers) as endpoint:
         code, output = run(*words, "--endpoints", endpoint)
     assert (code, "does not answer as a node does" in output) == (3, True), output
@@ -87,20 +89,18 @@ def test_what_is_no_node_is_asked_for_nothing(words: list[str], answers: list[by
 
 @pytest.mark.parametrize("words", CHANGES, ids=" ".join)
 @pytest.mark.parametrize("answers", [[PONG], [PONG, HTTP]], ids=["hangs up", "http"])
-def test_a_change_without_an_answer_may_have_been_done(
-    words: list[str], answers: list[bytes]
-) -> None:
+def test_an_unanswered_write_has_an_unknown_outcome(words: list[str], answers: list[bytes]) -> None:
     with something(*answers) as endpoint:
         code, output = run(*words, "--endpoints", f"127.0.0.1:1,{endpoint}")
     assert (code, "whether it was done is not known" in output) == (4, True), output
 
 
-def test_a_read_without_an_answer_is_asked_elsewhere() -> None:
+def test_an_unanswered_read_is_retried_on_another_node() -> None:
     with something(PONG) as silent, something(PONG, b"$5\r\nhello\r\n") as other:
         assert run("get", "k", "--endpoints", f"{silent},{other}") == (0, "hello\n")
 
 
-def test_a_watch_begins_at_a_position_that_stays() -> None:
+def test_a_watch_starts_from_a_fixed_position() -> None:
     """With ``$`` in each request, what changes between two of them would be left out."""
     heard: list[bytes] = []
     with something(PONG, b":5\r\n", b"", heard=heard) as endpoint:
@@ -120,13 +120,13 @@ def test_a_watch_begins_at_a_position_that_stays() -> None:
         ("NOTLEADER 127.0.0.1:1", 3, "127.0.0.1:1: connection refused"),
     ],
 )
-def test_what_a_node_says_decides_the_exit_code(error: str, code: int, said: str) -> None:
+def test_the_nodes_reply_determines_the_exit_code(error: str, code: int, said: str) -> None:
     with something(PONG, f"-{error}\r\n".encode()) as endpoint:
         found, output = run("set", "k", "v", "--endpoints", endpoint)
     assert (found, said in output) == (code, True), output
 
 
-def test_a_password_that_is_asked_for_is_said_how_to_give() -> None:
+def test_noauth_suggests_the_password_option() -> None:
     with something(b"-NOAUTH Authentication required.\r\n") as endpoint:
         code, output = run("get", "k", "--endpoints", endpoint)
     assert (code, "Give --password-file" in output) == (1, True), output
@@ -151,7 +151,7 @@ def test_a_password_that_is_asked_for_is_said_how_to_give() -> None:
     ],
     ids=lambda part: " ".join(part) if isinstance(part, list) else "",
 )
-def test_usage_ends_with_2_and_says_what_is_wrong(
+def test_a_usage_error_exits_with_2_and_names_the_cause(
     tmp_path: Path, words: list[str], said: str
 ) -> None:
     empty = tmp_path / "empty"

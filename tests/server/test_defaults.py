@@ -1,4 +1,4 @@
-"""Every default, limit and time-out of the store stands in ``data/defaults.txt``, as it is now.
+"""``data/defaults.txt`` records the current value of each default, limit and timeout of the store.
 
 ``pytest tests/server/test_defaults.py --rewrite-figures`` writes that file: read the diff.
 """
@@ -63,7 +63,7 @@ def found() -> str:
     return "\n".join(lines) + "\n"
 
 
-def test_defaults_change_in_sight(pytestconfig: pytest.Config) -> None:
+def test_defaults_match_the_recorded_file(pytestconfig: pytest.Config) -> None:
     if pytestconfig.getoption("--rewrite-figures"):
         FILE.write_text(found(), encoding="utf-8")
     assert found() == FILE.read_text(encoding="utf-8")

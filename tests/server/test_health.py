@@ -103,7 +103,7 @@ def test_only_a_leader_knows_who_was_removed() -> None:
     assert not was_removed(leader, {THREE: Place(None, returns=True)}, THREE)
 
 
-def test_members_that_were_removed_are_no_peers_of_a_status() -> None:
+def test_removed_members_are_not_listed_as_peers() -> None:
     book = {TWO: Place(None), THREE: Place(None, learner=True)}
     for members, removed in ((frozenset({ONE}), [TWO]), (frozenset(), [])):
         server = SimpleNamespace(configuration=Configuration(old=members), role=Follower())

@@ -1,4 +1,4 @@
-"""What clients send when they connect or look around is answered as by a real Redis."""
+"""Connection setup and introspection commands get the same replies as from a real Redis."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ CLIENT TRACKING ON BCAST PREFIX c NOLOOP; CLIENT TRACKINGINFO; CLIENT TRACKING O
 
 
 @needs_redis
-def test_redis_says_the_same_of_itself(tmp_path: Path) -> None:
+def test_introspection_replies_match_redis(tmp_path: Path) -> None:
     client, reader = Server().connect(), hiredis.Reader()
     with real_redis(tmp_path) as redis:
         for line in COMPARED.replace("\n", ";").split(";"):
@@ -92,7 +92,7 @@ def test_options_follow_from_the_syntax(words: str, found: object) -> None:
     assert OptionReader(parts, 1).read([word.encode() for word in given]) == found
 
 
-def test_settings_that_are_remembered_take_little_room() -> None:
+def test_config_set_rejects_an_overlong_value() -> None:
     client = Server().connect()
     assert "too long" in str(client.call("CONFIG", "SET", "save", "x" * 2000))
     assert client.call("CONFIG", "GET", "save") == [b"save", b""]

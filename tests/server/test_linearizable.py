@@ -1,4 +1,4 @@
-"""The judge of histories: plain cases, and a dumb judge that tries every order."""
+"""The linearizability checker: known cases, and an oracle that tries every order."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ def operation(words: str, result: object, invoked: int, returned: float) -> Oper
         ([("SET a 1, NX", "OK", 1, 2), ("DELEX a IFEQ 1,", 1, 3, 4), ("GET a", None, 5, 6)], True),
     ],
 )
-def test_judge_of_histories(history: list[tuple[str, object, int, float]], verdict: bool) -> None:
+def test_the_checker_decides_known_histories(
+    history: list[tuple[str, object, int, float]], verdict: bool
+) -> None:
     assert is_linearizable([operation(*o) for o in history]) is verdict
 
 
@@ -72,7 +74,7 @@ def history(random: Random) -> list[Operation]:
     return operations
 
 
-def test_it_says_the_same_as_trying_every_order() -> None:
+def test_the_checker_agrees_with_trying_every_order() -> None:
     verdicts = []
     for seed in range(1500):
         operations = history(Random(seed))

@@ -33,7 +33,7 @@ class Transport:
         self.written.append(data)
 
 
-def test_what_waits_for_a_connection_that_has_just_ended_is_lost_without_a_word() -> None:
+def test_frames_queued_for_a_closed_connection_are_dropped_silently() -> None:
     transport = Transport()
     peers = SimpleNamespace(
         limits=PeerLimits(), now=lambda: 0.0, on_connected=lambda peer: None, given={}
@@ -52,9 +52,7 @@ def test_what_waits_for_a_connection_that_has_just_ended_is_lost_without_a_word(
     assert transport.written == [b"offer", b"one"]
 
 
-def test_addresses_that_a_peer_has_said_replace_neither_each_other_nor_that_of_the_settings() -> (
-    None
-):
+def test_addresses_announced_by_a_peer_do_not_replace_other_addresses() -> None:
     first, *said = [Address("127.0.0.1", port) for port in range(1, 7)]
     limits = PeerLimits(reconnect_s=(0, 0))
 

@@ -1,4 +1,4 @@
-"""``cluster up`` as a newcomer meets it: it starts, stops, starts again, and says what is wrong."""
+"""``cluster up`` for a new user: it starts, stops, restarts, and reports errors clearly."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def client_of(line: str) -> redis.Redis:
     return redis.Redis(port=int(line.rsplit(":", 1)[1]), socket_timeout=10)
 
 
-def test_it_starts_stops_and_starts_again_with_its_data(tmp_path: Path) -> None:
+def test_a_cluster_restarts_with_its_data(tmp_path: Path) -> None:
     """But not with a node that was removed."""
     for names in (["n1", "n2", "n3"], ["n1", "n3"]):
         process = up(tmp_path, "--port", str(free_port()))
@@ -87,7 +87,7 @@ def test_a_node_that_does_not_start_names_its_log(tmp_path: Path) -> None:
     assert said(tmp_path).endswith(f"see {tmp_path / 'n1.log'}")
 
 
-def test_what_is_in_the_way_is_said_in_one_line(tmp_path: Path) -> None:
+def test_startup_errors_are_reported_in_one_line(tmp_path: Path) -> None:
     two, damaged, file = (tmp_path / name for name in ("two", "damaged", "file"))
     cluster = LocalCluster.open(two, size=2, port=free_port())
     cluster.stop()
@@ -103,7 +103,7 @@ def test_what_is_in_the_way_is_said_in_one_line(tmp_path: Path) -> None:
     assert said(file) == f"Error: {file}: File exists"
 
 
-def test_where_nothing_is_installed_it_says_how_to_install_it() -> None:
+def test_a_missing_dependency_prints_how_to_install_it() -> None:
     command = [sys.executable, "-S", "-m", "impl", "cluster", "up"]  # without site-packages
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1

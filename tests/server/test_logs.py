@@ -1,4 +1,4 @@
-"""Logs: fields on every line, floods held back, one line an event."""
+"""Logging: structured fields, rate limiting, and one line per event."""
 
 from __future__ import annotations
 
@@ -50,13 +50,13 @@ def test_control_characters_do_not_reach_the_terminal() -> None:
     assert Formatter(1, "text").format(record).endswith("data\\x1b[2J\u00e4")
 
 
-def test_text_for_people() -> None:
+def test_the_text_format_is_readable() -> None:
     first, second = lines("text")
     assert first.endswith("info    n2 t3 i17 became leader")
     assert second.endswith("error   n2 odd: ValueError: two lines")
 
 
-def test_json_for_machines() -> None:
+def test_the_json_format_is_machine_readable() -> None:
     first, second = map(json.loads, lines("json"))
     assert (first["node"], first["term"], first["index"]) == (2, 3, 17)
     assert (first["level"], first["message"]) == ("info", "became leader")
@@ -71,7 +71,7 @@ def test_the_level_changes_while_running() -> None:
     assert "seen" in stream.getvalue()
 
 
-def test_a_log_that_nobody_reads_stops_nobody(
+def test_an_unread_log_does_not_block_the_process(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(logs, "MOST_LINES", 3)
@@ -92,7 +92,7 @@ def test_a_log_that_nobody_reads_stops_nobody(
     os.close(reader), os.close(writer)
 
 
-def test_a_flood_is_held_back_and_counted() -> None:
+def test_a_flood_is_suppressed_and_counted() -> None:
     now = [0.0]
     limit = RateLimit(lambda: now[0])
 

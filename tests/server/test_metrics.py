@@ -1,4 +1,4 @@
-"""The HTTP port tells the truth: alive is not ready."""
+"""The HTTP port: liveness, readiness, status and metrics."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def fetch(
     return asyncio.run(exchange())
 
 
-def test_connections_that_nobody_closes_keep_nobody_out() -> None:
+def test_idle_connections_do_not_lock_out_new_ones() -> None:
     async def look() -> None:
         app = application(FakeNode(STATUS), Metrics(), 0.3, ANY_PORT)
         runner, port = await serve_http(app, ANY_PORT)
@@ -117,7 +117,7 @@ def test_a_node_that_is_cut_off_is_alive_but_not_ready() -> None:
         (replace(STATUS, problems=(SLOW,)), ""),
     ],
 )
-def test_why_it_is_not_ready(status: Status, reason: str) -> None:
+def test_the_reason_for_not_being_ready_is_reported(status: Status, reason: str) -> None:
     assert why_not_ready(status, 0.3, serial=False) == reason
 
 
@@ -190,5 +190,5 @@ def test_metrics_are_prometheus_text() -> None:
 
 
 @pytest.mark.parametrize("headers", [{"Host": "evil.example"}, {"Origin": "http://evil.example"}])
-def test_web_pages_cannot_read_it(headers: dict[str, str]) -> None:
+def test_web_pages_cannot_read_the_http_port(headers: dict[str, str]) -> None:
     assert fetch(FakeNode(STATUS), "/status", headers)[0] == 403

@@ -1,4 +1,4 @@
-"""Operating a cluster of real processes: members come and go, the truth is told, TLS by name."""
+"""Operating a cluster of real processes: membership changes, health reports, and TLS."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
     assert load.acknowledged <= value <= load.acknowledged + load.unknown
 
 
-def test_who_is_missing_is_shown_and_an_unwise_change_is_refused(nodes: Nodes) -> None:
+def test_a_down_member_is_shown_and_an_unsafe_removal_is_rejected(nodes: Nodes) -> None:
     leader = nodes.leader()
     down = next(m for m in nodes if nodes[m] is not leader)
     nodes[down].kill()
@@ -271,7 +271,7 @@ def _a_client_cannot_speak_to_a_peer_port(cluster: Nodes, certificates: Path) ->
     assert cluster[1].metric("raft_rejected_frames_total", reason="certificate") >= 1
 
 
-def test_leadership_is_handed_over_on_demand_and_at_the_end(nodes: Nodes) -> None:
+def test_leadership_is_transferred_on_demand_and_at_shutdown(nodes: Nodes) -> None:
     leader, heir = nodes.leader(), nodes.follower()
     before = leader.metric("raft_leader_changes_total")
     assert before >= 1
@@ -287,7 +287,9 @@ def test_leadership_is_handed_over_on_demand_and_at_the_end(nodes: Nodes) -> Non
     assert leader.metric("raft_leader_changes_total") >= before + 2
 
 
-def test_sighup_reads_the_log_level_again_and_tells_what_needs_a_restart(tmp_path: Path) -> None:
+def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
+    tmp_path: Path,
+) -> None:
     cluster = Nodes(tmp_path, 1, heartbeat="30ms")
     settings = tmp_path / "settings.toml"
     password = tmp_path / "password"

@@ -55,7 +55,7 @@ def test_scripts_run_where_the_address_space_cannot_be_limited() -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_windows_gets_one_line() -> None:
+def test_windows_gets_a_one_line_error() -> None:
     done = run_module("sys.modules['resource'] = None", "impl")
     assert done.stderr == "raftctl runs on Linux and macOS; on Windows, use WSL\n"
 

@@ -186,7 +186,7 @@ SABOTAGES = [
 @pytest.mark.parametrize(
     ("where", "name", "sabotage"), SABOTAGES, ids=["snapshot", "creation", "watermark"]
 )
-def test_a_step_that_is_left_out_or_too_early_is_noticed(
+def test_an_omitted_or_premature_step_is_detected(
     place: Path, monkeypatch: pytest.MonkeyPatch, where: Any, name: str, sabotage: Any
 ) -> None:
     monkeypatch.setattr(where, name, sabotage)
@@ -211,14 +211,14 @@ def survives_a_full_disk(place: Path, fails_at: int) -> bool:
     return power.steps >= fails_at
 
 
-def test_what_a_failed_sync_has_left_is_not_built_on(place: Path) -> None:
+def test_data_from_a_failed_fsync_is_not_relied_on(place: Path) -> None:
     syncs = 1
     while survives_a_failed_sync(place, syncs):
         syncs += 1
     assert syncs > 15
 
 
-def test_a_snapshot_whose_sync_failed_is_received_anew(place: Path) -> None:
+def test_a_snapshot_whose_fsync_failed_is_received_again(place: Path) -> None:
     sender, data = SnapshotFiles(place / "sender", cluster_id="blue"), bytes(9000)
     writer = sender.begin()
     writer.write(data)
@@ -261,7 +261,7 @@ def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(place: Path) -> Non
     assert steps > 30
 
 
-def test_a_snapshot_that_is_removed_too_early_is_missed_after_a_full_disk(
+def test_removing_a_snapshot_too_early_is_detected_after_a_full_disk(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(SqliteStorage, "write", removes_first)

@@ -1,4 +1,4 @@
-"""Three real processes on loopback: clients that others wrote, crashes, and hostile bytes."""
+"""Three real processes on loopback: third-party clients, crashes, and malformed input."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def test_redis_cli(nodes: Nodes) -> None:
             assert run.stdout.strip() == reply
 
 
-def test_info_has_what_others_look_for(nodes: Nodes) -> None:
+def test_info_has_the_fields_that_redis_tools_expect(nodes: Nodes) -> None:
     write(node := nodes.follower(), "a", "1")
     with client(node) as connection:
         assert connection.get("a") == b"1"  # this node has applied it, too
@@ -89,7 +89,7 @@ def test_info_has_what_others_look_for(nodes: Nodes) -> None:
     assert told["blocked_clients"] == 0
 
 
-def test_time_is_told_in_microseconds(nodes: Nodes) -> None:
+def test_time_has_microsecond_resolution(nodes: Nodes) -> None:
     with client(nodes.follower()) as connection:
         for ask in (connection.time, lambda: connection.eval("return redis.call('time')", 0)):
             assert any(int(ask()[1]) % 1000 for _ in range(5))
@@ -209,7 +209,7 @@ def resident_bytes(node: Node) -> int:
     return int(pages) * resource.getpagesize()
 
 
-def test_a_directory_has_one_process(nodes: Nodes) -> None:
+def test_a_second_process_cannot_use_the_same_directory(nodes: Nodes) -> None:
     second = Node(member=1, directory=nodes[1].directory)
     second.start(f"1=127.0.0.1:{second.peers}")
     assert second.wait() != 0
@@ -224,7 +224,7 @@ def test_sigterm_ends_a_node_with_success(nodes: Nodes) -> None:
     assert [node.wait() for node in nodes.values()] == [0, 0, 0]
 
 
-def test_a_full_disk_on_the_leader_stops_nobody(nodes: Nodes) -> None:
+def test_a_full_disk_on_the_leader_does_not_stop_the_cluster(nodes: Nodes) -> None:
     former = nodes.leader()
     with client(former) as connection:
         connection.set("a", "0")

@@ -1,4 +1,4 @@
-"""What a node records can be replayed, and what the rules do not explain is found."""
+"""Trace validation: a node's record replays, and behaviour that breaks the rules is detected."""
 
 from __future__ import annotations
 
@@ -167,7 +167,7 @@ def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
     assert capsys.readouterr().out.splitlines()[-1].startswith("replayed: ")
 
 
-def test_a_file_that_is_gone_from_the_middle_of_a_record_is_missed(tmp_path, monkeypatch):
+def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
     """Only the first file after a start says so: whatever came before another one is recorded."""
     monkeypatch.setattr("impl.recording.AT_ONCE", 8)
     live(tmp_path, partial(lose_a_leader, commands=30), most_bytes=20_000)
@@ -229,7 +229,7 @@ def commits_at_once(options, server, event):
         (commits_at_once, [c for c in CLAIMS if c.over != (AnyStep(),)], "committed_on_a_quorum"),
     ],
 )
-def test_a_claim_that_the_rules_break_is_named(tmp_path, monkeypatch, rules, among, broken, batch):
+def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broken, batch):
     """Every node and the replay follow the same wrong rules, so only the claims can tell."""
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
     live(tmp_path, rules=rules)
@@ -270,7 +270,7 @@ def rewrite(directory, change):
     file.write_bytes(b"".join(map(RECORD.frame, change([*records_in(file)]))))
 
 
-def test_a_life_that_has_left_no_record_may_have_sent_messages(tmp_path):
+def test_an_unrecorded_incarnation_may_have_sent_messages(tmp_path):
     live(tmp_path)
     late = Receive(source=S1, message=StaleTerm(term=1))
 
@@ -385,7 +385,7 @@ def test_a_refusal_may_arrive_without_its_term(tmp_path):
     assert replay([tmp_path]).unexplained == ""
 
 
-def test_a_node_that_is_gone_is_taken_for_no_voter_of_who_lacks_an_entry(tmp_path):
+def test_an_unrecorded_acknowledgement_raises_no_false_alarm(tmp_path):
     """It has acknowledged the entry in its last moments, which are not recorded."""
     live(tmp_path, commit_by_two)
     rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
@@ -436,7 +436,7 @@ def test_a_snapshot_may_come_from_a_former_leader(tmp_path):
     assert (found.unexplained, found.clash) == ("", None)
 
 
-def test_what_a_node_stored_before_a_crash_counts_though_it_is_not_recorded(tmp_path):
+def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
     live(tmp_path)
     ((_, file),) = files_in(tmp_path / "n3")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
@@ -460,7 +460,7 @@ def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
     assert (found.unexplained, found.clash) == ("", None)
 
 
-def test_commands_are_hidden_unless_they_are_wanted(tmp_path):
+def test_commands_are_hidden_unless_requested(tmp_path):
     for wanted in (False, True):
         live(tmp_path / str(wanted), with_values=wanted)
         told = b"".join(f.read_bytes() for f in (tmp_path / str(wanted)).rglob("*.events"))
@@ -476,7 +476,7 @@ def test_the_files_of_a_node_are_bounded(tmp_path):
         assert sum(path.stat().st_size for path in files) < 40_000
 
 
-def test_the_last_steps_can_be_drawn_and_gone_on_with(tmp_path):
+def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
     live(tmp_path)
     path = last_steps([tmp_path])
     assert timeline_of(path.trace()).lanes == ("n1", "n2", "n3")
@@ -484,7 +484,7 @@ def test_the_last_steps_can_be_drawn_and_gone_on_with(tmp_path):
     path.take(path.choices()[0].step)
 
 
-def test_the_last_steps_end_where_something_happened(tmp_path, capsys):
+def test_the_last_steps_omit_trailing_heartbeats(tmp_path, capsys):
     """Not with heartbeats; and a message that changes nothing has arrived all the same."""
 
     def idle(cluster):
@@ -503,7 +503,7 @@ def test_the_last_steps_end_where_something_happened(tmp_path, capsys):
     assert "becomes leader of term 2" in page.read_text(encoding="utf-8")
 
 
-def test_no_records_are_told_in_one_line(tmp_path, capsys):
+def test_missing_records_are_reported_in_one_line(tmp_path, capsys):
     assert main(["replay", str(tmp_path)]) == 2
     assert "--record DIR" in capsys.readouterr().err
 

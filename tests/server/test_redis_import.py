@@ -1,4 +1,4 @@
-"""Moving in from a running Redis, in several runs, while it is still used."""
+"""Importing from a running Redis, in several runs, while it is still in use."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = [
 ]
 
 
-def test_strings_move_in_as_often_as_it_takes(nodes: Nodes, tmp_path: Path) -> None:
+def test_the_import_of_strings_can_be_repeated(nodes: Nodes, tmp_path: Path) -> None:
     port = free_port()
     source = f"redis://127.0.0.1:{port}"
     with (
@@ -93,7 +93,7 @@ def pair(nodes: Nodes, tmp_path: Path) -> Iterator[tuple[redis.Redis, redis.Redi
         yield old, new, f"127.0.0.1:{port}"
 
 
-def test_a_user_who_may_not_look_deletes_nothing(nodes: Nodes, pair) -> None:
+def test_a_user_without_access_to_all_keys_deletes_nothing(nodes: Nodes, pair) -> None:
     old, new, address = pair
     old.set("public", 1)
     old.acl_setuser("me", enabled=True, passwords="+p@", keys=["public"], commands=["+@read"])
@@ -102,7 +102,7 @@ def test_a_user_who_may_not_look_deletes_nothing(nodes: Nodes, pair) -> None:
     assert new.exists("mine", "public") == 2
 
 
-def test_a_doubtful_source_is_refused(nodes: Nodes, pair) -> None:
+def test_an_empty_unreadable_or_stale_source_is_rejected(nodes: Nodes, pair) -> None:
     old, new, address = pair
 
     def refusal(url: str, *flags: str) -> str:

@@ -1,4 +1,4 @@
-"""Replicating an object of one's own: the same value in every process, and after a restart."""
+"""Replicating a user-defined object: the same value in every process, and after a restart."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_replica_that_has_lost_its_disk_returns_as_a_new_member(
     assert "n3 has lost its data" in caplog.text
 
 
-def test_who_waits_no_longer_disturbs_nobody(tmp_path: Path) -> None:
+def test_a_cancelled_write_does_not_affect_others(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
 
     async def run() -> None:
@@ -95,7 +95,7 @@ def test_replicating_an_object_loads_no_server_for_redis_clients() -> None:
     assert not [name for name in loaded if name.startswith(others)]
 
 
-def test_without_a_quorum_it_is_said_that_nothing_was_done(tmp_path: Path) -> None:
+def test_a_request_without_a_quorum_is_reported_as_not_applied(tmp_path: Path) -> None:
     members = {i: f"127.0.0.1:{free_port()}" for i in (1, 2)}
 
     async def run() -> None:
@@ -120,7 +120,7 @@ class Strict(Counter):
         return super().apply(time_ms, commands)
 
 
-def test_an_exception_is_the_answer_to_its_own_command(tmp_path: Path) -> None:
+def test_an_exception_fails_only_the_command_that_raised_it(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
 
     async def run(first: int) -> None:
@@ -139,7 +139,7 @@ def test_an_exception_is_the_answer_to_its_own_command(tmp_path: Path) -> None:
         asyncio.run(asyncio.wait_for(run(first), PATIENCE_S))
 
 
-def test_what_depends_on_the_machine_stops_the_node(tmp_path: Path) -> None:
+def test_an_os_error_in_apply_stops_the_node(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
 
     async def run() -> None:
@@ -155,7 +155,7 @@ def test_what_depends_on_the_machine_stops_the_node(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("image", [b"5", ["5"], None])
-def test_a_snapshot_that_is_none_is_told(
+def test_an_invalid_snapshot_value_is_reported(
     image: object, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Counter, "snapshot", lambda self: image)
@@ -172,7 +172,7 @@ def test_a_snapshot_that_is_none_is_told(
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 
 
-def test_what_other_members_cannot_be_sent_is_refused_at_once(
+def test_a_command_that_cannot_be_replicated_is_rejected_at_once(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
@@ -193,7 +193,7 @@ def test_what_other_members_cannot_be_sent_is_refused_at_once(
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 
 
-def test_what_is_due_and_raises_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_exception_in_timer_driven_work_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
     class Late(Counter):
         def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
             return super().apply(time_ms, commands) if commands else [1 // 0]

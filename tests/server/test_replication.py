@@ -1,4 +1,4 @@
-"""Flow control by itself, as any driver of the rules may use it."""
+"""Replication flow control in isolation, as any driver of the rules may use it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from spec.raft import SERVER
 from tests.support.cluster import S1, S2, S3, Cluster, leader_role
 
 
-def test_what_is_lost_is_sent_again_when_the_driver_looks() -> None:
+def test_lost_entries_are_resent_when_the_driver_checks_for_losses() -> None:
     cluster = Cluster(options=SERVER)
     cluster.elect(S1, S2)
     cluster.exchange(S1, S2)

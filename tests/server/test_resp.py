@@ -1,4 +1,4 @@
-"""Clients' connections: Redis' protocol in any pieces, hostile bytes, transactions, sessions."""
+"""Client connections: fragmented and malformed RESP input, transactions, and sessions."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_hostile_bytes_end_in_replies_or_in_one_error_that_closes(
         (b'GET "a"b\r\n', "unbalanced quotes in request"),
     ],
 )
-def test_what_is_wrong_is_said_and_the_connection_closed(data: bytes, text: str) -> None:
+def test_a_protocol_error_is_reported_and_closes_the_connection(data: bytes, text: str) -> None:
     good = encoded(b"PING")
     for before in (b"", good):
         *rest, last = Session(dict).feed(before + data)
@@ -157,7 +157,9 @@ def test_a_command_that_is_too_large_is_read_and_dropped(cuts: list[int], has_ma
         (("CLIENT", "SETINFO", "LIB-VER", "{}"), ("CLIENT", "SETINFO", "LIB-VER", "")),
     ],
 )
-def test_what_a_connection_keeps_is_counted(keep: tuple[str, ...], forget: tuple[str, ...]) -> None:
+def test_connection_state_counts_towards_its_memory(
+    keep: tuple[str, ...], forget: tuple[str, ...]
+) -> None:
     client = Server().connect()
     for _ in range(2):
         client.send(encoded(*(word.format("+" * 1000).encode() for word in keep)))
@@ -166,7 +168,9 @@ def test_what_a_connection_keeps_is_counted(keep: tuple[str, ...], forget: tuple
     assert client.session.kept_bytes == 0
 
 
-def test_a_command_with_too_many_words_is_read_and_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_command_with_too_many_arguments_is_read_and_dropped(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(resp_parser, "MAX_WORDS", 10_000)
     client = Server().connect()
     assert client.call("MSET", *["k", "v"] * 4999) == b"OK"
@@ -189,14 +193,14 @@ def test_a_command_with_too_many_words_is_read_and_dropped(monkeypatch: pytest.M
         encoded(b"Post", b"/"),
     ],
 )
-def test_an_http_request_is_never_carried_out(request_: bytes, password: str | None) -> None:
+def test_an_http_request_is_never_executed(request_: bytes, password: str | None) -> None:
     client = Connection(Server(), password=password)
     *_, last = client.session.feed(request_ + b"Content-Length: 9\r\n\r\nSET a 1\r\n")
     assert last == Local(b"", close=True)
     assert client.session.feed(b"SET a 1\r\n") == []
 
 
-def test_the_client_that_holds_most_is_closed() -> None:
+def test_the_client_that_uses_the_most_memory_is_closed() -> None:
     memory, closed = ClientMemory(1_000_000), list[str]()
 
     def close(name: str) -> Callable[[int], None]:
@@ -246,14 +250,14 @@ def test_long_work_is_done_one_piece_in_a_turn_of_the_loop() -> None:
 
 
 @pytest.mark.parametrize("data", [b"*11\r\n", b"*2\r\n$4\r\nAUTH\r\n$16385\r\n"])
-def test_before_the_password_only_little_is_kept(data: bytes) -> None:
+def test_unauthenticated_input_is_limited(data: bytes) -> None:
     (reply,) = Connection(Server(), password="secret").session.feed(data)
     assert isinstance(reply, Local)
     assert reply.close
     assert b"Protocol error: unauthenticated " in reply.reply
 
 
-def test_what_follows_the_password_may_be_large() -> None:
+def test_input_after_authentication_may_be_large() -> None:
     client = Connection(Server(), password="secret")
     large = encoded(b"MSET", *[b"k" * 20_000, b"v"] * 6)
     assert client.send(encoded(b"AUTH", b"secret") + large) == b"+OK\r\n+OK\r\n"
@@ -263,7 +267,7 @@ def test_what_follows_the_password_may_be_large() -> None:
 @pytest.mark.parametrize(
     "begun", [b"*2\r\n$3\r\nGET\r\n$1\r\n", b"*1\r\n:1\r\n", b"*1\r\n$4\r\nPING\r\n*1"]
 )
-def test_what_one_connection_has_begun_is_not_another_ones(begun: bytes) -> None:
+def test_parsers_share_no_state(begun: bytes) -> None:
     first, second = Parser(), Parser()
     with suppress(ProtocolError):
         list(first.feed(begun))
@@ -340,7 +344,9 @@ def test_watch_sees_changes_of_others(server: Server, client: Connection, is_cha
     assert client.call("EXEC") == [], "EXEC has ended the watch"
 
 
-def test_a_key_watched_twice_counts_from_the_first_time(server: Server, client: Connection) -> None:
+def test_a_key_watched_twice_is_watched_from_the_first_time(
+    server: Server, client: Connection
+) -> None:
     client.call("WATCH", "a")
     server.connect().call("SET", "a", "1")
     client.call("WATCH", "a")
@@ -366,7 +372,7 @@ MEANWHILE = {
 
 @pytest.mark.parametrize(("others", "is_aborted"), MEANWHILE.items())
 @pytest.mark.parametrize("former", ["", "SET a 0, DEL a", "SET a 0 PX 1, later"])
-def test_a_watched_key_that_was_missing(
+def test_watch_detects_changes_to_a_missing_key(
     server: Server, client: Connection, former: str, others: str, is_aborted: bool
 ) -> None:
     def carry_out(commands: str) -> None:
@@ -388,7 +394,9 @@ def test_a_watched_key_that_was_missing(
     assert client.call("GET", "done") == (None if is_aborted else b"1")
 
 
-def test_a_missing_key_that_is_set_in_the_same_entry(server: Server, client: Connection) -> None:
+def test_watch_detects_a_key_set_and_deleted_in_the_same_entry(
+    server: Server, client: Connection
+) -> None:
     client.call("WATCH", "a")
     client.call("MULTI")
     client.call("SET", "done", "1")
@@ -399,7 +407,7 @@ def test_a_missing_key_that_is_set_in_the_same_entry(server: Server, client: Con
     assert server.apply(commands) == ["OK", 1, None]
 
 
-def test_changes_that_are_not_kept_abort_a_transaction(
+def test_trimmed_history_aborts_a_watching_transaction(
     server: Server, client: Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
@@ -492,7 +500,7 @@ def test_each_database_has_its_own_keys(server: Server, client: Connection) -> N
     assert client.call("GET", "a") is None
 
 
-def test_the_log_names_a_database_only_if_it_is_another(client: Connection) -> None:
+def test_the_log_names_a_database_only_if_it_is_not_the_default(client: Connection) -> None:
     def written() -> object:
         (write,) = client.session.feed(encoded(b"SET", b"a", b"1"))
         assert isinstance(write, Write)
@@ -546,7 +554,7 @@ def test_a_watched_key_is_that_of_its_database(server: Server, client: Connectio
 # --- Sessions (§8) ------------------------------------------------------------------------------
 
 
-def test_a_command_with_a_serial_number_is_done_once(client: Connection) -> None:
+def test_a_command_with_a_serial_number_is_applied_once(client: Connection) -> None:
     number = client.call("SESSION", "OPEN")
     assert number == 1
     for _ in range(2):
@@ -592,7 +600,7 @@ def test_without_the_password_nothing_works() -> None:
     assert client.call("GET", "a") is None
 
 
-def test_what_clients_ask_when_they_connect(client: Connection) -> None:
+def test_connection_setup_commands_are_answered(client: Connection) -> None:
     hello = client.call("HELLO", "3", "SETNAME", "me")
     assert isinstance(hello, dict)
     assert hello[b"proto"] == 3
@@ -617,12 +625,12 @@ def test_what_clients_ask_when_they_connect(client: Connection) -> None:
     assert client.call("EXEC") == [b"# Raft\r\nterm:3\r\n"]
 
 
-def test_quit_is_the_last_word(client: Connection) -> None:
+def test_nothing_is_answered_after_quit(client: Connection) -> None:
     actions = client.session.feed(encoded(b"QUIT") + encoded(b"SET", b"a", b"1"))
     assert actions == [Local(b"+OK\r\n", close=True)]
 
 
-def test_administration_is_for_the_node(client: Connection) -> None:
+def test_raft_commands_are_passed_to_the_node(client: Connection) -> None:
     assert client.session.feed(encoded(b"RAFT", b"STATUS", b"x")) == [Admin([b"STATUS", b"x"])]
 
 
@@ -681,14 +689,14 @@ def test_no_value_grows_beyond_max_value(
     assert is_transaction or sum(isinstance(result, Failure) for result in results) <= 2
 
 
-def test_what_clients_of_sentinels_subscribe_to_is_accepted(server: Server) -> None:
+def test_only_sentinel_patterns_can_be_subscribed_to(server: Server) -> None:
     client = server.connect()
     for count, pattern in enumerate([b"switch-master", b"[-+]odown", b"+slave"], 1):
         assert client.call("PSUBSCRIBE", pattern) == [b"psubscribe", pattern, count]
     assert isinstance(client.call("PSUBSCRIBE", "news"), hiredis.ReplyError)
 
 
-def test_a_script_keeps_to_max_value() -> None:
+def test_a_script_respects_max_value() -> None:
     job = Job(
         b"return {redis.call('append', 'k', '12345'), redis.pcall('append', 'k', '12345')}",
         [],
@@ -766,7 +774,7 @@ def test_clients_are_listed(
         ("SKIPME perhaps", "syntax error", []),
     ],
 )
-def test_clients_are_ended(
+def test_clients_can_be_killed(
     four: tuple[list[Connection], list[int]], words: str, reply: object, ended: list[int]
 ) -> None:
     found = four[0][0].call("CLIENT", "KILL", *words.split())
@@ -789,7 +797,7 @@ def test_a_client_is_described_as_redis_does(server: Server, client: Connection)
     )
 
 
-def test_an_xread_is_ended_by_another_client(four: tuple[list[Connection], list[int]]) -> None:
+def test_client_unblock_ends_an_xread(four: tuple[list[Connection], list[int]]) -> None:
     client = four[0][0]
     assert [client.call("CLIENT", "UNBLOCK", n) for n in ("3", "4", "99")] == [0, 1, 0]
     assert "TIMEOUT or ERROR" in str(client.call("CLIENT", "UNBLOCK", "4", "now"))

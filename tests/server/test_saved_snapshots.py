@@ -1,4 +1,4 @@
-"""A saved snapshot is what it was, or is refused; what is restored is the state that was saved."""
+"""A saved snapshot restores exactly the state that was saved, or is rejected as corrupt."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ def test_every_flipped_byte_is_refused_in_one_line(saved: Path) -> None:
     assert {" is no saved", " has format ", ": the descri", ": the conten"} <= said
 
 
-def test_a_file_that_is_cut_off_or_goes_on_is_refused(saved: Path) -> None:
+def test_a_truncated_file_or_trailing_bytes_are_rejected(saved: Path) -> None:
     content = saved.read_bytes()
     for size in range(0, len(content), 7):
         saved.write_bytes(content[:size])
@@ -169,7 +169,7 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize("contents", HOSTILE.values(), ids=HOSTILE.keys())
-def test_contents_that_are_no_state_are_refused_before_anything_is_made(
+def test_invalid_contents_are_rejected_before_anything_is_created(
     tmp_path: Path, contents: bytes
 ) -> None:
     path = tmp_path / "forged"
@@ -200,7 +200,7 @@ def test_a_key_that_no_server_would_find_is_refused(tmp_path: Path) -> None:
         read_state(verify(path))
 
 
-def test_a_claim_of_terabytes_costs_no_memory(tmp_path: Path) -> None:
+def test_a_forged_huge_length_allocates_no_memory(tmp_path: Path) -> None:
     path = tmp_path / "forged"
     forge(path, b"\xff\xff\xff\xff" + bytes(100))
     program = f"""
@@ -249,7 +249,7 @@ def restored_state(saved: Path, directory: Path, cluster: str = "new") -> WithAd
         return replayed(storage, owner)[1]
 
 
-def test_a_watcher_that_had_seen_more_is_told_to_read_again(saved: Path, tmp_path: Path) -> None:
+def test_a_watcher_from_before_the_restore_must_read_again(saved: Path, tmp_path: Path) -> None:
     machine = restored_state(saved, tmp_path / "one")
     for seen in (1, 10**6):
         trimmed = machine.query(0, ("changes", b"", (seen, 0), 10))
@@ -263,7 +263,9 @@ def test_a_watcher_that_had_seen_more_is_told_to_read_again(saved: Path, tmp_pat
 
 
 @pytest.mark.parametrize("ahead_s", [0, 3600, 10 * 365 * 86400], ids=["right", "hour", "decade"])
-def test_a_state_whose_clock_was_wrong_is_set_right(tmp_path: Path, ahead_s: int) -> None:
+def test_restore_corrects_the_times_of_a_state_with_a_wrong_clock(
+    tmp_path: Path, ahead_s: int
+) -> None:
     wrong_ms = int(1000 * (time.time() + ahead_s))
     machine = state_of({b"stays": b""})
     lock = msgspec.msgpack.encode(("set_with", b"lock", b"", "", False, ("in", 600_000)))
@@ -278,7 +280,7 @@ def test_a_state_whose_clock_was_wrong_is_set_right(tmp_path: Path, ahead_s: int
     assert restored.query(0, ("exists", b"lock", b"stays")) == 1
 
 
-def test_a_watcher_of_another_restore_is_told_to_read_again(saved: Path, tmp_path: Path) -> None:
+def test_a_watcher_of_another_restore_must_read_again(saved: Path, tmp_path: Path) -> None:
     machines = [restored_state(saved, tmp_path / name, name) for name in ("first", "second")]
     for machine in machines:
         machine.apply(1, [setting(b"k", b"new")] * 10)
@@ -360,7 +362,7 @@ def test_a_stopped_node_is_saved_with_all_that_is_in_its_log(
 
 
 @pytest.mark.parametrize(("others", "wrong"), [((), "log"), ((TWO, ServerId(3)), "machine")])
-def test_of_a_stopped_node_a_lock_keeps_its_time_whichever_clock_was_wrong(
+def test_saving_a_stopped_node_keeps_a_locks_ttl_whichever_clock_was_wrong(
     tmp_path: Path, others: tuple[ServerId, ...], wrong: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now_ms = int(1000 * time.time())
@@ -424,7 +426,7 @@ def exports_of(node: FakeNode, directory: Path) -> Exports:
     )
 
 
-def test_a_state_is_read_in_pieces_while_newer_ones_take_its_place(tmp_path: Path) -> None:
+def test_an_export_can_be_read_in_pieces_while_newer_ones_are_taken(tmp_path: Path) -> None:
     node = FakeNode(b"x" * PIECE_BYTES, b"rest")
     exports = exports_of(node, tmp_path)
 
@@ -455,7 +457,7 @@ def test_a_state_is_read_in_pieces_while_newer_ones_take_its_place(tmp_path: Pat
     assert not list(tmp_path.iterdir())
 
 
-def test_a_state_that_cannot_be_written_lets_the_next_one_be_drawn(
+def test_a_failed_export_does_not_block_the_next_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     node = FakeNode(b"x")
@@ -473,7 +475,7 @@ def test_a_state_that_cannot_be_written_lets_the_next_one_be_drawn(
     assert node.ended == 3
 
 
-def test_one_image_is_drawn_at_a_time() -> None:
+def test_only_one_image_is_taken_at_a_time() -> None:
     """The map keeps what only one image has not reached yet: a second one would tear the first."""
     saving: list[Callable[[bytes | None], None]] = []
     compaction = Compaction(
@@ -503,7 +505,7 @@ def test_one_image_is_drawn_at_a_time() -> None:
     assert compaction.begin_export() is not None
 
 
-def test_a_node_that_has_just_started_saves_no_part_of_what_it_has(tmp_path: Path) -> None:
+def test_a_just_started_node_does_not_export_a_partial_state(tmp_path: Path) -> None:
     """Which entries after its snapshot are committed, only a leader can tell it."""
     entry = Entry(term=Term(2), payload=command_of(1, [setting(b"k", b"")]))
     server = recover(
@@ -552,7 +554,7 @@ def test_no_half_restored_state_is_exported() -> None:
     assert compaction.begin_export() is not None
 
 
-def test_what_nobody_reads_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_idle_export_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def forget() -> bytes | None:
         exports = exports_of(FakeNode(b"x"), tmp_path)
         about = await exports.take()

@@ -1,4 +1,4 @@
-"""Lua scripts: what Redis says, what a script cannot do, and what happens when others interfere."""
+"""Lua scripts: compatibility with Redis, the sandbox, and conflicts with concurrent writes."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def replies(send: Callable[[Words], bytes], lines: Iterable[str]) -> Iterator[st
         yield f"    {repr(reply)[2:-1]}"
 
 
-def test_redis_says_the_same(tmp_path: Path, pytestconfig: pytest.Config) -> None:
+def test_script_replies_match_redis(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     known = REPLIES.read_text(encoding="utf-8").splitlines()
     lines = [line for line in known if not line.startswith(" ")]
     if pytestconfig.getoption("--rewrite-figures"):
@@ -92,7 +92,7 @@ def test_redis_says_the_same(tmp_path: Path, pytestconfig: pytest.Config) -> Non
 
 
 @needs_redis
-def test_redis_says_the_same_to_any_commands(tmp_path: Path) -> None:
+def test_script_replies_match_redis_for_random_commands(tmp_path: Path) -> None:
     with real_redis(tmp_path) as redis:
 
         @settings(max_examples=200)
@@ -135,7 +135,7 @@ def client(server: Server) -> Connection:
         "return loadstring([[return rawget(_G, 'python') or rawget(_G, 'debug')]])()",
     ],
 )
-def test_nothing_leads_out_of_lua(client: Connection, script: str) -> None:
+def test_a_script_cannot_escape_the_sandbox(client: Connection, script: str) -> None:
     assert client.call("EVAL", script, "0") is None
 
 
@@ -152,7 +152,7 @@ def test_scripts_leave_nothing_behind(client: Connection) -> None:
     assert client.call("EVAL", "return rawget(getmetatable(_G), 'x')", "0") is None
 
 
-def test_a_script_sees_what_it_has_made_of_all_keys(client: Connection) -> None:
+def test_keyspace_commands_in_a_script_see_its_own_writes(client: Connection) -> None:
     client.call("MSET", "a", "1", "b", "2", "c", "3")
     script = """
       redis.call('DEL', 'a')
@@ -167,7 +167,7 @@ def test_a_script_sees_what_it_has_made_of_all_keys(client: Connection) -> None:
     assert client.call("DBSIZE") == 0
 
 
-def test_a_process_asks_its_node_for_what_the_call_does_not_name() -> None:
+def test_the_script_process_fetches_undeclared_keys_from_its_node() -> None:
     process = Process()
     server = Server(process)
     server.connect().call("SET", "a", "1")
@@ -203,7 +203,7 @@ def test_errors_name_their_script_and_line(client: Connection) -> None:
     assert str(client.call("EVAL", script, "0")) == f"{text}, on @user_script:3."
 
 
-def test_what_a_script_asks_for_is_bounded(client: Connection) -> None:
+def test_a_scripts_resource_use_is_bounded(client: Connection) -> None:
     for script, problem in (
         ("while true do redis.call('incr', KEYS[1]) end", "the script asks for too much"),
         ("return redis.call('set', KEYS[1], ('x'):rep(2^21))", "max-value"),
@@ -212,13 +212,13 @@ def test_what_a_script_asks_for_is_bounded(client: Connection) -> None:
         assert problem in str(client.call("EVAL", script, "1", "a"))
 
 
-def test_a_script_is_no_part_of_the_transaction_behind_it(client: Connection) -> None:
+def test_a_script_is_not_part_of_the_transaction_that_follows_it(client: Connection) -> None:
     script = encoded(b"EVAL", b"return redis.call('MODULE', 'LIST')", b"0")
     assert client.send(script + encoded(b"MULTI")) == b"*0\r\n+OK\r\n"
     assert client.call("EXEC") == []
 
 
-def test_a_transaction_may_ask_for_known_scripts(client: Connection) -> None:
+def test_script_load_and_exists_work_in_a_transaction(client: Connection) -> None:
     name = hashlib.sha1(b"return 5").hexdigest()
     client.call("MULTI")
     for words in (("SCRIPT", "LOAD", "return 5"), ("SET", "a", "1"), ("SCRIPT", "EXISTS", name)):
@@ -226,7 +226,7 @@ def test_a_transaction_may_ask_for_known_scripts(client: Connection) -> None:
     assert client.call("EXEC") == [name.encode(), b"OK", [1]]
 
 
-def test_a_script_may_call_what_its_connection_answers(client: Connection) -> None:
+def test_a_script_can_call_only_some_connection_commands(client: Connection) -> None:
     def call(*words: str) -> object:
         return client.call("EVAL", "return redis.call(unpack(ARGV))", "0", *words)
 
@@ -344,7 +344,9 @@ def test_a_script_is_run_in_the_database_of_its_client(server: Server, client: C
     assert [client.call("GET", "a"), server.connect().call("GET", "a")] == [b"7", b"0"]
 
 
-def test_a_numbered_script_is_done_once_and_answered_again(client: Connection) -> None:
+def test_a_script_with_a_serial_number_runs_once_and_its_reply_is_repeated(
+    client: Connection,
+) -> None:
     client.call("SESSION", "OPEN")
     for serial in ("1", "1", "2", "2"):
         reply = client.call("SESSION", "CALL", "1", serial, "1", "EVAL", COUNT, "1", "a")
@@ -352,7 +354,9 @@ def test_a_numbered_script_is_done_once_and_answered_again(client: Connection) -
     assert client.call("GET", "a") == b"2"
 
 
-def test_a_node_knows_the_last_scripts(client: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_script_cache_evicts_the_least_recently_used(
+    client: Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(scripts, "MAX_KNOWN", 2)
     names = [scripts.digest(b"return %d" % number) for number in range(2)]
     assert [client.call("SCRIPT", "LOAD", f"return {number}") for number in range(2)] == names

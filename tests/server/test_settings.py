@@ -1,4 +1,4 @@
-"""Settings: one precedence, and a line that helps for each that does not fit."""
+"""Settings: their precedence, and a helpful one-line error for each invalid value."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def complaint(
     return str(raised.value)
 
 
-def test_a_flag_wins_over_the_environment_and_that_over_the_file(tmp_path: Path) -> None:
+def test_flags_override_the_environment_which_overrides_the_file(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text('heartbeat = "10ms"\nmax-clients = 7\ncluster = "of-file"\n')
     environment = {"RAFT_HEARTBEAT": "20ms", "RAFT_MAX_CLIENTS": "8", "PATH": "/bin"}
@@ -60,13 +60,13 @@ def test_a_flag_wins_over_the_environment_and_that_over_the_file(tmp_path: Path)
         (("2097152", "2048K", "2M", "2m", "2MB", "2mb", "2Mi", "2MiB", "2 MB"), 2 << 20),
     ],
 )
-def test_times_and_sizes_may_be_written_as_elsewhere(texts: tuple[str, ...], meant: float) -> None:
+def test_times_and_sizes_accept_common_spellings(texts: tuple[str, ...], meant: float) -> None:
     name = "max_value" if isinstance(meant, int) else "request_timeout"
     for text in texts:
         assert getattr(configured({name: text}).settings, name) == pytest.approx(meant), text
 
 
-def test_quotes_that_no_shell_has_removed_are_none_of_the_value(
+def test_leftover_quotes_are_stripped_from_a_value(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -101,7 +101,7 @@ def test_a_path_that_only_a_shell_understands_is_refused(text: str) -> None:
         configured({"data_dir": text})
 
 
-def test_a_setting_below_the_members_is_told_where_it_stands(tmp_path: Path) -> None:
+def test_a_setting_below_the_members_table_is_reported_as_misplaced(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text('[members]\n1 = "127.0.0.1:7101"\nlisten-http = "127.0.0.1:8001"\n')
     assert "listen-http" in complaint(file=file)
@@ -115,7 +115,7 @@ def test_the_environment_may_name_the_file(tmp_path: Path) -> None:
     assert found.settings.peer_address == Address("127.0.0.1", 9001)
 
 
-def test_what_is_not_a_setting_is_an_error_with_a_suggestion(tmp_path: Path) -> None:
+def test_an_unknown_setting_is_an_error_with_a_suggestion(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text("hartbeat = 1\n")
     assert "is heartbeat meant?" in complaint(file=file)
@@ -142,13 +142,13 @@ OF_A_SERVICE = {
 """What Kubernetes tells each container if there are the Services ``raft`` and ``raft-peers``."""
 
 
-def test_the_variables_of_a_kubernetes_service_are_no_settings() -> None:
+def test_kubernetes_service_variables_are_ignored() -> None:
     found = configured(environment={**OF_A_SERVICE, "RAFT_HEARTBEAT": "20ms"})
     assert [n for n, origin in found.origin.items() if origin == "environment"] == ["heartbeat"]
 
 
 @pytest.mark.parametrize("name", ["RAFT_PORT", "RAFT_LISTEN_PORT", "RAFT_SERVICE", "RAFT_HOST"])
-def test_a_slip_in_the_environment_is_told_all_the_same(name: str) -> None:
+def test_a_misspelled_environment_variable_is_still_reported(name: str) -> None:
     assert f"unknown setting: environment variable {name}" in complaint(environment={name: "7001"})
 
 
@@ -170,7 +170,7 @@ def test_files_may_begin_with_a_byte_order_mark(tmp_path: Path, encoding: str, e
         ("cp1252", r"old encoding, such as Windows-1252 \(see line 2\)"),
     ],
 )
-def test_other_encodings_are_refused_with_the_one_to_save_in(
+def test_other_encodings_are_rejected_naming_the_expected_one(
     tmp_path: Path, encoding: str, said: str
 ) -> None:
     file = tmp_path / "written"
@@ -244,7 +244,7 @@ def test_others_are_told_an_address_that_they_can_connect_to(
     assert str(configured({**at, **given}).settings.client_address) == told
 
 
-def test_insecure_must_be_asked_for() -> None:
+def test_insecure_mode_requires_an_explicit_setting() -> None:
     flags = {"listen_clients": "0.0.0.0:6379", "insecure_clients": "true"}
     assert configured(flags).settings.listen_clients.port == 6379
 
@@ -254,13 +254,13 @@ def test_addresses_are_shown_as_they_are_read(text: str) -> None:
     assert str(Address.parse(text)) == text
 
 
-def test_loopback_is_told_from_the_rest() -> None:
+def test_loopback_addresses_are_recognised() -> None:
     loopback = [Address("127.0.0.1", 1), Address("::1", 1), Address("localhost", 1)]
     assert all(a.is_loopback for a in loopback)
     assert not any(a.is_loopback for a in (Address("0.0.0.0", 1), Address("10.0.0.1", 1)))
 
 
-def test_other_first_members_are_noticed_before_anything_happened() -> None:
+def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
     """A directory that a failed start has left behind would make a cluster of its own."""
     settings = configured().settings
     begun = Stored(configuration=Configuration(old=frozenset({ServerId(1)})))

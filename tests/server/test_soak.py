@@ -1,4 +1,4 @@
-"""The long search finds what is wrong, and its histories can be read by others."""
+"""The soak test finds bugs, and saves its histories for other tools to read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What each node tells of itself and of the others, in status and to administrators."""
+"""The status that each node reports about itself and its peers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def servers() -> Iterator[list[Server]]:
         yield simulation.run(live(Operator(*simulation, 3)))
 
 
-def test_status_is_that_of_the_node_and_of_each_other_one(servers: list[Server]) -> None:
+def test_status_describes_the_node_and_each_peer(servers: list[Server]) -> None:
     numbers = [server.node.server.server_id for server in servers]
     for server, number in zip(servers, numbers, strict=True):
         told, raft = server.status(), server.node.server
@@ -56,7 +56,7 @@ def test_status_is_that_of_the_node_and_of_each_other_one(servers: list[Server])
     assert [peer.lag for peer in follower.status().peers] == [None, None], "only a leader knows"
 
 
-def test_administrators_are_told_the_same_of_members_everywhere(servers: list[Server]) -> None:
+def test_every_node_reports_the_same_member_addresses_and_roles(servers: list[Server]) -> None:
     leader = servers[0].node.server.server_id
     for server in servers:
         parser = hiredis.Reader()

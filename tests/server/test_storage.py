@@ -163,7 +163,7 @@ def test_a_new_process_loads_what_was_written(written: list[list[Persist]]) -> N
         assert loaded(directory / "node") == expected_after(*done)
 
 
-def test_a_server_begins_with_what_it_had_stored() -> None:
+def test_a_server_starts_from_its_stored_state() -> None:
     kept = snapshot(3, b"").snapshot
     entry = Entry(term=Term(5), payload=NoOp())
     stored = Stored(
@@ -178,7 +178,7 @@ def test_a_server_begins_with_what_it_had_stored() -> None:
     assert (server.log.snapshot, [*server.log.entries]) == (kept, [entry])
 
 
-def test_a_batch_that_a_snapshot_covers_in_part_keeps_its_places(directory: Path) -> None:
+def test_a_batch_partly_covered_by_a_snapshot_keeps_its_indices(directory: Path) -> None:
     storage = opened(directory)
     storage.load()
     data = [b"%d" % index for index in range(8)]
@@ -292,7 +292,9 @@ def test_every_flipped_byte_is_refused_or_harmless(directory: Path, places: int)
 
 
 @pytest.mark.parametrize("content", [b"blue", b"c" * 50, b"live" * 10], ids=["base", "c", "live"])
-def test_what_only_our_digests_guard_is_refused(directory: Path, content: bytes) -> None:
+def test_corruption_that_sqlite_misses_is_caught_by_our_digests(
+    directory: Path, content: bytes
+) -> None:
     """Bytes of rows that are in the database file: SQLite has no checksum for them."""
     expected = filled(directory)
     file = directory / "store" / "journal.db"
@@ -319,7 +321,7 @@ def test_truncated_and_missing_files_are_refused_or_harmless(directory: Path) ->
 
 
 @pytest.mark.parametrize("gone", [["store"], ["store", "snapshots"]])
-def test_a_store_that_is_gone_is_missed(directory: Path, gone: list[str]) -> None:
+def test_a_missing_store_is_detected(directory: Path, gone: list[str]) -> None:
     opened(directory).close()
     for name in gone:
         shutil.rmtree(directory / name)
@@ -328,7 +330,7 @@ def test_a_store_that_is_gone_is_missed(directory: Path, gone: list[str]) -> Non
 
 
 @pytest.mark.parametrize("name", ["lock", "store/watermark", "store/journal.db-wal"])
-def test_what_cannot_be_opened_is_named(directory: Path, name: str) -> None:
+def test_an_error_names_the_path_that_cannot_be_opened(directory: Path, name: str) -> None:
     filled(directory)
     (directory / name).unlink()
     (directory / name).mkdir()
@@ -370,7 +372,7 @@ def loaded_term(directory: Path) -> int:
     return stored.current_term
 
 
-def test_a_creation_that_was_cut_off_begins_anew(directory: Path) -> None:
+def test_an_interrupted_creation_starts_over(directory: Path) -> None:
     (directory / "store.new").mkdir(parents=True)
     (directory / "store.new" / "watermark").write_bytes(b"half")
     assert loaded(directory) == Stored(configuration=FIRST)
@@ -418,7 +420,7 @@ def test_somebody_elses_journal_is_refused(directory: Path) -> None:
 # --- One process, private files -----------------------------------------------------------------
 
 
-def test_two_processes_on_one_directory(directory: Path) -> None:
+def test_a_directory_cannot_be_opened_twice(directory: Path) -> None:
     storage = opened(directory)
     with pytest.raises(DirectoryInUse, match=f"used by process {os.getpid()}"):
         opened(directory)
@@ -540,7 +542,7 @@ def test_a_full_disk_loses_nothing(room: int, size: int) -> None:
     disk.unregister()
 
 
-def test_a_watermark_without_room_guards_less_and_stops_nothing(
+def test_a_full_disk_during_a_watermark_update_does_not_fail_the_write(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def has_no_room(*_: object) -> None:
@@ -595,7 +597,7 @@ print(number)
 # --- Snapshots ----------------------------------------------------------------------------------
 
 
-def test_an_old_snapshot_goes_when_the_new_one_is_durable(directory: Path) -> None:
+def test_an_old_snapshot_is_removed_once_the_new_one_is_durable(directory: Path) -> None:
     storage = opened(directory)
     storage.load()
     storage.write([entries(1, *(entry(1) for _ in range(9)))])
@@ -632,7 +634,7 @@ def test_a_snapshot_is_made_durable_in_small_steps(
     storage.close()
 
 
-def test_what_a_snapshot_covers_is_removed_bit_by_bit(directory: Path) -> None:
+def test_compacted_entries_are_removed_incrementally(directory: Path) -> None:
     storage = opened(directory, wal_bytes=1 << 20)
     storage.load()
     for index in range(1, 201):
@@ -669,7 +671,7 @@ def test_a_snapshot_is_received_in_pieces(chunks: list[bytes], size: int, resume
         there.close()
 
 
-def test_a_snapshot_that_arrives_damaged_is_refused_and_begun_anew(directory: Path) -> None:
+def test_a_snapshot_that_arrives_corrupt_is_rejected_and_restarted(directory: Path) -> None:
     storage = opened(directory)
     data = take(storage, b"state" * 50)
     content = storage.read_snapshot(data, 0, 10_000)
@@ -689,7 +691,7 @@ def test_a_snapshot_that_arrives_damaged_is_refused_and_begun_anew(directory: Pa
     other.close()
 
 
-def test_its_own_writes_neither_alarm_nor_calm_a_storage(tmp_path: Path) -> None:
+def test_own_writes_neither_trigger_nor_mask_the_external_change_check(tmp_path: Path) -> None:
     disk = opened(tmp_path)
     disk.load()
     journal = disk._journal
@@ -707,7 +709,7 @@ def test_its_own_writes_neither_alarm_nor_calm_a_storage(tmp_path: Path) -> None
     disk.close()
 
 
-def test_a_log_that_is_emptied_is_missed_although_an_append_has_made_it_long_again(tmp_path):
+def test_an_emptied_wal_is_detected_even_after_an_append_restores_its_size(tmp_path):
     everyone = Configuration(old=frozenset({1}))
     storage = open_storage(
         tmp_path, cluster_id="c", server_id=1, configuration=everyone, wal_bytes=1 << 16

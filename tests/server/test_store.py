@@ -1,4 +1,4 @@
-"""The key-value store: Redis' answers, on every node the same, and all of it in a snapshot."""
+"""The key-value store: it replies like Redis, is deterministic, and snapshots its whole state."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ needs_redis = pytest.mark.skipif(
 
 
 @needs_redis
-def test_redis_says_the_same(tmp_path: Path) -> None:
+def test_replies_match_redis(tmp_path: Path) -> None:
     with real_redis(tmp_path) as redis:
 
         @settings(max_examples=400)
@@ -313,7 +313,7 @@ def test_questions_and_clocks_of_a_node_change_nothing(
         pack(7),
     ],
 )
-def test_what_is_no_command_is_answered_and_changes_nothing(command: bytes) -> None:
+def test_an_invalid_command_gets_a_reply_and_changes_nothing(command: bytes) -> None:
     machine = KeyValueStore()
     result = machine.apply(1, [command, pack(["set", b"k", b"v"])])
     assert result == [store.UNKNOWN, "OK"]
@@ -355,7 +355,7 @@ def test_a_snapshot_of_another_format_is_refused() -> None:
         restore_at_once(machine, [])
 
 
-def test_a_snapshot_of_before_there_were_databases_is_of_number_0() -> None:
+def test_a_snapshot_from_before_databases_existed_loads_into_database_0() -> None:
     machine = KeyValueStore()
     carry_out(machine, [(b"SET", b"a", b"1"), (b"SET", b"b", b"2", b"EX", b"9"), (b"DEL", b"a")])
     head, events, shards = image_of(machine)
@@ -402,7 +402,7 @@ def test_a_key_expires_in_the_log_not_by_a_clock() -> None:
     assert server.store.next_due() is None
 
 
-def test_many_keys_that_expire_at_once_are_removed_bit_by_bit() -> None:
+def test_many_keys_that_expire_at_once_are_removed_incrementally() -> None:
     server = Server()
     connection = server.connect()
     for number in range(store.EXPIRED_PER_BATCH + 5):
@@ -531,7 +531,7 @@ def test_all_keys_are_listed_unless_that_would_take_long(monkeypatch: pytest.Mon
     assert str(client.call("KEYS", "a*")) == "ERR there are more than 2 keys: use SCAN"
 
 
-def test_a_lock_is_given_back_and_prolonged_by_its_holder_alone() -> None:
+def test_only_its_holder_can_release_or_extend_a_lock() -> None:
     server = Server()
     client = server.connect()
     take = ("SET", "lock", "mine", "NX", "PX", "100")
@@ -565,7 +565,7 @@ def test_answers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         assert replies[3] == (write == "INCR"), "what is short is told all the same"
 
 
-def test_any_key_and_the_times() -> None:
+def test_randomkey_expiretime_and_time_return_the_expected_values() -> None:
     server = Server()
     client = server.connect()
     assert client.call("RANDOMKEY") is None
@@ -633,7 +633,7 @@ def test_results_that_the_client_no_longer_waits_for_are_forgotten() -> None:
     assert machine.query(1, ("get", b"n")) == b"4"
 
 
-def test_a_session_that_was_ended_is_told_so() -> None:
+def test_a_request_in_an_ended_session_gets_an_error() -> None:
     machine = KeyValueStore()
     assert call(machine, 7, 1) == EXPIRED
     assert machine.query(1, ("get", b"n")) is None
@@ -680,7 +680,7 @@ class PlainSessions:
         return sum(64 + len(result) for each in self.all for result in each[3].values())
 
 
-def test_sessions_end_when_a_plain_list_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each limit is met to the byte, to the millisecond and to the session."""
     have_little_room(monkeypatch)
     for seed in range(100):
@@ -732,7 +732,9 @@ def test_the_quick_way_to_match_finds_the_same(pattern: list[bytes], text: bytes
         (b"*a" * 30 + b"b", b"a" * 3000, False),
     ],
 )
-def test_classes_and_escapes(pattern: bytes, text: bytes, expected: bool) -> None:
+def test_glob_patterns_support_classes_and_escapes(
+    pattern: bytes, text: bytes, expected: bool
+) -> None:
     assert matches(pattern, text) == expected
     assert bool(matcher(pattern)(text)) == expected
 
@@ -770,7 +772,7 @@ def test_an_image_is_of_the_moment_it_was_made(
     assert {key: found.get(key) for key in model} == model
 
 
-def test_an_image_of_a_map_that_is_given_up_frees_what_it_has_passed() -> None:
+def test_an_image_of_an_abandoned_map_frees_the_shards_it_has_read() -> None:
     class Value:
         """Can be looked for, as a number cannot."""
 
@@ -789,7 +791,7 @@ def test_an_image_of_a_map_that_is_given_up_frees_what_it_has_passed() -> None:
         assert len(alive) == (20 if left > 12 else left - 1)
 
 
-def test_a_store_that_was_emptied_is_freed_little_by_little(
+def test_a_flushed_store_is_freed_incrementally(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     given: list[list[object]] = []

@@ -1,7 +1,8 @@
-"""What commit 256bd4b stored opens whole: a data directory and a saved snapshot.
+"""A data directory and a saved snapshot written by commit 256bd4b open without loss.
 
-The archive has both, made by a cluster of that version: ``n1``, of which nodes 2 and 3 were members
-before, killed with a snapshot and later entries; and ``saved.snap``, saved between two of these.
+The archive has both, made by a cluster of that version. ``n1`` is the directory of a node that was
+killed with a snapshot and later entries; nodes 2 and 3 are former members of its cluster.
+``saved.snap`` was saved between two of those entries.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def node(stored: Path) -> Iterator[Node]:
 
 
 @pytest.mark.parametrize("is_restored", [False, True], ids=["directory", "saved"])
-def test_a_node_goes_on_with_it(stored: Path, node: Node, is_restored: bool) -> None:
+def test_a_node_runs_on_the_old_data(stored: Path, node: Node, is_restored: bool) -> None:
     """Sessions too: a request that was done is not done again."""
     node.settings["cluster"] = "old"
     if is_restored:

@@ -1,4 +1,4 @@
-"""The disk's thread: a batch is called durable when it was written, and not before."""
+"""The disk thread reports a batch as durable only after it has been written."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Certificates: the right authority is not enough, the name must be the member's."""
+"""TLS: a certificate must come from the right CA and must also name the member."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ async def meet(server: ssl.SSLContext, client: ssl.SSLContext, name: str = ""):
 REFUSED = (ssl.SSLError, asyncio.IncompleteReadError, ConnectionError)
 
 
-def test_members_see_whom_they_speak_with(certificates: Path) -> None:
+def test_members_identify_each_other_by_certificate(certificates: Path) -> None:
     one = Contexts(files(certificates, "member-1"), ("c", ONE))
     two = Contexts(files(certificates, "member-2"), ("c", TWO))
     at_server, at_client = asyncio.run(meet(one.server, two.client))
@@ -82,7 +82,7 @@ def test_members_see_whom_they_speak_with(certificates: Path) -> None:
     assert names_member(at_client, "c", ONE)
 
 
-def test_a_client_of_the_same_authority_is_no_member(certificates: Path) -> None:
+def test_a_client_certificate_of_the_same_ca_is_not_a_member(certificates: Path) -> None:
     member = Contexts(files(certificates, "member-1"))
     client = Contexts(files(certificates, "client"))
     at_server, _ = asyncio.run(meet(member.server, client.client))
@@ -98,7 +98,7 @@ def test_another_authority_is_refused(certificates: Path, tmp_path: Path) -> Non
         asyncio.run(meet(member.server, stranger.client))
 
 
-def test_who_shows_no_certificate_is_refused(certificates: Path) -> None:
+def test_a_peer_without_a_certificate_is_rejected(certificates: Path) -> None:
     member = Contexts(files(certificates, "member-1"))
     nobody = ssl.create_default_context(cafile=certificates / "ca.crt")
     nobody.check_hostname = False
@@ -108,7 +108,7 @@ def test_who_shows_no_certificate_is_refused(certificates: Path) -> None:
 
 @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_a_client_and_the_log_hear_why_a_certificate_is_refused(
+def test_the_client_and_the_log_get_the_reason_for_a_rejected_certificate(
     certificates: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture, loop, version
 ) -> None:
     make_development_certificates(tmp_path, "c", members=1)
@@ -148,9 +148,7 @@ def copied(certificates: Path, directory: Path, name: str) -> Files:
     return files(directory, "own")
 
 
-def test_certificates_are_exchanged_while_a_port_is_open(
-    certificates: Path, tmp_path: Path
-) -> None:
+def test_certificates_are_rotated_while_a_port_is_open(certificates: Path, tmp_path: Path) -> None:
     member = Contexts(copied(certificates, tmp_path, "member-1"))
     other = Contexts(files(certificates, "member-2"))
     copied(certificates, tmp_path, "member-2")
@@ -200,7 +198,7 @@ def shake(server: ssl.SSLContext, client: ssl.SSLContext, session: ssl.SSLSessio
 
 @pytest.mark.parametrize("tickets", [True, False])
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_a_session_from_before_does_not_pass_by_the_new_files(
+def test_an_old_tls_session_cannot_be_resumed_after_a_ca_change(
     certificates: Path, tmp_path: Path, version: ssl.TLSVersion, tickets: bool
 ) -> None:
     member = Contexts(copied(certificates, tmp_path, "member-1"))
@@ -284,14 +282,14 @@ def issued(directory: Path, trusted, between=(), signer=None, **leaf) -> Files:
     return files(directory, "own")
 
 
-def test_authorities_can_be_exchanged_one_after_the_other(tmp_path: Path) -> None:
+def test_cas_can_be_rotated_one_after_the_other(tmp_path: Path) -> None:
     """Both are trusted for a while, whichever of them stands first in the file."""
     former, present = Authority("former"), Authority("present")
     for signer in (former, present):
         Contexts(issued(tmp_path, (former, present), signer=signer), ("c", ONE))
 
 
-def test_an_authority_may_sign_through_another_one(tmp_path: Path) -> None:
+def test_an_intermediate_ca_is_accepted(tmp_path: Path) -> None:
     root = Authority("root")
     middle = Authority("middle", root)
     member = Contexts(issued(tmp_path, [root], [middle], middle), ("c", ONE))
@@ -311,7 +309,9 @@ def test_an_authority_may_sign_through_another_one(tmp_path: Path) -> None:
     ],
     ids=lambda value: value if isinstance(value, str) else next(iter(value)),
 )
-def test_what_others_would_complain_of_is_seen_at_start(tmp_path: Path, leaf, said: str) -> None:
+def test_a_certificate_that_peers_would_reject_fails_at_startup(
+    tmp_path: Path, leaf, said: str
+) -> None:
     authority = Authority("the right one")
     with pytest.raises(ConfigError, match=said) as raised:
         Contexts(issued(tmp_path, [authority], **leaf), ("c", ONE))
@@ -346,7 +346,7 @@ def revoked_by(authority: Authority, days: float) -> bytes:
     return made.public_bytes(serialization.Encoding.PEM)
 
 
-def test_all_that_ends_is_looked_at(tmp_path: Path) -> None:
+def test_the_expiry_check_covers_certificates_cas_and_revocation_lists(tmp_path: Path) -> None:
     former, present = Authority("former"), Authority("present", days=30)
     own = issued(tmp_path, [former, present], signer=present, days=60)
     member = "c", ONE
@@ -362,14 +362,14 @@ def test_all_that_ends_is_looked_at(tmp_path: Path) -> None:
     assert ends_first(Contexts(short)).is_needed_by_clients
 
 
-def test_the_authority_above_a_trusted_one_is_looked_at(tmp_path: Path) -> None:
+def test_the_expiry_check_covers_the_root_above_an_intermediate_ca(tmp_path: Path) -> None:
     root = Authority("root")
     between = Authority("between", root, days=30)
     own = issued(tmp_path, [root, between], signer=between, days=60)
     assert "CN=root in" in ends_first(Contexts(own, ("c", ONE))).what
 
 
-def test_files_that_do_not_fit_are_named(certificates: Path, tmp_path: Path) -> None:
+def test_invalid_files_are_named(certificates: Path, tmp_path: Path) -> None:
     own = files(certificates, "member-1")
     with pytest.raises(ConfigError, match="the key belongs to another certificate"):
         Contexts(replace(own, key=certificates / "member-2.key"))

@@ -1,4 +1,4 @@
-"""Who may speak to a member: another version, cluster or number is refused, told and counted."""
+"""Peer handshakes: a wrong version, cluster or member ID is rejected, reported and counted."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ WELCOME = HANDSHAKE.frame(HELLO)
         (b"", Why.LATE, "no handshake in time"),
     ],
 )
-def test_who_does_not_belong_is_refused_with_the_reason(
+def test_a_foreign_peer_is_rejected_with_the_reason(
     data: bytes, why: Why, said: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     assert refusals(data) == [why]
@@ -169,19 +169,19 @@ def test_a_peer_of_version_3_gets_nothing_that_it_does_not_know() -> None:
     assert hello.version == VERSION
 
 
-def test_later_versions_hear_how_much_is_understood() -> None:
+def test_a_newer_peer_is_sent_the_newest_supported_version() -> None:
     _, answer = asyncio.run(first_frames(WELCOME, Offer(99).frame()))
     assert isinstance(answer, ForwardFailed)
     assert offer_in(answer).newest == NEWEST
 
 
 @pytest.mark.parametrize("wrong", [{"cluster_id": "red"}, {"receiver": ServerId(3)}])
-def test_who_looks_for_another_node_hears_which_one_this_is(wrong: dict[str, Any]) -> None:
+def test_a_peer_that_expects_another_node_gets_this_nodes_identity(wrong: dict[str, Any]) -> None:
     (hello,) = asyncio.run(first_frames(HANDSHAKE.frame(replace(HELLO, **wrong))))
     assert replace(hello, address="") == replace(HELLO, sender=ONE, receiver=TWO)
 
 
-def test_members_tell_each_other_how_they_are() -> None:
+def test_members_exchange_their_health() -> None:
     """As soon as they have agreed that both can."""
 
     async def meet() -> None:
@@ -220,7 +220,7 @@ def test_members_tell_each_other_how_they_are() -> None:
     asyncio.run(meet())
 
 
-def test_a_refusal_names_a_term_only_to_who_understands_it() -> None:
+def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() -> None:
     """Former versions refuse messages with fields that they do not know."""
     refusal = AppendEntriesMismatch(
         term=Term(3), prev_log_index=Index(5), retry_from=Index(4), retry_term=Term(2)
@@ -352,7 +352,7 @@ def test_a_member_that_was_added_or_has_moved_meanwhile_is_answered(
     asyncio.run(meet())
 
 
-def test_who_does_not_begin_with_tls_has_no_more_time_than_others(tmp_path: Path) -> None:
+def test_a_peer_that_never_starts_the_tls_handshake_times_out(tmp_path: Path) -> None:
     make_development_certificates(tmp_path, "blue", members=1)
     cert, key = tmp_path / "member-1.crt", tmp_path / "member-1.key"
     tls = Contexts(Files(cert=cert, key=key, cacert=tmp_path / "ca.crt")).server
@@ -369,7 +369,7 @@ def test_who_does_not_begin_with_tls_has_no_more_time_than_others(tmp_path: Path
         (10, 10, 1, 10),
     ],
 )
-def test_no_more_clients_than_the_system_has_files_for(
+def test_clients_are_limited_by_the_available_file_descriptors(
     soft: int, hard: int, clients: int, set_to: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     limits = []
@@ -379,7 +379,7 @@ def test_no_more_clients_than_the_system_has_files_for(
     assert limits == ([] if set_to is None else [(set_to, hard)])
 
 
-def test_a_client_that_gives_no_password_is_hung_up_on() -> None:
+def test_a_client_that_gives_no_password_is_disconnected() -> None:
     async def serve() -> list[bytes]:
         HERE.set(Machine("n1", loop, Disk(Random(1))))
         clock = SimpleNamespace(now=loop.time)

@@ -1,4 +1,4 @@
-"""Rolling upgrades from earlier releases, and going back before the last member is upgraded."""
+"""Rolling upgrades from earlier releases, and rollback before the last member is upgraded."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def has_one_cluster_id(nodes: Nodes) -> bool:
 
 
 @pytest.mark.parametrize("old_root", ["256bd4b", "60b23bd"], indirect=True)
-def test_a_cluster_goes_up_and_back_under_load(old_root: Path, tmp_path: Path) -> None:
+def test_a_cluster_is_upgraded_and_rolled_back_under_load(old_root: Path, tmp_path: Path) -> None:
     """Snapshots are due all the time, so that they too go from one version to the other."""
     nodes = Nodes(
         tmp_path,

@@ -1,4 +1,4 @@
-"""Watching: changes in order, each once, none missing, wherever and whenever one goes on."""
+"""Watching: every change arrives once and in order, wherever and whenever a client resumes."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_all_changes_come_once_and_in_order(
     assert seen == [change for change in model[database] if change[1].startswith(prefix.encode())]
 
 
-def test_positions() -> None:
+def test_xread_resumes_after_the_given_position() -> None:
     client = Server().connect()
     client.call("MSET", "a", "1", "b", "2")
     client.call("SET", "a", "3")
@@ -92,7 +92,7 @@ def test_positions() -> None:
     assert read(client, "watch:", "2-0") == []
 
 
-def test_what_is_not_kept_any_more_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reading_trimmed_changes_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
     client = Server().connect()
     for number in range(6):
@@ -119,7 +119,7 @@ def test_what_is_not_kept_any_more_is_an_error(monkeypatch: pytest.MonkeyPatch) 
         "COUNT 1 BLOCK 1",
     ],
 )
-def test_what_is_wrong_is_refused(words: str) -> None:
+def test_invalid_requests_are_rejected(words: str) -> None:
     assert isinstance(Server().connect().call("XREAD", *words.split()), hiredis.ReplyError)
 
 
@@ -205,7 +205,9 @@ def test_everybody_is_woken_when_changes_were_missed(monkeypatch: pytest.MonkeyP
     assert woken == [1]
 
 
-def test_changes_of_other_keys_take_nothing_from_a_watcher(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_changes_to_other_keys_do_not_trim_a_watchers_position(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """Neither from one who waits, nor from one whose time was over, nor from one who looks."""
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
     server = Server()

@@ -1,4 +1,4 @@
-"""The peers' codec: what goes in comes out, and hostile bytes end in ``Malformed`` alone."""
+"""The peer codec: messages round-trip, and invalid bytes raise only ``Malformed``."""
 
 from __future__ import annotations
 
@@ -142,7 +142,7 @@ def test_fields_of_a_wrong_shape_are_malformed(name: str, wrong: object) -> None
         (b"\x91" * 5000 + b"\xc0", "array|recursion"),
     ],
 )
-def test_what_is_wrong_is_said(body: bytes, reason: str) -> None:
+def test_a_malformed_message_is_rejected_with_the_reason(body: bytes, reason: str) -> None:
     with pytest.raises(Malformed, match=reason):
         PEER.value(body)
 

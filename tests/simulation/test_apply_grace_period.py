@@ -1,4 +1,4 @@
-"""What one client asks for in one go costs no leader its place."""
+"""Applying a large entry does not cost a leader its leadership."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def with_a_large_entry() -> tuple[ScriptedCluster, ServerId]:
 
 
 @pytest.mark.parametrize("is_patient", [True, False])
-def test_a_leader_that_applies_a_large_entry_stays(
+def test_a_leader_that_applies_a_large_entry_remains_leader(
     is_patient: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not is_patient:
@@ -41,7 +41,7 @@ def test_a_leader_that_applies_a_large_entry_stays(
     assert (cluster.leader == leader) == is_patient
 
 
-def test_a_leader_that_has_failed_is_replaced_all_the_same() -> None:
+def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
     cluster, leader = with_a_large_entry()
     cluster.crash(leader)
     cluster.run(0.9)
@@ -69,7 +69,7 @@ def test_a_leader_sends_heartbeats_while_it_waits_for_the_others() -> None:
     assert [node.leader_id for node in cluster.nodes.values()] == [leader] * 3
 
 
-def test_a_node_that_has_much_to_apply_is_there_in_between(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = ScriptedCluster(limits=Limits())
     late = next(server for server, node in cluster.nodes.items() if not node.leads)
     applied_before = cluster.nodes[late].applied_index
@@ -93,7 +93,7 @@ def test_a_node_that_has_much_to_apply_is_there_in_between(monkeypatch: pytest.M
     assert sum(applied) >= 7
 
 
-def test_after_a_start_nobody_is_waited_for() -> None:
+def test_no_grace_period_applies_after_a_restart() -> None:
     cluster, _ = with_a_large_entry()
     cluster.lost = cluster.ways(1) | cluster.ways(2)
     cluster.run(0.01)  # the entry reaches the disks

@@ -1,4 +1,4 @@
-"""What many clients ask at about the same time becomes one request to the node."""
+"""Concurrent client requests are batched into one request to the node."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Asked:
         self.cluster.call(self.leader, add)
 
 
-def test_clients_that_are_answered_at_once_are_waited_for():
+def test_a_batch_waits_for_clients_that_were_just_answered():
     asked = Asked()
     first, second = Client(), Client()
     ways = asked.cluster.ways(asked.leader)
@@ -70,7 +70,7 @@ def test_clients_that_are_answered_at_once_are_waited_for():
     assert first.results == ["OK"] * 3, "nobody else asks again: it goes without"
 
 
-def test_clients_that_take_their_time_are_not_waited_for():
+def test_a_batch_does_not_wait_for_slow_clients():
     asked = Asked()
     client = Client()
     asked.write(client, b"1", idle_s=1.0)
@@ -80,7 +80,7 @@ def test_clients_that_take_their_time_are_not_waited_for():
     assert asked.entries == before + 1
 
 
-def test_a_request_without_an_answer_holds_nobody_up():
+def test_an_unanswered_request_delays_no_other():
     asked = Asked()
     others = set(asked.cluster.nodes) - {asked.leader}
     asked.cluster.lost = {(asked.leader, other) for other in others}
@@ -92,7 +92,7 @@ def test_a_request_without_an_answer_holds_nobody_up():
     assert asked.entries + asked.node.queued == taken + 1, "though the first is not answered"
 
 
-def test_nobody_waits_for_clients_that_will_not_ask_again_at_once():
+def test_a_batch_does_not_wait_for_mostly_idle_clients():
     asked = Asked()
     asked.write(Client(), b"1", idle_s=LONG_AGO)
     asked.write(Client(), b"2", idle_s=LONG_AGO)
@@ -109,7 +109,7 @@ def test_long_requests_do_not_wait():
     assert requests == [[b"a", b"b"]]
 
 
-def test_each_client_gets_what_it_asked_for():
+def test_each_client_gets_its_own_results():
     requests = []
     asked = Asked()
     writes = Batcher(lambda commands, answer: requests.append(answer), asked.node.clock)

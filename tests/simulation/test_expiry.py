@@ -1,4 +1,4 @@
-"""A time to live lasts as long as it says, whoever leads and whatever the wall clocks show."""
+"""A TTL lasts its stated time, whichever node leads and whatever the wall clocks show."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def all_restart_and_one_clock_is_wrong(cluster, wrong_ms) -> None:
         all_restart_and_one_clock_is_wrong,
     ],
 )
-def test_a_lock_lasts_as_long_as_it_says(fault, wrong_s) -> None:
+def test_a_lock_lasts_for_its_ttl(fault, wrong_s) -> None:
     cluster = begin()
     first = cluster.loop.now
     assert ask(cluster, "SET", "before", "v", "NX", "EX", 4) == b"OK"
@@ -109,7 +109,7 @@ def test_a_lock_lasts_as_long_as_it_says(fault, wrong_s) -> None:
 
 
 @pytest.mark.parametrize("wrong_s", [0, HOUR_S, -HOUR_S, DECADE_S, -DECADE_S])
-def test_times_that_clients_name_are_those_of_the_cluster(wrong_s) -> None:
+def test_absolute_expiry_times_use_the_cluster_clock(wrong_s) -> None:
     """One clock is wrong from the start, and its node leads."""
     cluster = begin(prepare=lambda cluster: setattr(cluster[1], "wrong_ms", 1000 * wrong_s))
     lead(cluster, 1)
@@ -123,7 +123,7 @@ def test_times_that_clients_name_are_those_of_the_cluster(wrong_s) -> None:
     check_expiry(cluster, "k", now_s + 3 - EPOCH_MS / 1000)
 
 
-def test_the_time_that_all_nodes_were_down_counts() -> None:
+def test_cluster_downtime_counts_towards_a_ttl() -> None:
     cluster = begin()
     for key, seconds in (("short", 600), ("long", 7200)):
         assert ask(cluster, "SET", key, "v", "EX", seconds) == b"OK"
@@ -134,7 +134,7 @@ def test_the_time_that_all_nodes_were_down_counts() -> None:
     assert abs(ask(cluster, "TTL", "long") - HOUR_S) <= 3
 
 
-def test_time_goes_on_from_what_a_snapshot_tells() -> None:
+def test_the_cluster_clock_resumes_from_the_time_in_a_snapshot() -> None:
     """All nodes start with nothing else, and their clocks are behind."""
     cluster = begin()
     ask(cluster, "SET", "a", "v")

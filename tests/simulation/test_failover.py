@@ -1,4 +1,4 @@
-"""The commands of raftctl go on to the next endpoint, whatever is wrong with the first."""
+"""raftctl commands fail over to the next endpoint, whatever is wrong with the first."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def access_to(*nodes: ServerNode) -> Access:
 
 
 @pytest.mark.parametrize("fault", ["dead", "partitioned"])
-def test_commands_pass_over_a_faulty_endpoint(live, fault: str, tmp_path: Path) -> None:
+def test_commands_skip_a_faulty_endpoint(live, fault: str, tmp_path: Path) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         _, first, second = operator.by_role()
         await asyncio.sleep(1)
@@ -40,7 +40,7 @@ def test_commands_pass_over_a_faulty_endpoint(live, fault: str, tmp_path: Path) 
     live(scenario)
 
 
-def test_a_change_in_doubt_is_not_sent_again(live) -> None:
+def test_a_write_with_an_unknown_outcome_is_not_retried(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *others = operator.by_role()
         for node in others:

@@ -22,7 +22,7 @@ def test_shrinking_keeps_only_what_a_failure_needs() -> None:
     assert minimize(range(20), lambda numbers: {3, 4, 17} <= set(numbers)) == [3, 4, 17]
 
 
-def test_a_full_disk_ends_no_node(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_does_not_crash_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [Injection(node, 0.1, 1, "full_disk", node, seed=1) for node in range(3)]
     monkeypatch.setattr(simulated, "draw", lambda *_: schedule)
     assert not run_seed(1, seconds=1).failure
@@ -37,7 +37,7 @@ def test_every_fault_has_a_report_or_a_reason_for_none() -> None:
     assert FAULTS.keys() <= REPORTS.keys() | UNREPORTED.keys()
 
 
-def test_no_key_outlives_the_time_in_which_all_nodes_were_down(live) -> None:
+def test_keys_expire_during_cluster_downtime(live) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         await nodes[0].ask("SET", "k", "v", "EX", "50")
         for node in nodes:
@@ -51,7 +51,7 @@ def test_no_key_outlives_the_time_in_which_all_nodes_were_down(live) -> None:
     live(scenario)
 
 
-def test_an_answer_to_the_process_before_reaches_no_client(live) -> None:
+def test_a_reply_to_a_previous_incarnation_reaches_no_client(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, follower, other = operator.by_role()
         await leader.ask("SET", "former", "100")

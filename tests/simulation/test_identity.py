@@ -1,4 +1,4 @@
-"""Cluster IDs and incarnations: bootstrapping, strangers, lost disks and stale copies."""
+"""Cluster IDs and incarnations: bootstrapping, foreign nodes, lost disks and stale copies."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(live) -> None:
     live(scenario)
 
 
-def test_a_successor_with_a_full_disk_delays_no_other(live) -> None:
+def test_a_replacement_with_a_full_disk_does_not_delay_another_replacement(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *others = operator.by_role()
         low, high = sorted(others, key=lambda node: node.member)[-2:]
@@ -221,7 +221,9 @@ def test_a_majority_bootstraps_and_a_late_member_joins(live) -> None:
 
 
 @pytest.mark.parametrize("bootstrap", ["true", "false"])
-def test_an_empty_majority_creates_a_separate_cluster_only_if_it_may(live, bootstrap) -> None:
+def test_an_empty_majority_creates_a_separate_cluster_only_if_bootstrap_is_on(
+    live, bootstrap
+) -> None:
     async def scenario(operator: Operator, first: ServerNode, *others: ServerNode) -> None:
         assert await first.ask("SET", "k", "former") == b"OK"
         await asyncio.sleep(0.1)

@@ -69,11 +69,11 @@ def begun() -> ScriptedCluster:
     return cluster
 
 
-def test_one_key_that_is_overwritten_needs_little_room() -> None:
+def test_overwriting_one_key_keeps_the_log_small() -> None:
     assert longest_log(begun(), 100) < 112 * KB
 
 
-def test_a_new_member_draws_no_image_before_it_knows_the_members() -> None:
+def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> None:
     """The rules would refuse the snapshot, and the log would be longer than is known."""
     cluster = ScriptedCluster(limits=LIMITS)
     longest_log(cluster, 3)
@@ -106,13 +106,13 @@ def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) ->
     assert size(node.server.log) == 0
 
 
-def test_a_log_that_waits_for_many_entries_is_noticed() -> None:
+def test_the_log_grows_large_without_byte_limits() -> None:
     waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, most_bytes=1 << 40)
     cluster = ScriptedCluster(limits=Limits(compaction=waits))
     assert longest_log(cluster, 100) > 300 * KB
 
 
-def test_a_leader_waits_for_a_snapshot_that_takes_long(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_leader_delays_writes_while_a_snapshot_is_slow(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = begun()
     begin = Compaction._begin
     monkeypatch.setattr(Compaction, "_begin", lambda self, index: None)  # none is ever complete
@@ -123,7 +123,7 @@ def test_a_leader_waits_for_a_snapshot_that_takes_long(monkeypatch: pytest.Monke
     assert values == ["OK"] * 100, "all are answered in the end"
 
 
-def test_a_leader_without_room_for_a_snapshot_lets_another_lead() -> None:
+def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> None:
     cluster = begun()
     leader = next(server for server, node in cluster.nodes.items() if node.leads)
     node = cluster.nodes[leader]
@@ -138,7 +138,7 @@ def test_a_leader_without_room_for_a_snapshot_lets_another_lead() -> None:
     assert size(node.server.log) < LIMITS.compaction.bytes, "the next image is complete"
 
 
-def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
+def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
     cluster = begun()
     longest_log(cluster, 3)
     away, node = next((server, node) for server, node in cluster.nodes.items() if not node.leads)
@@ -170,7 +170,7 @@ def test_a_snapshot_that_has_no_room_is_asked_for_now_and_then() -> None:
     assert (node.applied_index, node.snapshot_trouble) == (last_index(node.server.log), "")
 
 
-def test_a_log_waits_for_who_is_sent_a_snapshot_over_a_slow_link(
+def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("impl.node.snapshot_receiver.MOST_PIECES", 1)
@@ -193,7 +193,7 @@ def test_a_log_waits_for_who_is_sent_a_snapshot_over_a_slow_link(
 
 
 @pytest.mark.parametrize("then", ["it catches up", "it is removed"])
-def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows(then: str) -> None:
+def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str) -> None:
     """It would be sent the next one, and so on."""
     now = [0.0]
     compaction = Compaction(
@@ -222,7 +222,7 @@ def test_a_log_waits_for_who_was_sent_a_snapshot_and_lacks_what_follows(then: st
     assert compaction.next_event(one, Index(4)) is not None
 
 
-def test_a_log_is_shortened_when_somebody_asks() -> None:
+def test_the_log_is_compacted_on_request() -> None:
     cluster = begun()
     longest_log(cluster, 3)
     cluster.run(0.1)

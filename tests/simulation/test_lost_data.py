@@ -1,4 +1,4 @@
-"""A member comes back under its old number with less than it had, or loses files while it runs."""
+"""A member restarts under its old ID with data missing, or loses files while it runs."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ async def all_have(operator: Operator, value: bytes) -> None:
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_member_that_lost_its_disk_comes_back_by_itself(live, size: int) -> None:
+def test_a_member_that_lost_its_disk_rejoins_automatically(live, size: int) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:  # one of them leads
@@ -63,7 +63,7 @@ def test_a_member_that_lost_its_disk_comes_back_by_itself(live, size: int) -> No
     live(scenario, size)
 
 
-def test_an_emptied_member_does_not_vote_away_what_was_acknowledged(live) -> None:
+def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(live) -> None:
     """It happens right after the first start, before the log has anybody's address."""
 
     async def scenario(operator: Operator, *_: ServerNode) -> None:
@@ -103,7 +103,7 @@ def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_conf
     live(scenario)
 
 
-def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None:
+def test_a_node_that_was_down_accepts_a_member_that_rejoined_meanwhile(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, emptied, *_ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -118,7 +118,7 @@ def test_who_was_away_meanwhile_accepts_a_member_that_has_returned(live) -> None
     live(scenario, 5)
 
 
-def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
+def test_a_member_that_is_removed_while_rejoining_stays_removed(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, _, emptied = operator.by_role()
         wipe(emptied)
@@ -135,7 +135,9 @@ def test_a_member_that_is_removed_on_its_way_back_stays_away(live) -> None:
 
 
 @pytest.mark.parametrize("runs", [True, False], ids=["copied while it runs", "while it is stopped"])
-def test_an_older_copy_does_not_vote_away_what_was_acknowledged(live, runs: bool) -> None:
+def test_a_stale_copy_cannot_elect_a_leader_that_lacks_acknowledged_writes(
+    live, runs: bool
+) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -167,7 +169,7 @@ def test_an_older_copy_does_not_vote_away_what_was_acknowledged(live, runs: bool
     live(scenario)
 
 
-def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) -> None:
+def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -189,7 +191,7 @@ def test_a_loss_that_nobody_could_prevent_is_told_by_who_has_the_writes(live) ->
     live(scenario)
 
 
-def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
+def test_a_cluster_restarts_from_copies_of_all_its_directories(live) -> None:
     """Copies of different moments are one when nobody remembers the later ones."""
 
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
@@ -208,7 +210,7 @@ def test_copies_of_all_directories_are_a_cluster_again(live) -> None:
     live(scenario)
 
 
-def test_a_damaged_file_of_marks_costs_nothing(live) -> None:
+def test_a_corrupt_marks_file_is_logged_and_loses_no_data(live) -> None:
     async def scenario(operator: Operator, node: ServerNode, *_: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         await node.stop()
@@ -221,7 +223,7 @@ def test_a_damaged_file_of_marks_costs_nothing(live) -> None:
     live(scenario)
 
 
-def test_a_removed_member_begins_anew_under_its_number(live) -> None:
+def test_a_removed_member_can_rejoin_with_its_old_id(live) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         leader, _, other = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -269,7 +271,7 @@ def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
 
 
 @pytest.mark.parametrize("how", ["copied over", "watermark", "journal.db", "journal.db-wal"])
-def test_a_journal_that_somebody_changes_is_written_no_more(live, how: str) -> None:
+def test_a_journal_that_is_modified_externally_is_no_longer_written(live, how: str) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         await asyncio.sleep(1)
         older = node.copy().rename(node.place.with_suffix(".older"))
@@ -288,7 +290,7 @@ def test_a_journal_that_somebody_changes_is_written_no_more(live, how: str) -> N
     live(scenario, 1)
 
 
-def test_files_that_are_only_touched_or_can_be_made_again_trouble_nobody(live) -> None:
+def test_touched_or_recreatable_files_do_not_disturb_a_node(live) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "old") == b"OK"
         for path in node.data.rglob("*"):
@@ -361,7 +363,7 @@ def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
     live(scenario)
 
 
-def test_a_twin_disturbs_nobody_and_both_are_named(live) -> None:
+def test_a_duplicate_member_id_is_reported_and_does_not_disrupt_the_cluster(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, _ = operator.by_role()
         await asyncio.sleep(1)

@@ -1,4 +1,4 @@
-"""What operators and clients meet when nodes move, are away, are removed, or have wrong clocks."""
+"""What operators and clients see when nodes move, are down, are removed, or have wrong clocks."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_all_nodes_can_move_to_other_addresses(live) -> None:
     live(scenario)
 
 
-def test_addresses_that_the_disk_has_not_taken_are_written_later(live) -> None:
+def test_saving_the_addresses_is_retried_after_a_failure(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         _, bad, moving = operator.by_role()
         await asyncio.sleep(1)
@@ -144,7 +144,7 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
     live(scenario)
 
 
-def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) -> None:
+def test_a_node_exits_with_the_reason_after_an_internal_error(live) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         node.may_fail, node.server.member.reconciler = True, None
         assert (await node.task).startswith("an internal error: AttributeError")
@@ -152,7 +152,7 @@ def test_a_node_that_can_no_longer_look_after_itself_ends_with_the_reason(live) 
     live(scenario, 1)
 
 
-def test_a_member_that_the_leader_has_never_met_understands_the_first_operations(live) -> None:
+def test_a_member_of_unknown_version_is_assumed_to_support_the_original_operations(live) -> None:
     async def scenario(
         operator: Operator, one: ServerNode, other: ServerNode, away: ServerNode
     ) -> None:
@@ -166,7 +166,7 @@ def test_a_member_that_the_leader_has_never_met_understands_the_first_operations
     live(scenario, max_value="1M")
 
 
-def test_a_node_that_restarts_behind_a_dead_connection_is_no_twin(live) -> None:
+def test_a_restart_behind_a_dead_connection_is_not_reported_as_a_duplicate_id(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         for end in operator.loop.connections:

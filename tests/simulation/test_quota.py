@@ -78,7 +78,7 @@ def test_a_full_store_warns_reads_and_deletes(live) -> None:
 
 
 @pytest.mark.parametrize("limited", [0, 1], ids=["leader", "follower"])
-def test_config_set_limits_the_writes_that_pass_a_node(live, limited) -> None:
+def test_config_set_maxmemory_limits_writes_through_that_node(live, limited) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
         assert await nodes[limited].ask("CONFIG", "SET", "maxmemory", "150kb") == b"OK"

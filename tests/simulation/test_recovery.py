@@ -1,4 +1,4 @@
-"""The procedures of the runbook, with the settings of ``deploy/``; and a snapshot gone bad."""
+"""The runbook's procedures with the settings of ``deploy/``, and a corrupt snapshot."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from impl.testing import Operator, ServerNode, agree
 
 
 @pytest.mark.parametrize("damage", ["flipped", "truncated"])
-def test_leader_replaces_a_snapshot_that_went_bad_unseen(live, damage: str) -> None:
+def test_leader_replaces_a_silently_corrupted_snapshot(live, damage: str) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, _ = operator.by_role()
         await asyncio.sleep(1)

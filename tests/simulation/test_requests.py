@@ -78,7 +78,7 @@ def test_a_session_survives_in_snapshots() -> None:
     assert cluster.result(cluster.read(leader, b"GET", b"a")) == b"01"
 
 
-def test_no_limit_stops_a_cluster_for_good() -> None:
+def test_reaching_a_limit_never_stalls_the_cluster_permanently() -> None:
     """Write long values at every node, and restart nodes from their snapshots."""
     cluster, random = ScriptedCluster(request_timeout="5s"), Random(1)
     for number in range(25):
@@ -135,7 +135,7 @@ def test_a_duplicate_response_confirms_no_later_read() -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 1])
-def test_reads_are_asked_again_as_soon_as_another_node_leads(seed: int) -> None:
+def test_reads_are_retried_as_soon_as_another_node_leads(seed: int) -> None:
     cluster, former, follower, _ = begin(seed=seed)
     cluster.crash(former)
     reads = []
@@ -146,7 +146,7 @@ def test_reads_are_asked_again_as_soon_as_another_node_leads(seed: int) -> None:
     assert all(read.returned != NEVER for read in reads)
 
 
-def test_reads_are_asked_again_when_their_request_is_lost() -> None:
+def test_reads_are_retried_when_their_request_is_lost() -> None:
     cluster, leader, follower, _ = begin()
     cluster.lost = {(follower, leader)}
     read = cluster.read(follower, b"GET", b"a")
@@ -173,7 +173,7 @@ def test_a_pipeline_keeps_its_order_when_its_leader_is_isolated() -> None:
     assert pipeline.acknowledged
 
 
-def test_a_pipeline_keeps_its_order_while_leadership_moves_to_and_fro() -> None:
+def test_a_pipeline_keeps_its_order_across_repeated_leader_changes() -> None:
     cluster, leader, one, other = begin()
     pipeline = cluster.connect(one)
     for to in (other, leader) * 4:
@@ -278,7 +278,7 @@ def test_writes_wait_for_the_next_leader() -> None:
     assert cluster.result(cluster.write(other, b"SET", b"a", b"2")) == "OK"
 
 
-def test_what_becomes_of_a_write_is_not_known_to_a_node_that_stops() -> None:
+def test_pending_writes_have_an_unknown_outcome_when_a_node_stops() -> None:
     cluster, leader, follower, _ = begin()
     for member in (follower, leader):
         node, outcomes = cluster.nodes[member], []
@@ -299,7 +299,7 @@ def test_results_that_are_too_long_to_forward_come_from_the_followers_own_store(
     assert long.results == ["OK", bytes(40)] * 2
 
 
-def test_a_condition_counts_after_all_that_is_in_the_log_before_it() -> None:
+def test_a_condition_is_evaluated_after_all_earlier_log_entries() -> None:
     """One client has seen that there is no b, and another sets it first."""
     cluster, leader, *_ = begin()
     unseen = (0, b"b", cluster[leader].state_machine.timeline.revision)
@@ -314,7 +314,7 @@ def test_a_condition_counts_after_all_that_is_in_the_log_before_it() -> None:
 # --- Hung disks ----------------------------------------------------------------------------------
 
 
-def test_a_leader_with_a_hung_disk_hands_over_and_keeps_serving() -> None:
+def test_a_leader_with_a_hung_disk_transfers_leadership_and_keeps_serving() -> None:
     cluster, former, *_ = begin(limits=Limits())
     cluster.hang(former)
     cluster.write(former, b"SET", b"a", b"1")
@@ -330,7 +330,7 @@ def test_a_leader_with_a_hung_disk_hands_over_and_keeps_serving() -> None:
     ("fault", "code", "reason"),
     [("is_full", "DISKFULL", "is full"), ("hangs", "NOLEADER", "has not finished a write")],
 )
-def test_clients_learn_why_no_disk_writes(fault, code, reason) -> None:
+def test_clients_get_the_cause_when_no_disk_can_write(fault, code, reason) -> None:
     cluster, leader, *_ = begin(limits=Limits(open_entries=1))
     outcomes = []
     for member in cluster.members:

@@ -121,7 +121,9 @@ def test_a_client_learns_that_the_target_of_its_redirection_is_gone(live) -> Non
 
 
 @pytest.mark.parametrize("fault", ["leader cut off", "follower cut off", "hung disk", "no expiry"])
-def test_a_node_that_may_miss_changes_invalidates_all_and_ends_blocked_reads(live, fault) -> None:
+def test_a_node_that_may_miss_changes_invalidates_all_keys_and_ends_blocked_reads(
+    live, fault
+) -> None:
     async def scenario(operator, *_):
         leader, follower, third = operator.by_role()
         node = follower if fault in ("follower cut off", "hung disk") else leader

@@ -1,4 +1,4 @@
-"""The state machine of ``impl.testing``: the store passes it, and its failures can be read."""
+"""The state machine of ``impl.testing``: the store passes it, and its failures are readable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""No key is read after its time and no lock ends before it, whatever one clock or the disks do."""
+"""No key is read after it expires and no lock expires early, despite one bad clock or bad disks."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def test_one_clock_with_a_wrong_rate_is_outvoted(live, place, speed, one_is_down
 @pytest.mark.parametrize(
     "read", ["GET k", "EXISTS k", "TTL k", "KEYS *", "MGET other k", "EVAL_RO SCRIPT 0"]
 )
-def test_a_key_is_not_read_after_its_time_while_nothing_commits(live, read) -> None:
+def test_an_expired_key_is_not_read_while_nothing_commits(live, read) -> None:
     words = ["return redis.call('GET', 'k')" if w == "SCRIPT" else w for w in read.split()]
 
     async def scenario(operator, *_):

@@ -48,7 +48,7 @@ def turn(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(session._DATA, b"TURN", rows["turn"])
 
 
-def test_what_a_later_command_has_made_is_refused_by_former_versions(
+def test_older_versions_reject_a_snapshot_that_depends_on_a_newer_command(
     turn: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store = KeyValueStore()
@@ -61,7 +61,7 @@ def test_what_a_later_command_has_made_is_refused_by_former_versions(
         restore_at_once(KeyValueStore(), image)
 
 
-def test_members_say_that_they_know_the_latest_operation() -> None:
+def test_the_advertised_version_covers_every_operation() -> None:
     assert max([*database.READS.values(), *database.WRITES.values()]) <= NEWEST
 
 

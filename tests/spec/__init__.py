@@ -1,1 +1,1 @@
-"""The paper, its figures and random histories, played by the rules of ``spec``."""
+"""Tests of ``spec``: the paper's rules, its figures, and random histories."""

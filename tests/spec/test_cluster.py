@@ -1,4 +1,4 @@
-"""The evaluator of claims: signatures are read as quantifiers, and a false claim is noticed."""
+"""The property evaluator: parameters act as quantifiers, and violations are detected."""
 
 from __future__ import annotations
 
@@ -22,20 +22,20 @@ def committed_by_two() -> Cluster:
     return cluster
 
 
-def test_two_servers_are_never_the_same() -> None:
+def test_two_server_parameters_range_over_distinct_servers() -> None:
     cluster = Cluster()
     pairs = [(a.server_id, b.server_id) for a, b in cases((Server, Server), every(cluster), [])]
     assert pairs == [(S1, S2), (S1, S3), (S2, S1), (S2, S3), (S3, S1), (S3, S2)]
 
 
-def test_relation_gathers_all_servers_that_stand_in_it() -> None:
+def test_a_relation_parameter_holds_all_servers_that_satisfy_it() -> None:
     cluster = committed_by_two()
     ((commit, holders),) = cases((Committed, Holders), every(cluster), cluster.history)
     assert commit.index == 1
     assert holders == {S1, S2}
 
 
-def test_every_shape_occurs_and_every_claim_has_one() -> None:
+def test_every_shape_is_used_and_every_property_has_one() -> None:
     assert set(SHAPES) == set(KINDS) == {c.name for c in PROPERTIES + WITNESSES}
     assert set(SHAPES.values()) == set(Shape)
 
@@ -44,7 +44,7 @@ def test_every_shape_occurs_and_every_claim_has_one() -> None:
     ("shape", "title"),
     [(Shape.PRESENT, "Commit index within the log"), (Shape.PRESENT_AND_HISTORY, "State Machine")],
 )
-def test_false_claim_about_the_present_is_noticed(shape: Shape, title: str) -> None:
+def test_violated_state_property_is_detected(shape: Shape, title: str) -> None:
     cluster = committed_by_two()
     cluster.check(shape)
     cluster.servers[S3] = replace(cluster.servers[S3], commit_index=Index(1))
@@ -52,7 +52,7 @@ def test_false_claim_about_the_present_is_noticed(shape: Shape, title: str) -> N
         cluster.check(shape)
 
 
-def test_false_claim_about_history_is_noticed() -> None:
+def test_violated_history_property_is_detected() -> None:
     cluster = committed_by_two()
     cluster.check(Shape.HISTORY)
     (election,) = (fact for fact in cluster.history if isinstance(fact, Elected))
@@ -61,7 +61,7 @@ def test_false_claim_about_history_is_noticed() -> None:
         cluster.check(Shape.HISTORY)
 
 
-def test_claims_do_not_count_by_the_rules(monkeypatch) -> None:
+def test_properties_count_majorities_independently_of_the_rules(monkeypatch) -> None:
     """Half of the servers are no majority, even if spec/quorum.py says so."""
     monkeypatch.setattr("spec.quorum.is_majority", lambda a, b: 2 * len(a & b) >= len(b))
     with pytest.raises(ClaimBroken, match="Elected by a quorum"):

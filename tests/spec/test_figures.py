@@ -1,4 +1,4 @@
-"""The paper's figures, played by the real rules; ``--rewrite-figures`` writes them anew."""
+"""The paper's figures, run on the real rules; ``--rewrite-figures`` updates the transcripts."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ FIGURES = sorted((Path(__file__).parent / "figures").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", FIGURES, ids=lambda p: p.stem)
-def test_figure_happens_as_written(path: Path, pytestconfig: pytest.Config) -> None:
+def test_figure_matches_its_transcript(path: Path, pytestconfig: pytest.Config) -> None:
     text = path.read_text(encoding="utf-8")
     happened, _ = played(text)
     if pytestconfig.getoption("--rewrite-figures"):
@@ -44,7 +44,7 @@ def of_servers_alone(claim: SpecProperty) -> bool:
     return not is_more and ServerOnDisk not in KINDS[claim.name]
 
 
-def test_altered_transcript_is_noticed() -> None:
+def test_altered_transcript_is_detected() -> None:
     text = FIGURES[0].read_text(encoding="utf-8")
     altered = text.replace("commit 0", "commit 1", 1)
     assert altered != text

@@ -1,4 +1,4 @@
-"""The quick helpers of ``spec`` against slow ones that say only what is meant."""
+"""The optimised helpers of ``spec``, compared with naive reference implementations."""
 
 from __future__ import annotations
 
