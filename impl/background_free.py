@@ -1,6 +1,6 @@
-"""Frees what is large, a little at a time, and then gives the memory back to the system.
+"""Frees large structures incrementally, and returns the memory to the operating system.
 
-To free millions of objects in one go takes long. A thread does it, so that the event loop goes on.
+Freeing millions of objects at once would stall the event loop, so a thread does it.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ PAUSE_S = 0.001
 _turn = Lock()
 
 _give_back: Callable[[int], int] = getattr(ctypes.CDLL(None), "malloc_trim", lambda kept: 0)
-"""Only glibc keeps what is free. Nobody gets memory while it gives back: 0.1 s for a gigabyte."""
+"""Only glibc retains freed memory. Trimming blocks all allocation, for 0.1 s per gigabyte."""
 
 
 def free(things: list[object], times: int = 1) -> None:
-    """Free what nobody has but this list, which is empty in the end.
+    """Empty ``things`` in a background thread; it must hold the only references to its items.
 
-    Large blocks are given back in several ``times``. With small ones between others that are still
-    in use, each would take as long as the last, and find little.
+    The heap is trimmed in ``times`` steps. Several steps suit large blocks. With small blocks among
+    live ones, each step would take as long as the last and release little.
     """
     Thread(target=_free, args=(things, times), name="freeing", daemon=True).start()
 

@@ -1,6 +1,6 @@
 """Leases in the key-value store, for the locks of ``impl.client``.
 
-Each place of a lock is the key ``lock:NAME:PLACE``, which expires with its lease. The fencing token
+Each slot of a lock is the key ``lock:NAME:PLACE``, which expires with its lease. The fencing token
 is the revision at which the key was set.
 """
 
@@ -17,7 +17,7 @@ from impl.locks import Claim
 
 
 class Store(Protocol):
-    """What leases need of ``impl.client.Client``."""
+    """The part of ``impl.client.Client`` that leases use."""
 
     @property
     def is_closed(self) -> bool: ...
@@ -33,7 +33,7 @@ class ClientLeases:
     def __init__(self, client: Store) -> None:
         self._client = client
         self._key = ""
-        """The place that was requested last, and so may be held."""
+        """The key of the slot that was requested last, and so may be held."""
         self._position = "$"
 
     async def acquire(self, claim: Claim) -> int | None:
@@ -76,7 +76,7 @@ class ClientLeases:
 
     async def wait(self, claim: Claim) -> None:
         changes = self._client.watch(f"lock:{claim.name}:", self._position)
-        with suppress(TimeoutError, ClientError):  # then the caller looks for itself
+        with suppress(TimeoutError, ClientError):  # the caller then checks the lock again
             async with asyncio.timeout(claim.ttl_s), aclosing(changes):
                 async for change in changes:
                     if change.value is None:

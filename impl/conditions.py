@@ -17,7 +17,7 @@ class Problem:
     text: str
     """The cause and the remedy, in one line."""
     is_ready: bool = True
-    """Whether the node can still serve clients. If not, ``/readyz`` sends them elsewhere."""
+    """Whether the node can still serve clients. If not, ``/readyz`` returns 503."""
 
 
 def printable(text: str) -> str:

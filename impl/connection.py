@@ -1,4 +1,4 @@
-"""One connection to a node's port for clients: commands out, replies back in the same order."""
+"""A pipelined connection to a node's client port: replies arrive in the order of the commands."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _pack: Callable[[tuple[Word, ...]], bytes] = hiredis.pack_command  # type: ignor
 
 
 FULL = "ERR max number of clients reached"
-"""Some nodes say this before they close the connection; it is no reply to a request."""
+"""A node may send this before it closes the connection; it is not a reply to a request."""
 
 
 class Connection(asyncio.Protocol):
-    """Speaks Redis' protocol. Many requests can be under way at once."""
+    """A Redis protocol connection, on which many requests can be in flight."""
 
     def __init__(self) -> None:
         self._reader = hiredis.Reader()
@@ -45,12 +45,12 @@ class Connection(asyncio.Protocol):
         return connection
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Requests can be sent."""
+        """Mark the connection as open."""
         self._transport = cast(asyncio.Transport, transport)  # uvloop's is no subclass
         self.is_open = True
 
     def data_received(self, data: bytes) -> None:
-        """Replies came; the connection ends if they are none, or nobody asked."""
+        """Parse replies; close the connection on malformed or unsolicited data."""
         try:
             self._reader.feed(data)
             while (reply := self._reader.gets()) is not False:
@@ -63,13 +63,13 @@ class Connection(asyncio.Protocol):
             self.close()
 
     def replied(self, reply: object) -> None:
-        """The oldest request that waits has its reply."""
+        """Deliver a reply to the oldest pending request."""
         future = self._waiting.popleft()
         if not future.done():
             future.set_result(reply)
 
     def connection_lost(self, error: Exception | None) -> None:
-        """What waits for a reply gets none."""
+        """Fail all pending requests."""
         self.is_open = False
         if isinstance(error, ssl.SSLError):
             self._loss = ConnectionAbortedError(why_unreachable(error))
@@ -79,7 +79,7 @@ class Connection(asyncio.Protocol):
                 future.set_exception(self._loss)
 
     def request(self, data: bytes, replies: int = 1) -> list[asyncio.Future[object]]:
-        """Send commands in one piece; a future for each reply. Raises ``ConnectionError``."""
+        """Send commands in one write; return a future per reply. Raises ``ConnectionError``."""
         self.send(data)
         loop = asyncio.get_running_loop()
         futures = [loop.create_future() for _ in range(replies)]
@@ -94,7 +94,7 @@ class Connection(asyncio.Protocol):
         return reply
 
     async def ask_all(self, commands: Sequence[Sequence[Word]]) -> list[Any]:
-        """Send commands in one piece, and return their replies, including errors."""
+        """Send commands in one write, and return their replies, including errors."""
         return await asyncio.gather(*self.request(b"".join(map(encode, commands)), len(commands)))
 
     def send(self, data: bytes) -> None:
@@ -129,13 +129,13 @@ def why_unreachable(error: OSError) -> str:
 
 
 def cause_of(error: str) -> str:
-    """An error reply without the code ``TRYAGAIN`` before another one, which names the cause."""
+    """Strip ``TRYAGAIN`` from an error reply if a more specific error code follows it."""
     cause = error.removeprefix("TRYAGAIN ")
     return cause if cause.partition(" ")[0].isupper() else error
 
 
 def place_of(address: str) -> tuple[str, int]:
-    """Host and port of ``host:port``. Raises ``ValueError``."""
+    """Split ``host:port`` into host and port. Raises ``ValueError``."""
     host, _, port = address.rpartition(":")
     if not host or "/" in host or not (port.isascii() and port.isdigit()):
         raise ValueError(f"{address!r} is no address: give host:port, as in 127.0.0.1:7001")
@@ -143,8 +143,8 @@ def place_of(address: str) -> tuple[str, int]:
 
 
 def encode(words: Sequence[Word]) -> bytes:
-    """A command as it is sent."""
+    """Encode a command in the Redis protocol."""
     try:
         return _pack(tuple(words))
-    except TypeError:  # another type of value: its text
+    except TypeError:  # send values of other types as text
         return _pack(tuple(w if isinstance(w, bytes) else str(w) for w in words))

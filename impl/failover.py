@@ -21,7 +21,7 @@ NOT_DONE = frozenset({"NOLEADER", "SHUTDOWN", "DISKFULL", "LOADING", "TRYAGAIN"}
 """Errors after which the command was certainly not executed, and another attempt may succeed."""
 FIRST_PAUSE_S = 0.01
 LONGEST_PAUSE_S = 0.25
-"""Pauses between attempts double up to this; each is drawn at random below its bound."""
+"""The backoff bound doubles up to this; each pause is a random time below the bound."""
 AVOID_S = 10.0
 """How long other nodes are preferred to one that did not answer, or cannot write."""
 OVER = "the time is over"
@@ -65,12 +65,12 @@ class Failover:
         self._greeting, self._tls, self._hint = greeting, tls, hint
         self._prefers_leader = prefers_leader
         self._avoided: dict[str, float] = {}
-        """Until when other nodes are preferred to these."""
+        """For each avoided address, the time until which other nodes are preferred."""
         self._connection: Connection | None = None
         self._connecting = asyncio.Lock()
 
     def close(self) -> None:
-        """Close the connection; requests on their way end with an exception."""
+        """Close the connection; pending requests fail with an exception."""
         self.is_closed = True
         if self._connection is not None:
             self._connection.close()
@@ -181,7 +181,7 @@ class Failover:
         raise ConnectionRefusedError
 
     async def _to_leader(self, connection: Connection) -> Connection:
-        """Change to the leader, unless it is avoided or cannot be reached: any node forwards."""
+        """Reconnect to the leader if it is reachable and not avoided; any node can forward."""
         try:
             with self._avoided_if_slow(connection.address):
                 answer = await connection.request(encode(("RAFT", "LEADER")))[0]

@@ -1,6 +1,6 @@
 """One member of a cluster: the node with its disk, its snapshot files and its peers, on asyncio.
 
-``impl.replica`` runs a ``Member`` for an object of one's own, and ``impl.server.server`` runs one
+``impl.replica`` runs a ``Member`` for a user's state machine, and ``impl.server.server`` runs one
 with a key-value store, Redis clients and administration around it.
 """
 
@@ -56,7 +56,7 @@ class Member:
         clock: LoopClock | None = None,
         observe: Observer | None = None,
     ) -> None:
-        """A machine ``WithAddresses`` knows better than the settings where members are."""
+        """Assemble a member. Addresses in a ``WithAddresses`` machine override the settings."""
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
         stored = storage.load()
         check_first_members(settings, stored)
@@ -119,21 +119,21 @@ class Member:
         self.admission.attach(self.node)
         self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
         self._saving = 0
-        """How many times the book waits to be written."""
+        """The number of pending writes of the address book."""
         self._tasks: list[asyncio.Task[None]] = []
         self._on_failure = on_failure
         if self._book is not None:
             self._book.learned = self._learn
 
     async def start(self) -> None:
-        """Connect to the other members, and take part."""
+        """Connect to the other members, and start the node."""
         self.admission.start()
         await self.peers.start()
         self.node.start()
         self.keep_doing(self._tend())
 
     def keep_doing(self, work: Coroutine[None, None, None]) -> None:
-        """Run until the member is closed. If that fails, nobody looks after it: so it fails too."""
+        """Run a background task until the member is closed. If it ends early, the member fails."""
 
         def ended(task: asyncio.Task[None]) -> None:
             if not task.cancelled():
@@ -143,7 +143,7 @@ class Member:
         self._tasks[-1].add_done_callback(ended)
 
     def _learn(self, book: Book) -> None:
-        """Connect to every member at the address in the book, now and after the next start."""
+        """Adopt the addresses in the address book, and save it for the next start."""
         for member, address in self._usable(book).items():
             if member != self.settings.member and self.peers.addresses.get(member) != address:
                 self.peers.add(member, address)
@@ -170,7 +170,7 @@ class Member:
         self.files.keep(partial(save, self.settings.data_dir, dict(book)), done)
 
     def _on_committed(self, took_s: float) -> None:
-        """A write that follows a pause may be the last one before a crash."""
+        """Save the membership records after a commit, which may be the last before a crash."""
         self._committed(took_s)
         if (now := self.node.clock.now()) >= self._saves_from:
             self._saves_from = now + TEND_S
@@ -189,7 +189,7 @@ class Member:
                 self._replace_snapshot()
 
     def _replace_snapshot(self) -> None:
-        """The state is in memory. A new snapshot must cover one entry more than the last one."""
+        """Replace a lost snapshot from memory. The new one must cover at least one more entry."""
         if self.node.applied_index > base_index(self.node.server.log):
             if not self.node.snapshot_trouble:
                 self.node.compact(is_damaged=True)
@@ -199,7 +199,7 @@ class Member:
             self.node.write([], lambda _: None)
 
     async def close(self) -> None:
-        """Stop; what was written stays."""
+        """Stop the member, and close its connections and files."""
         self.node.stop("this node is shutting down")
         for task in self._tasks:
             task.cancel()
@@ -224,14 +224,14 @@ def open_directory(settings: Settings, application: str = "") -> SqliteStorage:
 
 
 def first_members(settings: Settings) -> Configuration:
-    """The members of a new directory: none, for a node that waits to be added."""
+    """Return the initial configuration, which is empty for a node that waits to be added."""
     return Configuration(old=frozenset(() if settings.join else (i for i, _ in settings.members)))
 
 
 def check_first_members(settings: Settings, stored: Stored) -> None:
-    """Before anything happened, see that a directory was begun with the members that are given.
+    """Raise ``ConfigError`` if an unused directory was created with other initial members.
 
-    Later the log has the members, and the settings are ignored. Raises ``ConfigError``.
+    Once the directory is in use, the log determines the members and the settings are ignored.
     """
     if stored.current_term or stored.entries or stored.snapshot is not None:
         return
@@ -244,7 +244,7 @@ def check_first_members(settings: Settings, stored: Stored) -> None:
 
 
 def peer_security(settings: Settings, contexts: tls.Contexts | None) -> Security:
-    """How members prove to each other who they are."""
+    """Return the settings for authentication between members."""
     if contexts is None:
         return Security()
     return Security(
@@ -255,7 +255,7 @@ def peer_security(settings: Settings, contexts: tls.Contexts | None) -> Security
 
 
 def recorder_of(settings: Settings) -> Recorder | None:
-    """What keeps a record of the node, if the settings ask for one."""
+    """Return an event recorder, if the settings ask for one."""
     if settings.record is None:
         return None
     return Recorder(
@@ -267,7 +267,7 @@ def recorder_of(settings: Settings) -> Recorder | None:
 
 
 def limits_of(settings: Settings) -> Limits:
-    """The bounds of a node's queues and of its log."""
+    """Derive a node's queue and log limits from the settings."""
     entries, size = settings.snapshot_entries, settings.snapshot_bytes
     return Limits(
         compaction=CompactionLimits(

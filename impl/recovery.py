@@ -1,4 +1,4 @@
-"""Backup and restore of embedded members that do not run."""
+"""Backup and restore of stopped embedded members."""
 
 from __future__ import annotations
 

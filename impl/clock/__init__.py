@@ -1,1 +1,1 @@
-"""Time. ``local`` is a node's clock and its timers; ``cluster`` the time by which keys expire."""
+"""Time: ``local`` has a node's clock and timers, and ``cluster`` the clock for key expiry."""

@@ -96,10 +96,10 @@ class ClusterClock:
         return 1000 * self._clock.now() + self._offset
 
     def not_before(self, time_ms: int) -> None:
-        """Note the timestamp of an applied entry.
+        """Advance the clock to the timestamp of an applied entry, if that is far ahead.
 
-        Keys would stop expiring while the clock is behind the log, so it follows a large lead. It
-        ignores a small one, or a leader whose clock runs fast would drag all others along.
+        Keys would stop expiring while the clock is behind the log. A small difference is ignored,
+        or a leader whose clock runs fast would drag all others along.
         """
         self._log_ms = max(self._log_ms, time_ms)
         lead_ms = self._log_ms - self.exact_ms()
@@ -142,7 +142,7 @@ class ClusterClock:
     # --- Comparing with the other members -----------------------------------------------------
 
     def is_checked(self) -> bool:
-        """Return whether the time was compared recently; if not, work on the comparison."""
+        """Return whether the time was compared recently; if not, start or continue a comparison."""
         wall = self._wall_offset()
         step_ms, self._last_wall_offset = wall - self._last_wall_offset, wall
         if abs(step_ms) > AGREED_MS:
@@ -157,7 +157,7 @@ class ClusterClock:
         return self._checked_at >= oldest
 
     def distrust(self) -> None:
-        """Discard all earlier comparisons: the monotonic clock may have stood still since."""
+        """Discard all earlier comparisons: the monotonic clock may have been suspended since."""
         self._checked_at = self._began_at = -inf
         self._samples = None
 
@@ -227,7 +227,7 @@ class ClusterClock:
         self._send(to, ForwardDone(request_id=request_id, index=Index(0), results=(clocks,)))
 
     def on_answer(self, source: ServerId, answer: ForwardDone | ForwardFailed) -> None:
-        """Take the response to a time request."""
+        """Handle the response to a time request."""
         asked_ms, now_ms = (answer.request_id - TIME_REQUEST) / 1000, 1000 * self._clock.now()
         if self._samples is None or not 1000 * self._began_at - 0.01 <= asked_ms <= now_ms + 0.01:
             return  # it belongs to an earlier comparison or process

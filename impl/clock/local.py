@@ -1,6 +1,6 @@
-"""A node's own clocks and timers, and the durations that it runs with (§5.6).
+"""A node's local clocks, timers and timeouts (§5.6).
 
-Only the monotonic clock drives Raft. The wall clock serves the expiry of keys, by way of
+Only the monotonic clock drives Raft. The wall clock is used for key expiry, through
 ``impl.clock.cluster``. Raft's safety depends on neither.
 """
 
@@ -88,7 +88,7 @@ class ElectionTimer:
             self.clock.call_later(delay, self._look)
 
     def stop(self) -> None:
-        """Stop the timer for good."""
+        """Stop the timer permanently."""
         self._is_stopped = True
 
     def _look(self) -> None:

@@ -1,7 +1,7 @@
-"""How long the other servers may be silent because they apply a large entry.
+"""A grace period for servers that are silent because they are applying a large entry.
 
-An entry is applied in one go: a server with 100,000 new keys answers nobody for a second. That must
-not look like a failure, or one client's command would cost the leader its place.
+An entry is applied without yielding: a server that adds 100,000 keys is unresponsive for a second.
+That must not look like a failure, or one client's command could depose the leader.
 """
 
 from __future__ import annotations
@@ -11,31 +11,31 @@ from spec.log import entry_at, last_index
 from spec.state import Command, Index, Leader, Server
 
 APPLY_S_PER_BYTE = 5e-7
-"""What applying takes at worst: many small keys, on a busy machine."""
+"""The worst-case cost of applying: many small keys, on a busy machine."""
 SLOWER = 4
-"""The others may take so many times as long."""
+"""Other servers may be slower by this factor."""
 LARGE = 1 << 18
-"""Less than this is applied before anybody notices."""
+"""Fewer bytes than this are applied too quickly to need a grace period."""
 LATEST = 100
-"""Entries that are looked at."""
+"""How many of the latest entries are examined."""
 
 
 class Grace:
-    """See the module."""
+    """Estimates how long other servers may still be busy applying entries."""
 
     def __init__(self, clock: LoopClock) -> None:
         self._clock = clock
         self._others_apply_until = 0.0
 
     def applied_in(self, took_s: float) -> None:
-        """To apply entries took long here; if this server leads, the others do it now."""
+        """Record a slow local apply; if this server leads, its followers do the same work now."""
         self._others_apply_until = self._clock.now() + SLOWER * took_s
 
     def left_s(self, server: Server, applied: Index) -> float:
-        """How long to wait for the others still."""
+        """Return the remaining grace period, in seconds."""
         if isinstance(server.role, Leader):
             return max(0.0, self._others_apply_until - self._clock.now())
-        last = last_index(server.log)  # the leader may be applying what is not applied here yet
+        last = last_index(server.log)  # the leader may be applying entries not yet applied here
         latest = range(max(applied + 1, last - LATEST), last + 1)
         entries = [entry_at(server.log, Index(index)) for index in latest]
         size = sum(len(e.payload.data) for e in entries if e and isinstance(e.payload, Command))

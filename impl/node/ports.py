@@ -1,4 +1,4 @@
-"""What a node needs from its network and its disk. ``impl.member`` provides both."""
+"""The interfaces of a node's network and disk. ``impl.member`` provides both."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class SnapshotStore(Protocol):
         """Return a piece of a file, to be sent to another server."""
 
     def receive(self, data: bytes, /) -> SnapshotFileReceiver:
-        """Open the place for a file that another server sends."""
+        """Open a receiver for a file that another server sends."""
 
     def finish(self, receiver: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
         """Verify a received file and make it durable; pass to ``done`` whether it is intact."""

@@ -1,4 +1,4 @@
-"""Clients' requests on their way through a node, and their outcomes."""
+"""Pending client requests and their outcomes."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class NotDone(msgspec.Struct, frozen=True):
 
 
 class Unknown(msgspec.Struct, frozen=True):
-    """The commands are applied once or not at all, now or later: this node cannot tell."""
+    """The outcome is unknown: the commands are applied at most once, now or later."""
 
     reason: str
 
@@ -44,7 +44,7 @@ async def outcome_of(ask: Callable[[Answer], object]) -> Outcome:
     answered: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
 
     def answer(outcome: Outcome) -> None:
-        if not answered.done():  # it is, if nobody waits any more
+        if not answered.done():  # it is done if the caller was cancelled
             answered.set_result(outcome)
 
     ask(answer)

@@ -1,11 +1,11 @@
 """Receives the snapshot that a leader has sent to this node (§7). No I/O.
 
 A snapshot in ``spec`` is a small reference to a file. The file is fetched first, in pieces; only
-then is the message given to Raft. Several pieces are on their way at once, as many as the link
-carries without a queue: other messages to this node, such as heartbeats, use the same connection.
+then is the message passed to Raft. As many pieces are in flight as the link carries without
+queueing, because heartbeats and other messages use the same connection.
 
-A leader may have a newer snapshot before this one is complete. It is still of use, because entries
-follow it: it is received to its end, as long as the sender has it.
+The leader may take a newer snapshot during a transfer. The older one is still useful, because
+entries follow it, so the transfer continues as long as the sender has the file.
 """
 
 from __future__ import annotations
@@ -27,31 +27,31 @@ from spec.state import Server, ServerId, Snapshot
 log = logging.getLogger("impl.node.fetching")
 
 MOST_PIECES = 32
-"""On their way at once."""
+"""The most pieces in flight."""
 QUEUE_S = 0.020
-"""A piece that takes so much longer than the fastest one has waited behind others."""
+"""A piece that takes this much longer than the fastest one is assumed to have been queued."""
 
 PAUSE_S = 10.0
-"""After a file that could not be stored, before one is asked for again: see also ``GIVING_S``."""
+"""The delay before fetching again after a file could not be stored; see also ``GIVING_S``."""
 
 
 @dataclass(slots=True, eq=False)
 class Fetch:
-    """A file on its way here."""
+    """A snapshot transfer in progress."""
 
     source: ServerId
     snapshot: Snapshot
     message: InstallSnapshot
-    """The last one that a leader has sent, perhaps with a newer snapshot."""
+    """The latest message from a leader, which may refer to a newer snapshot."""
     receiver: SnapshotFileReceiver
     size: int
     heard_at: float
     lost_after_s: float
-    """If no piece comes for so long, what was asked for is assumed lost."""
+    """If no piece arrives within this time, the outstanding requests are assumed lost."""
     piece_bytes: int = 0
-    """What the sender puts into a piece; known from the first one."""
+    """The sender's piece size, learned from the first piece."""
     in_flight: deque[tuple[int, float]] = field(default_factory=deque)
-    """Where each piece begins that is on its way, and when it was asked for."""
+    """The offset and request time of each piece in flight."""
     at_once: int = 1
     fastest_s: float = float("inf")
     is_finishing: bool = False
@@ -74,14 +74,14 @@ class Fetching:
 
     @property
     def trouble(self) -> str:
-        """Why the snapshot that a leader sends cannot be stored; nothing if it can."""
+        """Why the leader's snapshot cannot be stored, or the empty string."""
         return self._failure if self.clock.now() < self._not_before + PAUSE_S else ""
 
     def _fail(self, error: StorageError) -> None:
         self._failure, self._not_before = str(error), self.clock.now() + PAUSE_S
 
     def on_install(self, source: ServerId, message: InstallSnapshot, server: Server) -> None:
-        """A leader has sent a snapshot: fetch its file first, unless nothing of it is new."""
+        """Handle ``InstallSnapshot``: fetch the file first, unless the snapshot is obsolete."""
         snapshot = message.snapshot
         is_late = message.term < server.current_term
         if is_late or snapshot.last_included_index <= server.commit_index:
@@ -111,12 +111,12 @@ class Fetching:
         self._go_on(self._fetch)
 
     def on_piece(self, piece: SnapshotPiece) -> None:
-        """A piece came; it may be an old one."""
+        """Store a piece; ignore it if it is stale or out of order."""
         fetch = self._fetch
         if fetch is None or fetch.snapshot.data != piece.reference or fetch.is_finishing:
             return
         if not piece.data:
-            self._give_up()  # the sender has a newer one, which it will send
+            self._give_up()  # the sender has a newer snapshot, which it will send
             return
         if piece.offset != fetch.receiver.offset:
             return
@@ -130,7 +130,7 @@ class Fetching:
         self._go_on(fetch)
 
     def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
-        """Have more pieces on their way while that makes none of them slower."""
+        """Widen the window while latency stays low, and narrow it otherwise."""
         now = fetch.heard_at = self.clock.now()
         fetch.piece_bytes = fetch.piece_bytes or len(piece.data)
         while fetch.in_flight and fetch.in_flight[0][0] <= piece.offset:
@@ -144,7 +144,7 @@ class Fetching:
                 fetch.at_once -= 1
 
     def _go_on(self, fetch: Fetch) -> None:
-        """Ask for the next pieces, or end."""
+        """Request the next pieces, or finish the file if it is complete."""
         if fetch.receiver.offset >= fetch.size:
             if not fetch.is_finishing:
                 fetch.is_finishing = True
@@ -162,7 +162,7 @@ class Fetching:
             self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=last))
 
     def _begin_again(self, fetch: Fetch) -> None:
-        """Nothing came for a while: what was asked for is lost."""
+        """Repeat the requests after a timeout, with a window of one piece."""
         fetch.in_flight.clear()
         fetch.at_once = 1
         fetch.lost_after_s *= 2
@@ -170,7 +170,7 @@ class Fetching:
         self._go_on(fetch)
 
     def _on_finished(self, fetch: Fetch, is_whole: bool) -> None:
-        """Every leader's log begins with what a snapshot covers, so the last one can send it."""
+        """Install the snapshot as if the latest leader had sent it: its log has the same prefix."""
         if self._fetch is not fetch:
             return
         self._fetch = None

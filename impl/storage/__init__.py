@@ -1,6 +1,6 @@
-"""The data directory of one node: what survives a crash.
+"""Stable storage: the data directory of one node.
 
-Begin with ``storage``. ``journal`` holds term, vote and log, ``snapshots`` the snapshot files,
-``files`` the steps that make any file durable, ``threads`` writes without holding up the node.
+Start with ``storage``. ``journal`` holds term, vote and log, and ``snapshots`` the snapshot files.
+``files`` has the steps that make a file durable, and ``threads`` writes without blocking the node.
 ``application`` records which kind of state machine a directory is for.
 """

@@ -1,4 +1,4 @@
-"""What can be wrong with a disk, and the few steps that make files durable."""
+"""Storage errors, and the primitives that make files durable."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class StorageError(Exception):
 
 
 class StorageDamaged(StorageError):
-    """Files are missing, changed, or of another cluster, server or format; the text names which."""
+    """A file is missing, corrupt, or of another cluster, server or format; the message names it."""
 
 
 class WrongOwner(StorageDamaged):
@@ -25,11 +25,11 @@ class WrongOwner(StorageDamaged):
 
 
 class DiskFull(StorageError):
-    """There was no room: nothing was written, nothing is lost, and the same may be tried again."""
+    """The disk is full: nothing was written or lost, and the write may be retried."""
 
 
 class DirectoryInUse(StorageError):
-    """Another process works on the directory."""
+    """Another process has locked the directory."""
 
 
 NO_ROOM = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
@@ -37,7 +37,7 @@ NO_ROOM = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 
 @contextmanager
 def disk_errors(path: Path) -> Iterator[None]:
-    """Raise what the operating system says about ``path`` as a ``StorageError``."""
+    """Convert an ``OSError`` into a ``StorageError`` that names ``path``."""
     try:
         yield
     except OSError as error:
@@ -47,7 +47,7 @@ def disk_errors(path: Path) -> Iterator[None]:
 
 @contextmanager
 def if_there_is_room() -> Iterator[None]:
-    """Leave out what a full disk does not take, because nothing is lost without it."""
+    """Suppress disk-full errors, for writes that can be skipped without losing data."""
     try:
         yield
     except OSError as error:
@@ -75,7 +75,7 @@ def sync(descriptor: int) -> None:
 
 
 def sync_directory(path: Path) -> None:
-    """Make the names in a directory durable: what was created, renamed or removed there."""
+    """Fsync a directory, which makes creations, renames and removals in it durable."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         sync(descriptor)
@@ -84,7 +84,7 @@ def sync_directory(path: Path) -> None:
 
 
 def publish(draft: IO[bytes], target: Path) -> None:
-    """Make a file durable, and then its name; if that fails, no new name is left."""
+    """Fsync ``draft`` and durably rename it to ``target``; a failure leaves no new name."""
     draft.flush()
     sync(draft.fileno())
     draft.close()
@@ -99,7 +99,7 @@ def publish(draft: IO[bytes], target: Path) -> None:
 
 
 def make_directory(path: Path, mode: int = 0o777) -> None:
-    """Create a directory and those above it, durably, unless it exists."""
+    """Durably create a directory and its parents, unless it exists."""
     missing = [each for each in (path, *path.parents) if not each.exists()]
     path.mkdir(mode=mode, parents=True, exist_ok=True)
     for each in missing:
@@ -107,9 +107,9 @@ def make_directory(path: Path, mode: int = 0o777) -> None:
 
 
 def lock(path: Path) -> int:
-    """Keep other processes out until the descriptor that is returned is closed.
+    """Lock a file exclusively; return the descriptor, which holds the lock until it is closed.
 
-    The file still has what the last process has ``signed``.
+    The file keeps the process ID that the previous holder wrote with ``sign``.
     """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
@@ -135,10 +135,10 @@ def is_signed(descriptor: int) -> bool:
 
 
 def grow(path: Path, size: int) -> None:
-    """Fill a file up with zeros to ``size``, so that writing into it does not make it longer.
+    """Preallocate a file with zeros up to ``size``, so that later writes do not extend it.
 
-    Only for speed: without room the file stays as it is. Page by page, because the system may keep
-    what is written in one go as one piece, and then looks at all of it for each small write later.
+    This is only an optimisation, and is skipped on a full disk. It writes page by page, because the
+    kernel may cache one large write as a single unit and then scan all of it on each small write.
     """
     with if_there_is_room(), open(path, "ab", buffering=0) as file:
         for _ in range(file.tell(), size, mmap.PAGESIZE):

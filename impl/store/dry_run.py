@@ -1,8 +1,8 @@
 """A dry run of the commands of one log entry, on a copy of the few keys that they name.
 
 ``max-value`` and ``maxmemory`` are settings of one node, so ``apply`` cannot depend on them: all
-nodes must apply an entry alike. Only the leader knows the state on which a command will run. It
-puts a failure into the log in place of an operation that would exceed a limit.
+nodes must apply an entry identically. Only the leader knows the state on which a command will run.
+It puts a failure into the log in place of an operation that would exceed a limit.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 OUT_OF_MEMORY = ["fail", "OOM", "command not allowed when used memory > 'maxmemory'."]
 NOT_AN_OPERATION = (msgspec.DecodeError, LookupError, TypeError, ValueError)
-"""What a command to the address book raises, or a malformed one. Neither changes a key."""
+"""The exceptions raised by an address book command or a malformed one. Neither changes a key."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder().decode
@@ -59,7 +59,7 @@ class DryRun:
             self._other_bytes[number] = there.used_bytes - here.used_bytes
 
     def run(self, command: bytes, longest: int = 0, quota: int = 0) -> bytes:
-        """Run a command, and return what may enter the log for it. A limit of 0 is none."""
+        """Run a command, and return it or its substitute for the log. A limit of 0 means none."""
         with suppress(*NOT_AN_OPERATION):
             operation = _decode(command)
             used = self.store.used_bytes + sum(self._other_bytes.values())

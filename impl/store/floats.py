@@ -14,13 +14,13 @@ MAX_EXPONENT = 4932
 DECIMALS = 17
 """The most digits after the decimal point in a result."""
 TOO_LARGE = 10 ** (4300 - DECIMALS)
-"""Python's limit on printing longer numbers depends on its environment, and no node may."""
+"""Python's limit on printing longer numbers depends on the environment; results must not."""
 
 _parts = re.compile(rb"([+-]?)(\d+\.?\d*|\.\d+)(?:[eE]([+-]?\d{1,5}))?").fullmatch
 
 
 def parse(word: bytes) -> Fraction | None:
-    """Parse a number; return ``None`` if it is none."""
+    """Parse a number; return ``None`` if it is invalid."""
     found = _parts(word) if len(word) <= MAX_EXPONENT else None
     if found is None or abs(int(found[3] or 0)) > MAX_EXPONENT:
         return None

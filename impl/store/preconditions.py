@@ -45,11 +45,11 @@ class _Conditional(msgspec.Struct, array_like=True):
     command: bytes
     otherwise: bytes
     longest: int = 0
-    """The ``max-value`` of the node that was asked; 0 if the command needs no dry run for it."""
+    """The receiving node's ``max-value``; 0 if the command needs no dry run for it."""
     since: int = FIRST
     """The first version that has all of its operations."""
     quota: int = 0
-    """The ``maxmemory`` of the node that was asked; 0 if that is far away."""
+    """The receiving node's ``maxmemory``; 0 if usage is far below it."""
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -46,7 +46,7 @@ class Event(msgspec.Struct, frozen=True, array_like=True, gc=False):
 Position: TypeAlias = tuple[int, int]
 """(revision, number) of an event."""
 Prefix: TypeAlias = tuple[int, bytes]
-"""The number of a database, and the beginning of keys in it."""
+"""A database number and a key prefix."""
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""The beginning of a connection: who the members are, and which messages both understand.
+"""The handshake between members: identification and version negotiation.
 
 1. The member that connects sends ``Hello``, and the other one answers with its own. Both have
    version 3, which every version of the program accepts.
@@ -7,8 +7,8 @@
    offer also says which server of which cluster the sender is (``impl.membership.admission``).
 3. It sends the offer again when that has changed, and now and then.
 
-So members of different versions work together. A new message is sent only over connections whose
-two members understand it (``Link.version``).
+Members of different versions can therefore work together. A newer message is sent only on
+connections whose two ends understand it (``Link.version``).
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class Why(StrEnum):
 
 
 class Handshake(Exception):
-    """The other end is not the member that it should be."""
+    """The handshake failed: the other end is not the expected member."""
 
     def __init__(self, why: Why, text: str) -> None:
         super().__init__(text)
@@ -47,7 +47,7 @@ class Handshake(Exception):
 
 
 def check(hello: Hello, own: Hello) -> None:
-    """Raise ``Handshake`` unless a first frame is for the node that greets with ``own``."""
+    """Raise ``Handshake`` unless ``hello`` is addressed to the node whose greeting is ``own``."""
     if hello.cluster_id != own.cluster_id:
         text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
         raise Handshake(Why.CLUSTER, text)
@@ -57,21 +57,21 @@ def check(hello: Hello, own: Hello) -> None:
 
 
 class Checksum(msgspec.Struct, frozen=True, array_like=True):
-    """Checksums of the parts of a copy at one log entry; see ``impl.embedding.checksums``."""
+    """Checksums of the parts of a replica at one log index; see ``impl.embedding.checksums``."""
 
     index: int
     parts: dict[str, int]
 
 
 class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a member sends to a peer before any message. Version 4 sends only ``newest``."""
+    """A member's self-description, sent before any message. Version 4 sends only ``newest``."""
 
     newest: int = VERSION
     """The version of the newest messages that the sender understands."""
     introduction: Introduction | None = None
     evidence: Evidence | None = None
     is_replaced: bool = False
-    """Has another directory taken the receiver's place in the sender's configuration?"""
+    """Whether another directory has replaced the receiver in the sender's configuration."""
     run: int | None = None
     """Generated at each start of the sender's process."""
     serial: int = 0
@@ -80,11 +80,11 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     looks_at: str = ""
     """Where the sender connects to the receiver."""
     is_twin: bool = False
-    """Does another process answer there with the receiver's number?"""
+    """Whether another process responds there with the receiver's member number."""
     is_down: bool = False
-    """Has the sender been unready for a while? Then Sentinel's answers flag it."""
+    """Whether the sender has been unready for a while; Sentinel replies then flag it as down."""
     checksums: tuple[Checksum, ...] | None = None
-    """The latest ones of an embedded member."""
+    """The latest checksums of an embedded member."""
 
     # Version 5 detects lost data by these; see ``impl.membership.compat``.
     own: tuple[int, int, int, int, int] | None = None
@@ -96,11 +96,11 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def process(self) -> int | None:
-        """Which process sends it, if that is known."""
+        """The random ID of the sending process, if known."""
         return self.run if self.own is None else self.own[2]
 
     def is_from(self, member: ServerId) -> bool:
-        """Return whether the offer speaks only for this member number."""
+        """Return whether all server IDs in the offer's identity belong to ``member``."""
         identity = self.introduction and self.introduction.identity
         named = (identity.incarnation, identity.server_id or member) if identity else ()
         return all(member_of(server) == member for server in named)

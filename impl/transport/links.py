@@ -1,8 +1,8 @@
-"""The connections between members: for each pair one in each direction, on TCP.
+"""The TCP connections between members: one in each direction for each pair.
 
-A connection begins with a handshake, and nothing counts before that. A message that cannot be sent
-is dropped, as Raft lets the network lose messages. Queues are bounded. A peer that sends a
-malformed message loses its connection, and the log has one line about it.
+A connection begins with a handshake, and no message is accepted before it. A message that cannot be
+sent is dropped, since Raft tolerates message loss. Queues are bounded. A malformed message closes
+its connection and is logged in one line.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ log = logging.getLogger("impl.peers.transport")
 KEEP_ALIVE = b"\0\0\0\0"
 """An empty frame: the sender is alive and has nothing to send."""
 HEALTH_SINCE = 4
-"""The version of messages that has ``Health``."""
+"""The first wire version that has ``Health``."""
 TERMS_SINCE = 5
-"""The version in which a refusal says which term the follower has."""
+"""The first wire version in which a rejection includes the follower's conflicting term."""
 NO_HANDSHAKE = {
     False: "did not answer the handshake: does it use TLS?",
     True: "did not answer the handshake: does it accept this node's certificate?",
@@ -48,7 +48,7 @@ TIMED_OUT = "timed out"
 ONE_WAY = "does not connect to this node"
 """Why a peer is unreachable that answers offers, but opens no connection of its own."""
 TWIN_S = 1.0
-"""What a process has sent before its end arrives within this time."""
+"""Data that a process sent before it exited is assumed to arrive within this time."""
 SAMPLES = 5
 """How many round trips are remembered; the shortest counts."""
 
@@ -63,14 +63,14 @@ class PeerLimits:
     connections: int = 64
     handshake_s: float = 2.0
     idle_s: float = 15.0
-    """A connection is closed after so long without a frame."""
+    """A connection is closed after this time without a frame."""
     keep_alive_s: float = 4.0
     reconnect_s: tuple[float, float] = (0.02, 0.5)
     """The first and the longest pause before the next attempt to connect."""
 
 
 MOST_HEARD = 3
-"""Addresses of a peer that are remembered because it has said them."""
+"""How many self-reported addresses of a peer are remembered."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,14 +79,14 @@ class Security:
 
     listening: ssl.SSLContext | None = None
     connecting: Callable[[], ssl.SSLContext | None] = lambda: None
-    """Called for each connection, because certificates are exchanged while the node runs."""
+    """Called for each connection, because certificates can be rotated while the node runs."""
     names: Callable[[Mapping[str, Any], ServerId], bool] | None = None
-    """Does this certificate name this member? Both ends of each connection ask."""
+    """Returns whether a certificate names a member. Both ends of each connection check this."""
 
 
 @dataclass(slots=True)
 class Heard:
-    """What a peer has said of itself."""
+    """A peer's latest health report, and the measured round-trip times."""
 
     health: Health
     at: float
@@ -100,23 +100,23 @@ class Heard:
 
 
 class Gate(Protocol):
-    """Decides by offers whose messages count; see ``impl.membership.admission``."""
+    """Decides from their offers which peers are admitted; see ``impl.membership.admission``."""
 
     @property
     def exclusions(self) -> Mapping[ServerId, str]:
-        """Why connected peers take no part."""
+        """The connected peers that are excluded, each with the reason."""
 
     def offer(self, peer: ServerId) -> Offer:
         """Return what a peer is sent before any message."""
 
     def on_offer(self) -> None:
-        """Take note that a peer has sent an offer."""
+        """Handle the arrival of an offer."""
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether the sender of an offer is bound to another cluster."""
 
     def is_heard(self, peer: ServerId) -> bool:
-        """Return whether the messages of a peer count."""
+        """Return whether the messages of a peer are accepted."""
 
 
 class Link:
@@ -132,11 +132,12 @@ class Link:
         self._peers = peers
         self._known = address, peers.given.get(peer, address)
         self.heard: deque[Address] = deque(maxlen=MOST_HEARD)
-        """Where the peer has said that it is. These addresses take turns with the last known one
-        and that from the settings while it cannot be reached."""
+        """Addresses that the peer has reported. While it is unreachable, these are tried in
+        rotation with the last known address and the configured one.
+        """
         self.address = address
         self._is_trial = is_trial
-        """Is the peer to be found at this address and no other, until it was?"""
+        """Whether reported addresses are ignored until the peer has been reached at this one."""
         self._is_leaving = False
         self._connection: Outgoing | None = None
         self._queue: list[bytes] = []
@@ -150,7 +151,7 @@ class Link:
         """Since when the peer could have connected to this node, if it has not."""
 
     def hear(self, address: str) -> None:
-        """Remember where a peer that has connected says it is."""
+        """Remember the address that a connecting peer reports for itself."""
         with suppress(ConfigError):
             if (
                 address
@@ -192,7 +193,7 @@ class Link:
         return ONE_WAY if self.answered_at >= since and incoming is None else SILENT
 
     def send(self, frame: bytes) -> bool:
-        """Queue a frame; ``False`` if there is no connection, or too much waits already."""
+        """Queue a frame; return ``False`` if there is no connection or the queue is full."""
         connection = self._connection
         if connection is None:
             return False
@@ -223,7 +224,7 @@ class Link:
             connection.transport.write(self._peers.numbered(offer).frame())
 
     def try_elsewhere(self) -> None:
-        """Leave a process that takes no part, if the peer may be at another address."""
+        """Disconnect from the wrong process, if the peer has other addresses to try."""
         if self._connection is not None and len(self._places()) > 1:
             self._is_leaving = True
             self._connection.transport.abort()
@@ -247,7 +248,7 @@ class Link:
             self._sent_at = self._peers.now()
 
     async def run(self) -> None:
-        """Connect again and again, with longer pauses while the peer cannot be reached."""
+        """Connect, and keep reconnecting, with exponential backoff while the peer is down."""
         first, longest = self._peers.limits.reconnect_s
         pause = first
         while True:
@@ -305,7 +306,7 @@ class Link:
 
 
 def _reachable(address: str, transport: asyncio.Transport) -> str:
-    """Return the address that a peer has named, with its real host if it listens on all."""
+    """Return a peer's reported address, with its source IP in place of a wildcard host."""
     with suppress(ConfigError):
         named, origin = Address.parse(address), transport.get_extra_info("peername")
         if named.is_anywhere and origin:
@@ -348,7 +349,7 @@ class Peers:
         self.hello = Hello(
             version=VERSION, cluster_id=cluster, sender=member, receiver=member, address=own
         )
-        """How this node introduces itself."""
+        """This node's greeting."""
         self.gate: Gate | None = None
         self._run, self._serials = run, count(1)
         self.addresses = dict(addresses)
@@ -360,19 +361,19 @@ class Peers:
         self.incoming: set[Incoming] = set()
         self.deliver: Callable[[ServerId, PeerMessage], None] = lambda _peer, _message: None
         self.is_cut_off = False
-        """Does nothing reach this node or leave it, as in a network that is cut? To try faults."""
+        """Whether all traffic is dropped, to inject a network partition."""
         self.on_connected: Callable[[ServerId], None] = lambda _peer: None
         self.on_disconnected: Callable[[ServerId], None] = lambda _peer: None
         self.on_refused: Callable[[Why], None] = lambda _why: None
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
-        """For a peer: what is wrong with this node, and was the peer removed?"""
+        """Returns this node's problems, and whether the given peer was removed."""
         self.is_down = False
         """Whether peers should keep clients away from this node."""
         self.heard: dict[ServerId, Heard] = {}
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
         self.spoken: dict[ServerId, int] = {}
-        """The same of each peer, when it last connected."""
+        """The newest version that each peer understood when it last connected."""
         self.now = now
         self._listen = listen
         self.resolver = lru_cache(4 * limits.connections)(Resolver)
@@ -405,7 +406,7 @@ class Peers:
         self.addresses[peer] = address
         before = self.links.get(peer)
         link = self.links[peer] = Link(self, peer, address, is_trial=is_trial)
-        if before is not None and not is_trial:  # the peer may know better than the log where it is
+        if before is not None and not is_trial:  # the peer's own report may be newer than the log
             link.heard = before.heard
         self._tasks[peer] = asyncio.get_running_loop().create_task(link.run())
         if before is not None and before.is_open:
@@ -424,10 +425,13 @@ class Peers:
         if self._listener is not None:
             self._listener.close()
             await self._listener.wait_closed()
-        await asyncio.sleep(0)  # what was aborted is closed in the next turn
+        await asyncio.sleep(0)  # aborted transports close in the next turn of the loop
 
     def send(self, to: ServerId, message: PeerMessage) -> bool:
-        """Queue a message; ``False`` if it certainly will not be sent. It is encoded once."""
+        """Queue a message; return ``False`` if it certainly will not be sent.
+
+        A message that is sent to several peers in a row is encoded only once.
+        """
         link = self.links.get(to)
         if link is None or not link.is_open or self.is_cut_off:
             return False
@@ -480,7 +484,7 @@ class Peers:
         )
 
     def hear(self, peer: ServerId, health: Health) -> None:
-        """Keep what a peer says of itself, and measure the round trip."""
+        """Store a peer's health report, and measure the round trip."""
         if self.gate is not None and not self.gate.is_heard(peer):
             return
         now = self.now()
@@ -493,8 +497,8 @@ class Peers:
     def _meet(self, hello: Hello) -> None:
         """Connect to a member that this node does not know.
 
-        It may have been added while this node was down, and lead now. Then this node can learn its
-        address from nobody else. Raises ``Handshake``.
+        It may have been added while this node was down, and be the leader now, in which case no
+        other node can supply its address. Raises ``Handshake``.
         """
         is_crowded = len(self.addresses) >= self.limits.connections
         if not hello.address or hello.sender == self.hello.sender or is_crowded:
@@ -532,7 +536,10 @@ class Peers:
         return msgspec.structs.replace(offer, serial=next(self._serials))
 
     def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
-        """Let a connection replace the peer's older one, unless a twin or a stranger opened it."""
+        """Let a connection replace the peer's older one.
+
+        It does not if it comes from a duplicate of the peer (a *twin*), or from another cluster.
+        """
         old, link = self._from.get(peer), self.links[peer]
         if old is not connection and old is not None and self._is_foreign(peer, offer):
             return
@@ -552,7 +559,7 @@ class Peers:
         self.on_offer()
 
     def on_offer(self) -> None:
-        """Let the gate decide again."""
+        """Notify the gate that an offer has arrived."""
         if self.gate is not None:
             self.gate.on_offer()
 
@@ -562,7 +569,7 @@ class Peers:
         return connection.offer if connection else None
 
     def offers(self) -> Mapping[ServerId, Offer]:
-        """Return the latest offer of each connected peer; a stranger's only if it is alone."""
+        """Return each connected peer's latest offer, preferring those from this cluster."""
         found = {}
         for peer, link in self.links.items() if not self.is_cut_off else ():
             offers = [offer for offer in (self.incoming_offer(peer), link.answer) if offer]
@@ -574,7 +581,10 @@ class Peers:
         return self.gate is not None and self.gate.is_foreign(peer, offer)
 
     def has_twin(self, connection: Incoming) -> bool:
-        """Return whether the other process has answered since. If not, it may have restarted."""
+        """Return whether a duplicate is confirmed: the other process has responded since.
+
+        Until then, the peer may merely have restarted.
+        """
         if not connection.is_twin or connection.peer is None:
             return False
         return self.links[connection.peer].answered_at > connection.came_at + TWIN_S

@@ -1,4 +1,4 @@
-"""Looks up host names, so that a slow name server holds up neither a connection nor an exit."""
+"""Resolves host names, so that a slow name server blocks neither a connection nor an exit."""
 
 from __future__ import annotations
 

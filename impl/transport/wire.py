@@ -1,4 +1,4 @@
-"""The messages between members as bytes. Only this file turns a peer's bytes into values.
+"""The wire format of messages between members. Only this module decodes a peer's bytes.
 
 A frame is its length (4 bytes, big-endian) and a MessagePack pair ``[name, fields]``. The codec is
 derived from the dataclasses of ``spec`` and of the messages below, so no second set of classes has
@@ -40,11 +40,11 @@ NATURAL = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 
 class Malformed(Exception):
-    """Bytes from a peer that are no frame, or no message of this protocol."""
+    """Bytes from a peer that are not a valid frame or message."""
 
 
 class Impossible(AssertionError):
-    """A message that contradicts what is known: no server that follows the rules sends it."""
+    """A message that contradicts the node's state, and that no correct server would send."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +61,7 @@ class Hello:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Forward:
-    """Commands of the sender's clients, for the leader. A node that does not lead refuses them.
+    """Client commands that a follower forwards to the leader. A non-leader rejects them.
 
     ``request_id`` is the sender's own number for them.
     """
@@ -72,9 +72,7 @@ class Forward:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ForwardDone:
-    """The results of forwarded commands, encoded by the state machine, which were applied up to
-    ``index``.
-    """
+    """The encoded results of forwarded commands, which were applied at ``index``."""
 
     request_id: int
     index: Index
@@ -85,8 +83,8 @@ class ForwardDone:
 class ForwardApplied:
     """Forwarded commands were applied, but their results are too long to send; since version 6.
 
-    They stand in the entry at ``index`` from position ``offset`` on. The receiver computes the same
-    results when it applies that entry.
+    They are in the entry at ``index``, starting at position ``offset``. The receiver computes the
+    same results when it applies that entry.
     """
 
     request_id: int
@@ -122,14 +120,14 @@ class SnapshotPiece:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Health:
-    """How the sender is, and whether the receiver is still a member; since version 4."""
+    """The sender's health, and whether the receiver is still a member; since version 4."""
 
     sent_ms: int
     """When it was sent, by the sender's monotonic clock."""
     problems: tuple[str, ...]
     """What is wrong with the sender; one line each."""
     is_removed: bool
-    """Was the receiver removed from the cluster? Only a leader says so."""
+    """Whether the receiver was removed from the cluster. Only a leader sets this."""
     answers_ms: int
     """``sent_ms`` of the last such message from the receiver; 0 if there was none."""
     age_ms: int
@@ -331,7 +329,7 @@ def hello_in(body: bytes) -> Hello:
 
 
 class Frames:
-    """Cuts a stream into frames. One longer than ``limit`` is refused when its length arrives."""
+    """Splits a stream into frames, rejecting one over ``limit`` as soon as its length arrives."""
 
     def __init__(self, limit: int) -> None:
         self.limit = limit
