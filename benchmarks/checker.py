@@ -29,7 +29,7 @@ HEADER = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """One line of the table: arguments of the command line, and how often they are run."""
+    """One table row: the command-line arguments, and how many times to run them."""
 
     arguments: str
     runs: int = 3
@@ -48,7 +48,7 @@ ROWS = (
 
 
 def measure_phases() -> str:
-    """A table of what the elapsed time of the first row is spent on, with all cores."""
+    """Return a table of the time that the first row spends in each phase, using all cores."""
     found = _run_once(ROWS[0], os.cpu_count() or 1)
     spent: dict[str, float] = found["seconds_spent"]
     spent["the rest"] = found["seconds"] - sum(spent.values())
@@ -58,7 +58,7 @@ def measure_phases() -> str:
 
 
 def measure(row: Row, workers: int) -> str:
-    """Run a row; returns its line of the table, with medians."""
+    """Run a row, and return its table line with the medians."""
     found = [_run_once(row, workers) for _ in range(row.runs)]
     first = found[0]
     seconds = statistics.median(f["seconds"] for f in found)
@@ -73,7 +73,7 @@ def measure(row: Row, workers: int) -> str:
 
 
 def measure_start() -> str:
-    """A sentence on how long the first row takes as a process."""
+    """Time the first row including process startup, and return the result as a sentence."""
     began = time.monotonic()
     subprocess.run(
         [sys.executable, "-m", "model_check", *ROWS[0].arguments.split(), "--quiet"],
@@ -85,7 +85,7 @@ def measure_start() -> str:
 
 
 def _run_once(row: Row, workers: int) -> dict[str, Any]:
-    """What a run has found, and the processor time of the whole process."""
+    """Run the checker; return its JSON result with the CPU time of the whole process."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "out.json"
         command = [sys.executable, "-m", "model_check", *row.arguments.split(), "--quiet"]
@@ -100,7 +100,7 @@ def _run_once(row: Row, workers: int) -> dict[str, Any]:
 
 
 def machine() -> str:
-    """The machine that the table was measured on."""
+    """Describe this machine in one line."""
     return f"{os.cpu_count()} cores, {platform.machine()}, CPython {platform.python_version()}"
 
 

@@ -1,6 +1,6 @@
-"""The search that a designer would write: a set of tuples, and the functions of the model.
+"""A naive baseline search: a set of tuples, and direct calls to the model's functions.
 
-It judges the properties of states in each state, and nothing else: no step, no goal, no deadlock.
+It checks only state invariants: no action properties, goals or deadlocks.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from model_check.model import (
 )
 
 State = tuple[tuple[Any, ...], tuple[tuple[tuple[int, int], tuple[int, ...]], ...], frozenset[Any]]
-"""The processes, each line that has messages, and the facts."""
+"""The process states, the non-empty channels, and the facts (history variables)."""
 
 
 class Dumb:
@@ -38,7 +38,7 @@ class Dumb:
         self._messages: list[Any] = []
 
     def successors(self, now: State) -> Iterator[State]:
-        """By each action, each message that arrives, and each that is lost."""
+        """Yield the successors by each action, each delivery and each message loss."""
         (states, lines, facts), model = now, self.model
         for i, (process, own) in enumerate(zip(model.processes, states, strict=True)):
             for action in model.actions(process, own):
@@ -69,7 +69,7 @@ class Dumb:
                 yield after, lines, facts.union(outcome.facts) if outcome.facts else facts
 
     def holds(self, state: State) -> bool:
-        """Is no property of states false?"""
+        """Return whether all invariants hold in a state."""
         return all(
             False not in starmap(claim.predicate, self._values(claim.over, *state))
             for claim in self.claims
@@ -78,7 +78,7 @@ class Dumb:
     def _values(
         self, over: Sequence[Quantifier], states: Any, lines: Any, facts: Any
     ) -> Iterable[Any]:
-        """What a predicate is called with, in the examples."""
+        """Return a predicate's argument tuples, for the quantifiers that the examples use."""
         match over:
             case [AnyState()] | [AnyState(), AnyState()]:
                 return permutations(states, len(over))
@@ -93,7 +93,7 @@ class Dumb:
                 ).combinations(over)
 
     def explore(self) -> int:
-        """How many states there are."""
+        """Search all states, and return their number."""
         met, waiting = {*self.initial}, [*self.initial]
         for state in waiting:
             assert self.holds(state)

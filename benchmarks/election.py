@@ -1,7 +1,7 @@
-"""Elections of Raft without logs (§5.1, §5.2), to compare checkers: the rules, and our model.
+"""Raft leader election without logs (§5.1, §5.2), as a model for comparing checkers.
 
-``election.pml`` says the same in Promela. Servers time out, vote, and crash and restart at any
-time; what was sent stays in the network and is delivered at any time, any number of times.
+``election.pml`` is the same model in Promela. Servers time out, vote, and crash and restart at any
+time. A sent message stays in the network, and can be delivered at any time, any number of times.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from model_check.model import AnyState, Model, Outcome, Property
 
 
 class Role(Enum):
-    """What a server is in its current term."""
+    """A server's role in its current term."""
 
     FOLLOWER = "follower"
     CANDIDATE = "candidate"
@@ -24,7 +24,7 @@ class Role(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """One server; ``votes_granted`` is kept by candidates only. All but it and the role persist."""
+    """One server. Term and vote are persistent; only candidates keep ``votes_granted``."""
 
     current_term: int = 0
     role: Role = Role.FOLLOWER
@@ -41,7 +41,7 @@ class RequestVote:
 
 @dataclass(frozen=True, slots=True)
 class RequestVoteResponse:
-    """The answer, with the voter's term."""
+    """The response to ``RequestVote``, with the voter's term."""
 
     term: int
     vote_granted: bool
@@ -58,12 +58,12 @@ class Election(Model[Server, Message, Action, None]):
     name = "Raft elections"
 
     def __init__(self, *, servers: int, terms: int) -> None:
-        """Processes are numbered from 0."""
+        """Create the model, with processes numbered from 0."""
         self.processes = tuple(range(servers))
         self.terms = terms
 
     def messages(self) -> list[Message]:
-        """Every message that there is."""
+        """Return every possible message."""
         terms = range(1, self.terms + 1)
         answers = [
             RequestVoteResponse(term, granted) for term in terms for granted in (True, False)
@@ -71,16 +71,16 @@ class Election(Model[Server, Message, Action, None]):
         return [*map(RequestVote, terms), *answers]
 
     def initial_states(self) -> list[tuple[Server, ...]]:
-        """All servers are followers in term 0."""
+        """Start all servers as followers in term 0."""
         return [(Server(),) * len(self.processes)]
 
     def actions(self, process: int, state: Server) -> list[Action]:
-        """Crash and restart at any time, time out unless leader or in the last term."""
+        """Allow a restart at any time, and a timeout unless leading or in the last term."""
         times_out = state.role is not Role.LEADER and state.current_term < self.terms
         return ["restart", "election timeout"] if times_out else ["restart"]
 
     def act(self, process: int, state: Server, action: Action) -> Step:
-        """A restart keeps term and vote; a timeout starts an election."""
+        """Restart, which keeps term and vote, or start an election on a timeout."""
         match action:
             case "restart":
                 return Outcome(state=follower(state))
@@ -94,7 +94,7 @@ class Election(Model[Server, Message, Action, None]):
                 assert_never(action)
 
     def deliver(self, process: int, state: Server, source: int, message: Message) -> Step:
-        """Terms first (§5.1), then the rule for the message."""
+        """Adopt a newer term (§5.1), then handle the message."""
         if message.term > state.current_term:
             state = Server(message.term)
         match message:
@@ -106,7 +106,7 @@ class Election(Model[Server, Message, Action, None]):
                 assert_never(message)
 
     def on_response(self, state: Server, source: int, message: RequestVoteResponse) -> Server:
-        """A candidate counts votes of its own term; a majority makes it leader."""
+        """Count a vote of the candidate's own term; a majority makes it leader."""
         late = message.term < state.current_term or state.role is not Role.CANDIDATE
         if late or not message.vote_granted:
             return state
@@ -116,7 +116,7 @@ class Election(Model[Server, Message, Action, None]):
         return replace(state, votes_granted=votes)
 
     def properties(self) -> Sequence[Property]:
-        """Election Safety (§5.2)."""
+        """Return the only property, Election Safety (§5.2)."""
         return [
             Property(
                 name="election_safety", over=(AnyState(), AnyState()), predicate=election_safety
@@ -125,12 +125,12 @@ class Election(Model[Server, Message, Action, None]):
 
 
 def follower(state: Server) -> Server:
-    """The server as a follower in the same term."""
+    """Return the server as a follower in the same term."""
     return replace(state, role=Role.FOLLOWER, votes_granted=frozenset())
 
 
 def on_request_vote(state: Server, source: int, message: RequestVote) -> Step:
-    """One vote a term, first come first served; every request is answered."""
+    """Grant one vote per term, first come first served, and respond to every request."""
     granted = message.term == state.current_term and state.voted_for in (None, source)
     answer = RequestVoteResponse(state.current_term, granted)
     return Outcome(

@@ -35,14 +35,14 @@ LEADS = re.compile(r"^(\S+)Z info +n(\d+) .*leads term \d+$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Range:
-    """Election timeouts in milliseconds, and what the paper tells of them."""
+    """A range of election timeouts in milliseconds, and the paper's result for it."""
 
     low: int
     high: int
     paper: str = ""
 
     def __str__(self) -> str:
-        """As in Figure 16."""
+        """Format the range as in Figure 16."""
         return f"{self.low}-{self.high} ms"
 
 
@@ -62,7 +62,7 @@ RANGES = (
 
 @contextmanager
 def cluster(timeouts: Range) -> Iterator[LocalCluster]:
-    """Five nodes with these timeouts, and heartbeats as often as a third of the least."""
+    """Run five nodes with these timeouts, and a heartbeat interval of a third of the minimum."""
     settings = {
         "RAFT_ELECTION_TIMEOUT_MIN": f"{timeouts.low}ms",
         "RAFT_ELECTION_TIMEOUT_MAX": f"{timeouts.high}ms",
@@ -82,7 +82,7 @@ def cluster(timeouts: Range) -> Iterator[LocalCluster]:
 
 
 def elections(nodes: LocalCluster) -> list[tuple[float, int]]:
-    """When which node began to lead, by their logs, in order."""
+    """Return (time, node) for each election in the nodes' logs, in order."""
     found = []
     for i in nodes.ports:
         text = (nodes.directory / f"n{i}.log").read_text(encoding="utf-8")
@@ -93,7 +93,7 @@ def elections(nodes: LocalCluster) -> list[tuple[float, int]]:
 
 
 def leader_since(nodes: LocalCluster, since: float) -> tuple[float, int] | None:
-    """The first election after a moment, if there is one before patience ends."""
+    """Wait for the first election after ``since``; return ``None`` after ``GIVE_UP_S``."""
     deadline = time.time() + GIVE_UP_S
     while time.time() < deadline:
         later = [election for election in elections(nodes) if election[0] >= since]
@@ -104,12 +104,12 @@ def leader_since(nodes: LocalCluster, since: float) -> tuple[float, int] | None:
 
 
 def trial(nodes: LocalCluster, timeouts: Range) -> float:
-    """Seconds without a leader; ``GIVE_UP_S`` if it was longer."""
+    """Kill the leader, and return the seconds without one; ``GIVE_UP_S`` on a timeout."""
     time.sleep(0.5 + random.uniform(0, timeouts.low / 3000))
     if leader_since(nodes, 0.0) is None:
         return GIVE_UP_S
     _, leader = elections(nodes)[-1]
-    # The log has milliseconds, cut off; the crash is at most one earlier than this.
+    # Log timestamps are truncated to milliseconds, so truncate this time too.
     crashed_at = int(1000 * time.time()) / 1000
     process = nodes.processes[leader]
     process.send_signal(signal.SIGKILL)
@@ -121,7 +121,7 @@ def trial(nodes: LocalCluster, timeouts: Range) -> float:
 
 
 def row(timeouts: Range, downtimes: Sequence[float]) -> str:
-    """One line of the table, in milliseconds."""
+    """Format one table row, in milliseconds."""
     ordered = sorted(1000 * d for d in downtimes)
     ninth = ordered[min(len(ordered) - 1, round(0.9 * len(ordered)))]
     cells = [ordered[0], statistics.median(ordered), ninth, ordered[-1]]
@@ -130,7 +130,7 @@ def row(timeouts: Range, downtimes: Sequence[float]) -> str:
 
 
 def plot(results: Sequence[tuple[Range, Sequence[float]]]) -> str:
-    """Cumulative distributions on a logarithmic axis of time, as in Figure 16."""
+    """Return an SVG of the cumulative distributions on a log time axis, as in Figure 16."""
     width, height, left, bottom = 720, 360, 50, 40
     inner_width, inner_height = width - left - 150, height - bottom - 20
 

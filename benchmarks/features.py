@@ -1,9 +1,8 @@
-"""``python -m benchmarks.features``: basic Raft, each part alone, and pairs that interact.
+"""``python -m benchmarks.features``: check basic Raft, each extension, and interacting pairs.
 
-Each row is a run of the command line in a process of its own, with every property, goal, fact and
-side condition; its progress is shown. ``--write`` puts the rows that were run into
-docs/results/features.md, where the others stay as they are; ``--only TEXT`` runs those whose
-command has the text.
+Each row runs the checker in its own process, with every property, goal, fact and side condition,
+and shows its progress. ``--write`` updates the rows that were run in docs/results/features.md and
+keeps the others. ``--only TEXT`` runs only the rows whose command contains the text.
 """
 
 from __future__ import annotations
@@ -69,7 +68,7 @@ ROWS = (*BASIC, *ALONE, *PAIRS)
 
 
 def measure(arguments: str, more: Sequence[str]) -> tuple[str, bool]:
-    """Explore one row; a line of the table, and whether nothing was wrong, no reduction either."""
+    """Run one row; return its table line, and whether it passed with no refuted reduction."""
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "out.json"
         command = [sys.executable, "-m", "model_check", *arguments.split(), *more]
@@ -86,14 +85,14 @@ def measure(arguments: str, more: Sequence[str]) -> tuple[str, bool]:
 
 
 def known() -> dict[str, str]:
-    """The rows of the document, by their commands."""
+    """Return the document's current rows, keyed by their arguments."""
     _, _, rest = DOCUMENT.read_text(encoding="utf-8").partition(BEGIN)
     lines = [line for line in rest.partition(END)[0].splitlines() if line.startswith("| `--")]
     return {line.split("`")[1]: line for line in lines}
 
 
 def main() -> int:
-    """Print the rows, and write them where they belong if asked to; 1 if one is not as it must."""
+    """Print the rows, and save them with ``--write``; return 1 if any row fails."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.features")
     parser.add_argument("--write", action="store_true", help="write the rows to the page")
     parser.add_argument("--only", default="", metavar="TEXT", help="only commands with this text")

@@ -28,7 +28,7 @@ WARM_UP_S = 0.5
 
 @dataclass(slots=True)
 class Measurement:
-    """What happens between ``begins`` and ``ends``."""
+    """The latencies measured between ``begins`` and ``ends``, and the number of errors."""
 
     begins: float
     ends: float
@@ -36,13 +36,13 @@ class Measurement:
     errors: int = 0
 
     def note(self, began: float, now: float) -> None:
-        """A request was answered."""
+        """Record the latency of a request that ends within the measured period."""
         if self.begins <= now < self.ends:
             self.latencies.append(now - began)
 
 
 class Loop(asyncio.Protocol):
-    """One connection; a subclass knows the protocol."""
+    """One closed-loop connection; a subclass implements the protocol."""
 
     def __init__(self, operation: str, measurement: Measurement) -> None:
         self.operation = operation
@@ -51,17 +51,17 @@ class Loop(asyncio.Protocol):
         self.transport: asyncio.Transport
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Begin."""
+        """Send the greeting and the first request."""
         self.transport = cast(asyncio.Transport, transport)
         self.transport.write(self.greeting())
         self.send()
 
     def greeting(self) -> bytes:
-        """What the protocol begins with."""
+        """Return the bytes that begin a connection."""
         return b""
 
     def request(self, key: bytes) -> bytes:
-        """One request."""
+        """Encode one request."""
         raise NotImplementedError
 
     def send(self) -> None:
@@ -70,7 +70,7 @@ class Loop(asyncio.Protocol):
         self.transport.write(self.request(b"key:%012d" % random.randrange(KEYS)))
 
     def answered(self, *, is_error: bool) -> None:
-        """The answer came."""
+        """Record a response, and send the next request unless the time is up."""
         now = time.perf_counter()
         self.measurement.note(self.began, now)
         self.measurement.errors += is_error
@@ -86,14 +86,14 @@ class Resp(Loop):
         self.reader = hiredis.Reader()
 
     def request(self, key: bytes) -> bytes:
-        """SET or GET."""
+        """Encode a SET or a GET."""
         if self.operation == "get":
             return b"*2\r\n$3\r\nGET\r\n$%d\r\n%b\r\n" % (len(key), key)
         head = b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n" % (len(key), key)
         return b"%b$%d\r\n%b\r\n" % (head, len(VALUE), VALUE)
 
     def data_received(self, data: bytes) -> None:
-        """Replies came."""
+        """Parse replies."""
         self.reader.feed(data)
         while (reply := self.reader.gets()) is not False:
             self.answered(is_error=isinstance(reply, hiredis.ReplyError))
@@ -110,12 +110,12 @@ def _frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
 
 
 def _literal(name: bytes, value: bytes) -> bytes:
-    """A header field that is in no table (RFC 7541, 6.2.2)."""
+    """Encode a literal header field without indexing (RFC 7541, 6.2.2)."""
     return b"\x00%c%b%c%b" % (len(name), name, len(value), value)
 
 
 def _field(number: int, value: bytes) -> bytes:
-    """A length-delimited field of a protobuf message, with less than 2^14 bytes."""
+    """Encode a length-delimited protobuf field of fewer than 2^14 bytes."""
     size = len(value)
     length = bytes([size]) if size < 128 else bytes([size & 127 | 128, size >> 7])
     return bytes([number << 3 | 2]) + length + value
@@ -126,7 +126,7 @@ _END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
 
 
 class Grpc(Loop):
-    """etcd's gRPC, as little of HTTP/2 as one request at a time needs."""
+    """etcd's gRPC, with just enough HTTP/2 for one request at a time."""
 
     def __init__(self, operation: str, measurement: Measurement) -> None:
         super().__init__(operation, measurement)
@@ -146,14 +146,14 @@ class Grpc(Loop):
         )
 
     def greeting(self) -> bytes:
-        """The preface, and windows that never close."""
+        """Return the HTTP/2 preface, with the largest flow-control windows."""
         settings = (4).to_bytes(2, "big") + (2**31 - 1).to_bytes(4, "big")
         window = (2**31 - 1 - 65_535).to_bytes(4, "big")
         preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
         return preface + _frame(_SETTINGS, 0, 0, settings) + _frame(_WINDOW, 0, 0, window)
 
     def request(self, key: bytes) -> bytes:
-        """Put or Range; a Range is linearizable if nothing else is said."""
+        """Encode a Put or a Range; a Range is linearizable by default."""
         self.stream += 2
         self.got_message = False
         message = _field(1, key) + (b"" if self.operation == "get" else _field(2, VALUE))
@@ -162,7 +162,7 @@ class Grpc(Loop):
         return headers + _frame(_DATA, _END_STREAM, self.stream, data)
 
     def data_received(self, data: bytes) -> None:
-        """Frames came."""
+        """Split the stream into frames."""
         buffer = self.buffer + data
         at = 0
         while len(buffer) - at >= 9:
@@ -174,7 +174,7 @@ class Grpc(Loop):
         self.buffer = buffer[at:]
 
     def frame(self, kind: int, flags: int, payload: bytes) -> None:
-        """One frame: an answer is complete with its trailers; without a message it is an error."""
+        """Handle one frame. Trailers complete a response, which is an error without a message."""
         if kind == _DATA:
             self.got_message |= len(payload) > 5
         elif kind in (_SETTINGS, _PING) and not flags & _ACK:
@@ -189,7 +189,7 @@ PROTOCOLS: dict[str, Callable[[str, Measurement], Loop]] = {"resp": Resp, "grpc"
 
 
 async def run(options: argparse.Namespace) -> Measurement:
-    """The whole load."""
+    """Run the load, and return the measurement."""
     begins = time.perf_counter() + WARM_UP_S
     measurement = Measurement(begins, begins + options.seconds)
     host, _, port = options.address.rpartition(":")
@@ -202,12 +202,12 @@ async def run(options: argparse.Namespace) -> Measurement:
 
 
 def percentile(values: list[float], share: float) -> float:
-    """The value that ``share`` of all do not exceed."""
+    """Return the quantile ``share`` of the values."""
     return sorted(values)[min(len(values) - 1, int(len(values) * share))]
 
 
 def main() -> None:
-    """Run it and print what was measured."""
+    """Run the load, and print the result as JSON."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.load", description=__doc__)
     parser.add_argument("address", help="host:port")
     parser.add_argument("--protocol", choices=sorted(PROTOCOLS), default="resp")

@@ -26,28 +26,28 @@ VALUE = b"x" * 1000
 KEY = b"key:%012d"
 PATIENCE_S = 300.0
 RESTS_S = 60.0
-"""So long after everything was removed, memory is looked at."""
+"""The delay between removing all keys and measuring memory."""
 
 
 def megabytes(pid: int, name: str) -> float:
-    """A figure about the memory of a process."""
+    """Return a memory field of ``/proc/PID/status``, in megabytes."""
     lines = Path(f"/proc/{pid}/status").read_text(encoding="ascii").splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith(name)) / 1000
 
 
 def written(pid: int) -> float:
-    """What a process has sent to the disk, in megabytes."""
+    """Return the megabytes that a process has written to disk."""
     fields = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
     return int(fields["write_bytes"]) / 1e6
 
 
 def on_disk(folder: Path) -> float:
-    """What the files of a directory take, in megabytes."""
+    """Return the disk usage of a directory, in megabytes."""
     return int(subprocess.check_output(["du", "-sk", folder]).split()[0]) / 1000
 
 
 def load(connection: Connection, first: int, count: int) -> int:
-    """Write so many values; how many error replies came."""
+    """Write ``count`` values, and return the number of error replies."""
     errors = 0
     for start in range(first, first + count, PIPELINE):
         keys = range(start, min(start + PIPELINE, first + count))
@@ -58,7 +58,7 @@ def load(connection: Connection, first: int, count: int) -> int:
 
 @contextmanager
 def writing(port: int) -> Iterator[list[float]]:
-    """A client writes 5 MB a second; the list gets how long each pipeline took."""
+    """Write 5 MB a second in the background; yield a list of each pipeline's duration."""
     ended, took = threading.Event(), list[float]()
 
     def go_on() -> None:
@@ -78,7 +78,7 @@ def writing(port: int) -> Iterator[list[float]]:
 
 
 def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
-    """Each row of the table when it is known."""
+    """Yield each table row as soon as it is measured."""
     ports = {i: ports.clients for i, ports in nodes.ports.items()}
     pids = {i: process.pid for i, process in nodes.processes.items()}
     address = soon(lambda: Connection(ports[1]).call(b"RAFT", b"LEADER") or int("none yet"))
@@ -136,7 +136,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
 
 
 def table(folder: Path, values: int = VALUES) -> list[str]:
-    """The lines of the table."""
+    """Run the benchmark, and return the lines of its table."""
     nodes = LocalCluster.open(folder, size=3, port=30100)
     lines = [f"| {values:,} values of 1 kB in three nodes | |", "|---|---|"]
     try:

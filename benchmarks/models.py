@@ -46,13 +46,13 @@ ROWS: list[tuple[str, AnyModel, str]] = [
     ("two-phase commit, 6 managers", TwoPhaseCommit(6), ""),
     ("Dijkstra's ring, 6 machines: one process", KState(5, 6), ""),
 ]
-"""What is searched, and how SPIN is told to search the same."""
+"""The name, the model, and the flag that selects the same model for SPIN."""
 Search = Callable[[], tuple[int, float]]
-"""Returns how many states there are, and the processor time in seconds."""
+"""Returns the number of states, and the CPU time in seconds."""
 
 
 class Elects(Ring):
-    """A ring that must have a leader in the end, once somebody has begun."""
+    """A ring with a liveness property: once an election has begun, a leader is elected."""
 
     def goals(self) -> list[Eventually]:
         return [
@@ -63,7 +63,7 @@ class Elects(Ring):
 
 
 def timed(search: Callable[[], int]) -> tuple[int, float]:
-    """A short search is repeated: the clock may go in steps of ten milliseconds."""
+    """Time a search, repeating a short one because the clock's resolution may be 10 ms."""
     began, runs = time.process_time(), 0
     while True:
         states, runs = search(), runs + 1
@@ -79,7 +79,7 @@ def ours(model: AnyModel, *, with_goals: bool = False) -> int:
 
 
 def with_minicheck(model: AnyModel) -> Search | None:
-    """It is given the functions of the dumb search. A protocol has one initial state there."""
+    """Give minicheck the naive search's functions. It supports only one initial state."""
     with suppress(ImportError):
         from minicheck import Protocol, check_safety
 
@@ -99,7 +99,7 @@ def with_minicheck(model: AnyModel) -> Search | None:
 
 
 def with_spin(flag: str, folder: Path) -> Search | None:
-    """Its verifier is compiled first, which is not timed."""
+    """Compile SPIN's verifier, which is not timed, and return a function that runs it."""
     if not (flag and shutil.which("spin") and shutil.which("gcc")):
         return None
     run_process(["spin", "-a", flag, str(PROMELA)], folder)
@@ -116,7 +116,7 @@ def with_spin(flag: str, folder: Path) -> Search | None:
 
 
 def row(name: str, model: AnyModel, flag: str, runs: int) -> str:
-    """A line of the table: the medians of some runs, which are taken in turns."""
+    """Return one table row, with the medians of interleaved runs."""
     with tempfile.TemporaryDirectory() as folder:
         searches = [partial(timed, partial(ours, model)), partial(timed, Dumb(model).explore)]
         every = [*searches, with_minicheck(model), with_spin(flag, Path(folder))]
@@ -131,7 +131,7 @@ def row(name: str, model: AnyModel, flag: str, runs: int) -> str:
 
 
 def in_the_end(processes: int, runs: int) -> str:
-    """What ``Eventually`` adds to the time of a large search."""
+    """Measure the time that checking ``Eventually`` adds to a large search."""
     model = Elects(tuple(range(processes)))
     turns = [
         [timed(partial(ours, model, with_goals=judges)) for judges in (False, True)]
@@ -146,11 +146,11 @@ def in_the_end(processes: int, runs: int) -> str:
 
 
 def main() -> int:
-    """Print the table, and write it where it belongs if asked to."""
+    """Print the table, and save it with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.models", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()
-    check(Ring())  # loads all that a search needs
+    check(Ring())  # warm up, so that loading is not timed
     lines = [machine(), "", "| model | states | `model_check` | dumb search | minicheck | SPIN |"]
     lines.append("|---" * 6 + "|")
     try:

@@ -1,10 +1,9 @@
-"""How long a client cannot write after the leader was killed under load, and what is lost then.
+"""Measures the write outage after the leader is killed under load, and checks for lost writes.
 
-Three nodes with their defaults, and clients that increment one number each in a closed loop,
-through the library's client, so that a try that failed is made again. In each trial the leader is
-killed (kill -9), and the time is taken until a write ends well that was begun right after. The
-killed node comes back before the next trial. At the end each number must be what its client was
-told last.
+Three nodes run with their defaults. Each client increments its own counter in a closed loop,
+through the library's client, which retries failed attempts. Each trial kills the leader (kill -9)
+and times a write that begins right afterwards. The killed node restarts before the next trial. At
+the end, each counter must match the last value acknowledged to its client.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ CLIENTS = 16
 
 
 class Counting:
-    """One client that increments a number until it is told to end."""
+    """One client that increments a counter until it is stopped."""
 
     def __init__(self, client: Client, number: int) -> None:
         self._client = client
@@ -34,7 +33,7 @@ class Counting:
         self.told = self.unknown = 0
 
     async def run(self, ended: asyncio.Event) -> None:
-        """Go on; an outcome that is not known may be one more or not."""
+        """Increment until ``ended`` is set, counting the writes with an unknown outcome."""
         while not ended.is_set():
             try:
                 self.told = await self._client.increment(self._key)
@@ -42,13 +41,13 @@ class Counting:
                 self.unknown += 1
 
     async def lost(self) -> bool:
-        """Is a write missing that was acknowledged, or there twice?"""
+        """Return whether an acknowledged write was lost or applied twice."""
         value = int(await self._client.get(self._key) or b"0")
         return not self.told <= value <= self.told + self.unknown
 
 
 def kill_leader(nodes: LocalCluster) -> int:
-    """Kill the node that began to lead last."""
+    """Kill the most recently elected leader, and return its number."""
     _, leader = elections(nodes)[-1]
     process = nodes.processes[leader]
     process.send_signal(signal.SIGKILL)
@@ -57,13 +56,13 @@ def kill_leader(nodes: LocalCluster) -> int:
 
 
 def come_back(nodes: LocalCluster, member: int) -> None:
-    """Start a node again."""
+    """Restart a node, and wait until it listens."""
     nodes.start_node(member)
     wait_until_listening(nodes.processes[member], nodes.ports[member].clients)
 
 
 async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
-    """Seconds until a write ended well, trial by trial, and how many numbers are wrong then."""
+    """Return the outage of each trial in seconds, and the number of incorrect counters."""
     places = [f"127.0.0.1:{ports.clients}" for ports in nodes.ports.values()]
     found = []
     async with Client(places, timeout_s=20) as probe, Client(places, timeout_s=20) as client:
@@ -84,7 +83,7 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
 
 
 def table(folder: Path) -> list[str]:
-    """The lines of the table, in milliseconds."""
+    """Run the benchmark, and return the lines of its table, in milliseconds."""
     nodes = LocalCluster.open(folder, size=3, port=24001)
     try:
         for _ in nodes.start():
@@ -101,7 +100,7 @@ def table(folder: Path) -> list[str]:
 
 
 def row(what: str, seconds: Sequence[float], wrong: int) -> str:
-    """One line."""
+    """Format one table row."""
     ordered = sorted(1000 * s for s in seconds)
     cells = [ordered[0], statistics.median(ordered), ordered[-1]]
     return f"| {what} | {len(ordered)} | {' | '.join(f'{c:,.0f}' for c in cells)} | {wrong} |"

@@ -1,8 +1,9 @@
-"""The elections of ``election.py`` by hand in one integer a state, as fast as pure Python goes.
+"""The model of ``election.py`` with each state packed into one integer, for speed in pure Python.
 
-The integer has a few bits for each server's state, then one bit for each message that can be sent.
-What the servers can do in the states they are in is a list of rules, computed once from the
-functions of ``election.py``; a step is then two operations. Steps that change nothing are left out.
+The integer has a few bits for each server's state, then one bit for each possible message. The
+steps enabled by each combination of server states are computed once from the functions of
+``election.py``, as a list of rules; a step is then two bit operations. Stuttering steps are
+omitted.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ A plain tuple, because a loop unpacks it faster than a named one.
 
 
 class Memo(dict[int, T]):
-    """A dictionary that asks once for what it does not have."""
+    """A dictionary that computes and caches missing values."""
 
     def __init__(self, ask: Callable[[int], T]) -> None:
-        """``ask`` gives the value of a key."""
+        """Use ``ask`` to compute the value of a key."""
         super().__init__()
         self._ask = ask
 
@@ -49,14 +50,14 @@ class Packed:
             (q, p, m) for q, p in permutations(election.processes, 2) for m in election.messages()
         ]
         self._bits = {key: 1 << size + i for i, key in enumerate(sent)}
-        self.initial = 0  # of each server, the initial state has number 0
+        self.initial = 0  # each server's initial state has number 0
         self.servers = (1 << size) - 1
-        """The bits of a state that hold the servers; the following are known by them."""
+        """The mask of the servers' bits, which are the key of ``rules`` and ``safe``."""
         self.rules = Memo(self._rules)
         self.safe = Memo(self._is_safe)
 
     def _states(self, process: int) -> list[Server]:
-        """Every state that a server can get into, whatever arrives; the initial one first."""
+        """Return every state a server can reach under any messages, the initial one first."""
         states = [self._election.initial_states()[0][process]]
         for state in states:
             for _, _, step in self._steps(process, state):
@@ -67,7 +68,7 @@ class Packed:
     def _steps(
         self, process: int, state: Server
     ) -> Iterator[tuple[str, tuple[int, int, Message] | None, Step]]:
-        """What a server can do: the label, the message that it takes, the outcome."""
+        """Yield a server's possible steps as (label, consumed message, outcome)."""
         election = self._election
         for action in election.actions(process, state):
             yield f"{action} at {process}", None, election.act(process, state, action)

@@ -33,7 +33,7 @@ RUN_PAIRS, LOAD_PAIRS, LOAD_S = 3, 5, 1.5
 
 
 def compared(other: Callable[[], float], this: Callable[[], float], pairs: int, form: str) -> str:
-    """The cells of a row: both medians, and this in times the other, with the least and most."""
+    """Return a row's cells: both medians, and the median and range of ``this`` / ``other``."""
     found = [(this(), other())[::-1] if i % 2 else (other(), this()) for i in range(pairs)]
     ratios = [mine / theirs for theirs, mine in found]
     medians = " | ".join(format(median(one), form) for one in zip(*found, strict=True))
@@ -41,7 +41,7 @@ def compared(other: Callable[[], float], this: Callable[[], float], pairs: int, 
 
 
 def seconds_of(root: Path, arguments: str) -> float:
-    """How long the checker of a checkout takes, from the shell."""
+    """Time the checker of a checkout, including process startup."""
     began = time.monotonic()
     command = [sys.executable, "-m", "model_check", "--quiet", *arguments.split()]
     subprocess.run(command, cwd=root, check=True, stdout=subprocess.DEVNULL)
@@ -49,16 +49,16 @@ def seconds_of(root: Path, arguments: str) -> float:
 
 
 def checker_rows(other: Path) -> Iterator[str]:
-    """Each run of the checker."""
+    """Yield a table row for each run of the checker."""
     for root in other, ROOT:
-        seconds_of(root, "--servers 2 --terms 1")  # it is compiled
+        seconds_of(root, "--servers 2 --terms 1")  # warm up, so that compiling is not timed
     for arguments in RUNS:
         theirs, mine = (partial(seconds_of, root, arguments) for root in (other, ROOT))
         yield f"| `{arguments}` | {compared(theirs, mine, RUN_PAIRS, '.1f')} |"
 
 
 def server_rows(other: Path) -> Iterator[str]:
-    """Each load of ``benchmarks.server``; one cluster is idle while the other one works."""
+    """Yield a row for each load of ``benchmarks.server``; one cluster idles during the other's."""
 
     def rate(served: Served, operation: str, connections: int) -> float:
         return measure(served, operation, connections, LOAD_S).per_second

@@ -74,11 +74,11 @@ ALONE = ServerId(1)
 ONE = Configuration(old=frozenset({ALONE}))
 
 
-# --- One node that tells of its loop ------------------------------------------------------------
+# --- One node that reports its delays -----------------------------------------------------------
 
 
 async def tell(file: Path) -> None:
-    """Write a line every half second: when it was, the longest lateness, the longest work (ms)."""
+    """Every half second, log the time, and the loop's longest delay and longest CPU use (ms)."""
     with file.open("a", encoding="ascii") as output:
         while True:
             late = worked = 0.0
@@ -93,7 +93,7 @@ async def tell(file: Path) -> None:
 
 
 def run_node(flags: dict[str, str], file: Path) -> None:
-    """A node as ``python -m impl serve`` runs it, watched."""
+    """Run a node as ``python -m impl serve`` does, and monitor its event loop."""
 
     def settings() -> Settings:
         return configure(flags, {}, None).settings
@@ -113,18 +113,18 @@ def run_node(flags: dict[str, str], file: Path) -> None:
 
 
 class Connection:
-    """A client that waits for its replies."""
+    """A blocking Redis client."""
 
     def __init__(self, port: int) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
         self.reader = hiredis.Reader()
 
     def call(self, *words: bytes) -> object:
-        """One command."""
+        """Send one command, and return its reply."""
         return self.pipeline([words])[0]
 
     def pipeline(self, commands: Sequence[Sequence[bytes]]) -> list[object]:
-        """Many commands in one go."""
+        """Send commands in one write, and return their replies."""
         self.socket.sendall(b"".join(pack(words) for words in commands))
         replies: list[object] = []
         while len(replies) < len(commands):
@@ -136,7 +136,7 @@ class Connection:
         return replies
 
     def about(self) -> dict[str, str]:
-        """The fields of INFO."""
+        """Return the fields of INFO."""
         text = self.call(b"INFO")
         assert isinstance(text, bytes)
         return dict(line.split(":", 1) for line in text.decode().splitlines() if ":" in line)
@@ -144,7 +144,7 @@ class Connection:
 
 @contextmanager
 def nodes(folder: Path, size: int, **settings: str) -> Iterator[Nodes]:
-    """A cluster of watched nodes."""
+    """Run a cluster of monitored nodes."""
     cluster = Nodes(folder, size, settings)
     try:
         for i in cluster.ports:
@@ -186,23 +186,23 @@ class Nodes:
             )
 
     def kill(self, i: int) -> None:
-        """End one node at once."""
+        """Kill one node."""
         self.processes[i].kill()
         self.processes[i].wait()
 
     def connect(self, i: int) -> Connection:
-        """A connection, as soon as the node serves."""
+        """Connect to a node as soon as it listens."""
         return soon(lambda: Connection(self.ports[i].clients))
 
     def status(self, i: int) -> dict[str, int]:
-        """What the node says of itself."""
+        """Return the node's ``RAFT STATUS``."""
         text = self.connect(i).call(b"RAFT", b"STATUS")
         assert isinstance(text, bytes)
         found: dict[str, int] = json.loads(text)
         return found
 
     def longest(self, who: Sequence[int], since: float) -> tuple[float, float]:
-        """The longest lateness and the longest work of the loops of some nodes (ms)."""
+        """Return the longest delay and the longest CPU use of these nodes' loops (ms)."""
         late = worked = 0.0
         for i in who:
             for line in (self.folder / f"n{i}.txt").read_text(encoding="ascii").splitlines():
@@ -213,12 +213,12 @@ class Nodes:
 
 
 def pack(words: Sequence[bytes]) -> bytes:
-    """One command in RESP."""
+    """Encode one command in RESP."""
     return b"*%d\r\n%b" % (len(words), b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in words))
 
 
 def soon(what: Callable[[], T]) -> T:
-    """The result of ``what`` as soon as it does not fail."""
+    """Retry ``what`` until it succeeds, and return its result."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
         try:
@@ -243,7 +243,7 @@ def fill(connection: Connection) -> None:
 
 @contextmanager
 def load(cluster: Nodes, leader: int) -> Iterator[None]:
-    """64 connections that write."""
+    """Write on 64 connections in the background."""
     command = [sys.executable, "-m", "benchmarks.load"]
     command += [f"127.0.0.1:{cluster.ports[leader].clients}", "--protocol", "resp"]
     command += ["--operation", "set", "--connections", "64", "--seconds", "300"]
@@ -256,7 +256,7 @@ def load(cluster: Nodes, leader: int) -> Iterator[None]:
 
 
 def until(what: Callable[[], bool], patience_s: float = PATIENCE_S) -> None:
-    """Wait until something is so."""
+    """Wait until ``what`` returns true."""
     deadline = time.monotonic() + patience_s
     while not what():
         if time.monotonic() > deadline:
@@ -265,7 +265,7 @@ def until(what: Callable[[], bool], patience_s: float = PATIENCE_S) -> None:
 
 
 def pauses(folder: Path) -> list[str]:
-    """The longest pauses, as rows of a table."""
+    """Measure the longest pauses, and return them as table rows."""
     rows = []
     with nodes(folder, 3, snapshot_entries="300") as cluster:
         leader = soon(lambda: cluster.status(1)["leader"] or int("no leader yet"))
@@ -298,7 +298,7 @@ def pauses(folder: Path) -> list[str]:
 
 
 def row(what: str, late: float, worked: float) -> str:
-    """A line of the table."""
+    """Format one table row."""
     return f"| the loop stands still {what}, at most | {late:.0f} ms | {worked:.0f} ms |"
 
 
@@ -306,9 +306,9 @@ def row(what: str, late: float, worked: float) -> str:
 
 
 def write_log(folder: Path, *, has_snapshot: bool) -> None:
-    """The data directory of a node alone that has had 10^6 entries of one command each.
+    """Create the data directory of a single node with 10^6 entries of one command each.
 
-    The last 50,000 follow the snapshot, if there is one: half of what the default lets grow.
+    If there is a snapshot, the last 50,000 entries follow it: half the default snapshot threshold.
     """
     storage = open_storage(folder, cluster_id="pauses", server_id=ALONE, configuration=ONE)
     storage.load()
@@ -325,13 +325,13 @@ def write_log(folder: Path, *, has_snapshot: bool) -> None:
         storage.write([PersistEntries(first_index=Index(first), entries=entries)])
         if has_snapshot and first <= ENTRIES - TRAILING:
             machine.apply(1, commands)
-    for _ in range(1000):  # what the snapshot covers is removed a piece with each write
+    for _ in range(1000):  # each write deletes some of the compacted entries
         storage.write([PersistTermAndVote(current_term=Term(1), voted_for=ALONE)])
     storage.close()
 
 
 def save(storage: SqliteStorage, machine: WithAddresses, index: Index) -> None:
-    """A snapshot of everything up to ``index``."""
+    """Save a snapshot of the state up to ``index``."""
     writer = storage.begin_snapshot()
     for chunk in machine.snapshot():
         writer.write(chunk)
@@ -345,7 +345,7 @@ def save(storage: SqliteStorage, machine: WithAddresses, index: Index) -> None:
 
 
 def start_s(folder: Path) -> float:
-    """From the beginning of a process until it answers a read of the last key."""
+    """Return the seconds from starting a node until it answers a read of the last key."""
     ports = choose_ports(1, 18400)[0]
     command = [sys.executable, "-m", "impl", "serve", "--member", "1", "--cluster", "pauses"]
     command += ["--members", f"1=127.0.0.1:{ports.peers}", "--data-dir", str(folder)]
@@ -365,7 +365,7 @@ def start_s(folder: Path) -> float:
 
 
 def starts(folder: Path) -> list[str]:
-    """How long nodes take to start, as rows of a table."""
+    """Measure startup times, and return them as table rows."""
     rows = []
     for name, has_snapshot in (("950,000 of them in a snapshot", True), ("no snapshot", False)):
         place = folder / f"start-{has_snapshot}"
@@ -378,7 +378,7 @@ def starts(folder: Path) -> list[str]:
 
 
 def step_us(length: int) -> float:
-    """What it costs a leader to take one command and to commit it, with a log of ``length``."""
+    """Return a leader's microseconds to append and commit one command, given a log ``length``."""
     three = Configuration(old=frozenset(map(ServerId, (1, 2, 3))))
     entry = Entry(term=Term(1), payload=command_of(1, [b"x" * 150]))
     server = recover(
@@ -408,7 +408,7 @@ def step_us(length: int) -> float:
 
 
 def steps() -> list[str]:
-    """What steps cost, as a row of a table."""
+    """Measure the cost of steps, and return it as a table row."""
     short, long = step_us(1000), step_us(1_000_000)
     return [
         f"| to take, write and commit an entry, three steps | {short:.0f} µs after 10^3 entries "
@@ -417,7 +417,7 @@ def steps() -> list[str]:
 
 
 def table(folder: Path) -> list[str]:
-    """All of it, as a table."""
+    """Run all measurements, and return the lines of the table."""
     place = folder / "pauses"
     place.mkdir()
     heading = ["| | longest wait for the loop | longest work of its thread |", "|---|---|---|"]

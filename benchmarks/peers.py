@@ -36,7 +36,7 @@ ROOT = Path(__file__).parent.parent
 PROMELA = Path(__file__).with_name("election.pml")
 SPIN_BUILD = "-O2 -DSAFETY -DNOREDUCE -DMEMLIM=8192"
 SPIN_RUN = "-m10000 -w20"
-"""A stack far deeper than the search goes; a hash table of about as many places as states."""
+"""A stack far deeper than the search goes, and a hash table with about one slot per state."""
 EVERY_STEP = "-DEVERY_STEP"
 SHELL = "--model benchmarks/election.py:MODEL --reduction none --no-facts"
 
@@ -46,25 +46,25 @@ class NotInstalled(Exception):
 
 
 class Failed(Exception):
-    """A checker did not do what it was started for; the message is what it said."""
+    """A checker failed; the message has its output."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """What one run of a checker reports and takes. ``None`` is what it does not tell."""
+    """The result and cost of one run of a checker. ``None`` marks a count it does not report."""
 
     states: int
     holds: bool
     seconds: float
     cpu_seconds: float
     memory_bytes: int
-    """What the search added to the process."""
+    """The memory that the search added to the process."""
     transitions: int | None = None
     changing: int | None = None
     """The transitions that lead to a different state."""
 
     def least(self, other: Run) -> Run:
-        """The least times and memory of two runs, which found the same."""
+        """Return the minimum times and memory of two runs with the same result."""
         return replace(
             self,
             seconds=min(self.seconds, other.seconds),
@@ -74,7 +74,7 @@ class Run:
 
 
 def run_process(command: list[str], folder: Path = ROOT) -> tuple[str, resource.struct_rusage]:
-    """Run a command to its end: its output and what it used. Raises ``Failed``."""
+    """Run a command, and return its output and resource usage. Raises ``Failed``."""
     with tempfile.TemporaryFile("w+", encoding="utf-8") as file:
         process = subprocess.Popen(command, cwd=folder, stdout=file, stderr=file)
         _, status, usage = os.wait4(process.pid, 0)
@@ -106,7 +106,7 @@ def run_python(name: str, election: Election, workers: int = 1) -> Run:
 
 
 def run_shell() -> float:
-    """Seconds for ours as a user starts it, one worker."""
+    """Time ``model_check`` with one worker, including process startup."""
     command = [sys.executable, "-m", "model_check", *SHELL.split(), "--workers", "1", "--quiet"]
     started = time.perf_counter()
     run_process(command)
@@ -123,7 +123,7 @@ def build_pan(election: Election, folder: Path, options: str = "", model: Path =
     folder.mkdir()
     started = time.perf_counter()
     size = [f"-DSERVERS={len(election.processes)}", f"-DTERMS={election.terms}"]
-    both = options.split()  # some are for the model, some for the verifier, none clash
+    both = options.split()  # for the model or the verifier; the names do not collide
     run_process(["spin", "-a", *size, *both, str(model)], folder)
     run_process(["gcc", *SPIN_BUILD.split(), *both, "-o", "pan", "pan.c"], folder)
     return time.perf_counter() - started
@@ -144,7 +144,7 @@ def run_spin(election: Election, scratch: Path, options: str = "", model: Path =
             raise Failed(f"pan does not say {pattern}:\n{out}")
         return float(found[1])
 
-    transitions = int(number(r"(\d+) transitions \(")) - 1  # one is the begin of the search
+    transitions = int(number(r"(\d+) transitions \(")) - 1  # minus the initial state
     every_step = EVERY_STEP in options
     return Run(
         states=int(number(r"(\d+) states, stored")),
@@ -177,7 +177,7 @@ class Row:
 
 
 def rows(election: Election, scratch: Path, cores: int) -> list[Row]:
-    """All rows, ours first; the last one of ours has all cores."""
+    """Return all rows, ``model_check`` first; its last row uses all cores."""
 
     def ours(workers: int) -> Row:
         return Row(
@@ -216,7 +216,7 @@ def package_version(package: str) -> list[str]:
 
 
 def header(cores: int) -> str:
-    """The head of the table."""
+    """Return the table's header."""
     columns = [
         "checker",
         "states",
@@ -233,7 +233,7 @@ def header(cores: int) -> str:
 
 
 def line(name: str, run: Run, first: Run, fastest: Run) -> str:
-    """A line of the table; ``first`` is ours with one worker, ``fastest`` with all."""
+    """Format one table row; ``first`` is ours with one worker, ``fastest`` with all cores."""
     counts = (run.states, run.transitions, run.changing)
     counted = " | ".join("-" if n is None else f"{n:,}" for n in counts)
     return (
@@ -244,7 +244,7 @@ def line(name: str, run: Run, first: Run, fastest: Run) -> str:
 
 
 def measure(rows: list[Row]) -> dict[str, Run | NotInstalled]:
-    """Run the rows in turns, so that what else the machine does meets them all; the least times."""
+    """Run the rows interleaved, so that background load affects all; keep the minimum times."""
     found: dict[str, Run | NotInstalled] = {}
     for turn in range(max(row.runs for row in rows)):
         for row in rows:
@@ -262,7 +262,7 @@ def measure(rows: list[Row]) -> dict[str, Run | NotInstalled]:
 
 
 def table(found: dict[str, Run | NotInstalled], cores: int) -> list[str]:
-    """The lines of the table. Raises ``Failed`` if the checkers do not agree."""
+    """Return the lines of the table. Raises ``Failed`` if the checkers disagree."""
     runs = [run for run in found.values() if isinstance(run, Run)]
     if len({(run.states, run.holds) for run in runs}) > 1:
         raise Failed(f"the checkers do not agree: {found}")
@@ -282,7 +282,7 @@ def table(found: dict[str, Run | NotInstalled], cores: int) -> list[str]:
 
 
 def starts(election: Election, scratch: Path) -> str:
-    """What the table leaves out: how long it takes to start."""
+    """Measure and describe the startup times, which the table omits."""
     text = f"From the shell, `python -m model_check {SHELL} --workers 1` takes {run_shell():.1f} s."
     with contextlib.suppress(NotInstalled):
         seconds = build_pan(election, scratch / "fresh")
@@ -291,7 +291,7 @@ def starts(election: Election, scratch: Path) -> str:
 
 
 def main() -> int:
-    """Print the table, and write it where it belongs if asked to."""
+    """Print the table, and save it with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.peers", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()

@@ -47,14 +47,14 @@ STAGES: list[tuple[str, object, Sequence[str]]] = [
     ("record for the disk", journal, ["_pack", "_encode", "_chain"]),
     ("keys and values", KeyValueStore, ["apply", "query"]),
 ]
-"""What each part of the way is called, and which functions it consists of."""
+"""The name of each stage, and the functions that belong to it."""
 
 Spent: TypeAlias = defaultdict[tuple[str, bool], float]
 """Time by stage, and whether the leader spent it."""
 
 
 class Stopwatch:
-    """Notes how long each node was at each stage; a stage within another one interrupts it."""
+    """Accumulates the time spent in each stage; a nested stage pauses the outer one."""
 
     def __init__(self) -> None:
         self.spent: Spent = defaultdict(float)
@@ -64,7 +64,7 @@ class Stopwatch:
         self._since = time.perf_counter()
 
     def switch(self, stage: str) -> str:
-        """Another stage begins; the one that ends."""
+        """Begin another stage, and return the previous one."""
         now, former = time.perf_counter(), self._stage
         self.spent[former, self.leads] += now - self._since
         self._stage, self._since = stage, time.perf_counter()
@@ -86,7 +86,7 @@ class Stopwatch:
 
 
 class Member:
-    """A node, and what stands for its clock, disk and network."""
+    """A node, together with fakes for its clock, disk and network."""
 
     now = staticmethod(time.monotonic)
 
@@ -120,25 +120,25 @@ class Member:
         self.node.handle(Restart())
 
     def wall_ms(self) -> int:
-        """The clock's: milliseconds since 1970."""
+        """Return the milliseconds since 1970."""
         return time.time_ns() // 1_000_000
 
     def call_soon(self, call: Callable[[], object]) -> None:
-        """The clock's: in this node's next turn."""
+        """Queue a call for this node's next turn."""
         self.calls.append(call)
 
     def call_later(self, delay_s: float, call: Callable[[], object]) -> SimpleNamespace:
-        """The clock's: no timer is ever due, because all clients ask at once."""
+        """Ignore the timer; none is needed, because all clients send at once."""
         return SimpleNamespace(cancel=lambda: None)
 
     def write(self, batch: Sequence[Persist], durable: Callable[[], None]) -> None:
-        """The disk's: make the record that would be written."""
+        """Encode the journal record without writing it."""
         body = journal._encode([journal._pack(effect) for effect in batch])
         journal._chain(bytes(16), 1, body)
         self.calls.append(durable)
 
     def send(self, to: ServerId, message: PeerMessage) -> bool:
-        """The network's: what goes to several peers is encoded once."""
+        """Queue a message, encoding it only once if it goes to several peers."""
         last, frame = self._last
         if message != last:
             frame = PEER.frame(message)
@@ -147,30 +147,30 @@ class Member:
         return True
 
     def flush(self) -> None:
-        """The network's: everything is on its way."""
+        """Do nothing, since ``send`` does not buffer."""
 
     def receive(self, source: ServerId, data: bytes) -> None:
-        """Bytes arrived."""
+        """Decode bytes from a peer, and pass the messages to the node."""
         for body in self._frames[source].feed(data):
             self.node.receive(source, PEER.value(body))
 
     def removed_by(self) -> None:
-        """The network's: nobody was removed."""
+        """Report that this node was not removed."""
 
 
 class Replies(asyncio.Transport):
-    """Counts what clients would get."""
+    """A fake transport that counts replies to clients."""
 
     def __init__(self) -> None:
         super().__init__()
         self.count = 0
 
     def write(self, data: object) -> None:
-        """One reply."""
+        """Count one reply."""
         self.count += 1
 
     def is_closing(self) -> bool:
-        """Never."""
+        """Report that the transport is open."""
         return False
 
 
@@ -189,7 +189,7 @@ class Cluster:
         self.work()
 
     def work(self) -> None:
-        """Do all that there is to do, one node after the other."""
+        """Run the nodes in turn until no calls or messages are pending."""
         watch, packets = self._watch, self._packets
         while packets or any(member.calls for member in self._members.values()):
             for i, member in self._members.items():
@@ -207,13 +207,13 @@ class Cluster:
 
 
 def command(name: str, random: Random) -> bytes:
-    """A command on some key, as a client sends it."""
+    """Encode a command on a random key."""
     words = [name.encode(), b"key:%012d" % random.randrange(KEYS), *([VALUE] * (name == "SET"))]
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in words)
 
 
 async def profile(name: str, clients: int, rounds: int, watch: Stopwatch) -> Spent:
-    """The time that one command takes when so many clients ask at once."""
+    """Return the microseconds per command in each stage, when ``clients`` send at once."""
     cluster = Cluster(watch)
     leader = cluster.leader
     listener = ClientListener(
@@ -239,7 +239,7 @@ async def profile(name: str, clients: int, rounds: int, watch: Stopwatch) -> Spe
             connection.data_received(data)
         cluster.work()
         found.append(watch.spent.copy())
-        await asyncio.sleep(0)  # a reply that took long has let others have a turn
+        await asyncio.sleep(0)  # a slow reply may have yielded to the event loop
         while replies.count < asked + clients:
             cluster.work()
             await asyncio.sleep(0)

@@ -1,9 +1,9 @@
-"""``python -m benchmarks.replicated_dict``: a dictionary replicated by PySyncObj, asked by RESP.
+"""``python -m benchmarks.replicated_dict``: a PySyncObj dictionary behind the Redis protocol.
 
-PySyncObj is a library without a protocol for clients. So that it gets the same load as the others,
-this puts SET and GET in front of it, in its own thread and on its own poller, which is its fastest
-mode: ``autoTick`` off, a tick as soon as something arrives, and ``appendEntriesUseBatch`` off (with
-its defaults a command waits for the next tenth of a second). It has no linearizable read; GET goes
+PySyncObj is a library without a client protocol. To give it the same load as the other servers,
+this module serves SET and GET on PySyncObj's own thread and poller. It uses the fastest mode:
+``autoTick`` off, a tick as soon as data arrives, and ``appendEntriesUseBatch`` off (by default a
+command waits for the next tenth of a second). PySyncObj has no linearizable read, so GET goes
 through its log.
 """
 
@@ -23,7 +23,7 @@ READ = POLL_EVENT_TYPE.READ | POLL_EVENT_TYPE.ERROR
 
 
 class Dictionary(SyncObj):  # type: ignore[misc]
-    """What is replicated."""
+    """The replicated dictionary."""
 
     def __init__(self, own: str, others: list[str], conf: SyncObjConf) -> None:
         super().__init__(own, others, conf)
@@ -31,17 +31,17 @@ class Dictionary(SyncObj):  # type: ignore[misc]
 
     @replicated  # type: ignore[untyped-decorator]
     def put(self, key: bytes, value: bytes) -> None:
-        """SET."""
+        """Execute SET."""
         self.values[key] = value
 
     @replicated  # type: ignore[untyped-decorator]
     def read(self, key: bytes) -> bytes | None:
-        """GET."""
+        """Execute GET."""
         return self.values.get(key)
 
 
 class Front:
-    """The clients of one node."""
+    """Serves the clients of one node."""
 
     def __init__(self, dictionary: Dictionary, port: int) -> None:
         self.dictionary = dictionary
@@ -51,7 +51,7 @@ class Front:
         self.poller.subscribe(self.listener.fileno(), self.accept, READ)
 
     def accept(self, descriptor: int, event: int) -> None:
-        """A client came."""
+        """Accept a client."""
         client, _ = self.listener.accept()
         client.setblocking(False)
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -61,7 +61,7 @@ class Front:
     def receive(
         self, client: socket.socket, reader: hiredis.Reader, descriptor: int, event: int
     ) -> None:
-        """Commands came."""
+        """Read a client's commands, and submit them."""
         try:
             data = client.recv(1 << 16)
         except OSError:
@@ -82,7 +82,7 @@ class Front:
 
     @staticmethod
     def reply(client: socket.socket, result: bytes | None, error: int) -> None:
-        """The command was applied, or not."""
+        """Send a command's result or error to the client."""
         if error:
             text = b"-ERR %d\r\n" % error
         elif result is None:

@@ -40,7 +40,7 @@ START_S = 20.0
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """A cluster that serves: where its leader is, and its processes."""
+    """A running cluster: its leader's address, its protocol and its processes."""
 
     leader: str
     protocol: str
@@ -48,7 +48,7 @@ class Served:
 
 
 def wait_for(what: Callable[[], str | None], name: str) -> str:
-    """What ``what`` returns as soon as it is not None."""
+    """Poll ``what`` until it returns a value other than ``None``, and return that."""
     deadline = time.monotonic() + START_S
     while time.monotonic() < deadline:
         with suppress(OSError, ValueError, LookupError):
@@ -59,7 +59,7 @@ def wait_for(what: Callable[[], str | None], name: str) -> str:
 
 
 def ask(port: int, *words: str) -> object:
-    """The reply of a server that speaks Redis' protocol."""
+    """Send one Redis command, and return the reply."""
     with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
         parts = [b"$%d\r\n%b\r\n" % (len(w), w.encode()) for w in words]
         connection.sendall(b"*%d\r\n%b" % (len(words), b"".join(parts)))
@@ -71,7 +71,7 @@ def ask(port: int, *words: str) -> object:
 
 @contextmanager
 def ours(folder: Path) -> Iterator[Served]:
-    """Three nodes of this server, everything on as by default."""
+    """Run three nodes of this server with the default settings."""
     cluster = LocalCluster.open(folder, size=3, port=17000)
     try:
         for _ in cluster.start():
@@ -91,7 +91,7 @@ def ours(folder: Path) -> Iterator[Served]:
 
 @contextmanager
 def processes(commands: Sequence[Sequence[str]], folder: Path) -> Iterator[list[int]]:
-    """Processes that are ended afterwards, whatever happens."""
+    """Start processes, and kill them on exit."""
     running: list[subprocess.Popen[bytes]] = []
     try:
         for number, command in enumerate(commands):
@@ -107,7 +107,7 @@ def processes(commands: Sequence[Sequence[str]], folder: Path) -> Iterator[list[
 
 @contextmanager
 def etcd(folder: Path) -> Iterator[Served]:
-    """Three nodes of etcd with its defaults."""
+    """Run three nodes of etcd with its defaults."""
     program = shutil.which("etcd")
     if program is None:
         raise NotInstalled("not installed: `apt-get install etcd-server`")
@@ -143,7 +143,7 @@ def etcd(folder: Path) -> Iterator[Served]:
 
 @contextmanager
 def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
-    """Three nodes of a dictionary on PySyncObj, in its fastest mode."""
+    """Run three nodes of a dictionary on PySyncObj, in its fastest mode."""
     if importlib.util.find_spec("pysyncobj") is None:
         raise NotInstalled("not installed: `pip install -e '.[bench]'`")
     ports = choose_ports(3, 37000)
@@ -170,24 +170,24 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """One load on one server."""
+    """The result of one load on one server."""
 
     per_second: float
     p50_ms: float
     p99_ms: float
     servers_us: float
-    """Processor time of all three nodes for one operation."""
+    """The CPU time of all three nodes per operation."""
     load_us: float
     errors: int
 
     def __str__(self) -> str:
-        """As it stands in the table."""
+        """Format the cell for the table."""
         latency = f"{self.p50_ms:.1f} / {self.p99_ms:.0f}"
         return f"{self.per_second:,.0f} ({latency})" + (" with errors" if self.errors else "")
 
 
 def cpu_s(pids: Sequence[int]) -> float:
-    """Processor time that processes have used."""
+    """Return the CPU time that the processes have used."""
     ticks = 0
     for pid in pids:
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii").rpartition(")")[2].split()
@@ -203,7 +203,7 @@ def measure(served: Served, operation: str, connections: int, seconds: float) ->
     before = cpu_s(served.pids)
     run = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
     found = json.loads(run.stdout)
-    # The load and the servers also work while it warms up.
+    # The CPU times include the warm-up, so scale the operations to match.
     operations = max(1, found["operations"]) * (seconds + 0.5) / seconds
     return Cell(
         per_second=found["per_second"],
@@ -216,14 +216,14 @@ def measure(served: Served, operation: str, connections: int, seconds: float) ->
 
 
 def row(name: str, served: Served, operation: str, seconds: float) -> tuple[str, list[Cell]]:
-    """All loads of one operation, as a line of the table."""
+    """Run all loads of one operation; return the table row and its cells."""
     cells = [measure(served, operation, connections, seconds) for connections in CONNECTIONS]
     cpu = f"{cells[2].servers_us:.0f} + {cells[2].load_us:.0f}"
     return f"| {name} | {' | '.join(map(str, cells))} | {cpu} |", cells
 
 
 def redis_benchmark(served: Served, cells: dict[str, list[Cell]], seconds: float) -> list[str]:
-    """What Redis' own load says, with and without pipelines; about ``seconds`` for each."""
+    """Run redis-benchmark with and without pipelining, for about ``seconds`` each."""
     program = shutil.which("redis-benchmark")
     if program is None:
         return ["| redis-benchmark | not installed: `apt-get install redis-tools` | | | |"]
@@ -246,7 +246,7 @@ def redis_benchmark(served: Served, cells: dict[str, list[Cell]], seconds: float
 
 
 def sync_us(folder: Path) -> float:
-    """How long this disk takes to make 4 KiB durable, in microseconds; the median."""
+    """Return the median time to make 4 KiB durable on this disk, in microseconds."""
     times = []
     with (folder / "probe").open("wb") as file:
         file.write(bytes(1 << 20))
@@ -260,13 +260,13 @@ def sync_us(folder: Path) -> float:
 
 
 def heading(first: str, last: Sequence[str] = ()) -> list[str]:
-    """The first lines of a table."""
+    """Return a table's header."""
     columns = [first, *(f"{c} connection{'s' * (c > 1)}" for c in CONNECTIONS), *last]
     return [f"| {' | '.join(columns)} |", "|" + "---|" * len(columns)]
 
 
 def main() -> None:
-    """Print the tables, and write them where they belong if asked to."""
+    """Print the tables, and save them with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.server", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
     parser.add_argument("--seconds", type=float, default=4.0, help="of each load")

@@ -1,6 +1,6 @@
-"""One node without I/O: ``spec.raft.step`` on events, and its effects carried out.
+"""One node without I/O: passes events to ``spec.raft.step`` and executes the effects.
 
-Begin with ``node``, the loop that all else hangs on. Each of the others is one part of its work:
+Start with ``node``, the main loop. Each other module does one part of its work:
 
 - ``requests``     client requests and their outcomes
 - ``writes``       the queue of writes, the log entries that carry them, and their answers
@@ -15,5 +15,5 @@ Begin with ``node``, the loop that all else hangs on. Each of the others is one 
 - ``ports``        the interfaces of the network and the disk
 - ``limits``       bounds of queues and messages
 
-Disks, networks and clocks are given to it from outside; tests give it fakes.
+Disk, network and clock are injected, so tests can use fakes.
 """

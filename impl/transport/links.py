@@ -107,7 +107,7 @@ class Gate(Protocol):
         """The connected peers that are excluded, each with the reason."""
 
     def offer(self, peer: ServerId) -> Offer:
-        """Return what a peer is sent before any message."""
+        """Return the offer to send to a peer."""
 
     def on_offer(self) -> None:
         """Handle the arrival of an offer."""
@@ -520,7 +520,7 @@ class Peers:
         connection.transport.write(self.greeting(hello.sender))
 
     def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
-        """Return what a peer is sent before any message."""
+        """Return the offer to send to a peer."""
         return msgspec.structs.replace(
             self.gate.offer(peer) if self.gate else Offer(),
             newest=self.newest,
