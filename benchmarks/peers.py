@@ -158,7 +158,7 @@ def run_spin(election: Election, scratch: Path, options: str = "", model: Path =
 
 
 def spin_version() -> list[str]:
-    """The version that is installed, if any is."""
+    """Return the installed version in a list, which is empty if there is none."""
     if not shutil.which("spin"):
         return []
     return re.findall(r"Version ([\d.]+)", run_process(["spin", "-V"])[0])
@@ -208,7 +208,7 @@ def rows(election: Election, scratch: Path, cores: int) -> list[Row]:
 
 
 def package_version(package: str) -> list[str]:
-    """The version that is installed, if any is."""
+    """Return the installed version in a list, which is empty if there is none."""
     try:
         return [importlib.metadata.version(package)]
     except importlib.metadata.PackageNotFoundError:

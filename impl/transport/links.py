@@ -38,7 +38,7 @@ KEEP_ALIVE = b"\0\0\0\0"
 HEALTH_SINCE = 4
 """The first wire version that has ``Health``."""
 TERMS_SINCE = 5
-"""The first wire version in which a rejection includes the follower's conflicting term."""
+"""The first wire version in which ``AppendEntriesMismatch`` has ``retry_term``."""
 NO_HANDSHAKE = {
     False: "did not answer the handshake: does it use TLS?",
     True: "did not answer the handshake: does it accept this node's certificate?",
