@@ -1,23 +1,23 @@
-"""Raft's safety for any number of servers, any term and any length of log.
+"""A proof of Raft's safety by an inductive invariant, for any servers, terms and logs.
 
 Reading order:
 
-1. ``logic``       the few operations in which everything is written, for z3 and for Python
-2. ``state``       what the abstract protocol knows: Figure 2, the network, and history
-3. ``actions``     the abstract protocol: what may happen, under which guards
-4. ``lemmas``      what always holds, one sentence each
+1. ``logic``       logical operators that work on both z3 terms and Python values
+2. ``state``       the abstract state: Figure 2, the network, and history
+3. ``actions``     the abstract protocol, as guarded actions
+4. ``lemmas``      the inductive invariant and the theorems that follow from it
 5. ``theory``      which actions and lemmas make up which proof
-6. ``prover``      one lemma, one action, one query
-7. ``quorums``     why two quorums meet, for arbitrary finite sets of servers
-8. ``refinement``  how the steps of ``spec.raft`` are steps of the abstract protocol
-9. ``runs``        the lemmas on states that ``spec.raft`` reaches
-10. ``code``       the same as 8 for every server, by running the rules on unknown ones
+6. ``prover``      the proof obligations: one query per lemma and action
+7. ``quorums``     the proof that quorums intersect, for any finite sets of servers
+8. ``refinement``  the check that a concrete step of ``spec.raft`` refines the protocol
+9. ``runs``        evaluation of the lemmas on states that ``spec.raft`` reaches
+10. ``code``       refinement for every server, by symbolic execution of ``spec``
 
-``snapshots``, ``membership`` and ``reads`` are what sections 7, 6 and 8 of the paper add to 2, 3
-and 4; ``witness``, ``abstraction`` and ``rounds`` are parts of 8, about actions, logs and reads;
-``counterexample`` shows why something is not proved; ``reductions`` is about the explorer.
+``snapshots``, ``membership`` and ``reads`` extend 2, 3 and 4 with §7, §6 and §8 of the paper.
+``witness``, ``abstraction`` and ``rounds`` are the refinement mapping for actions, logs and reads.
+``counterexample`` explains a failed obligation. ``reductions`` proves a reduction of the checker.
 
 Actions and lemmas are ordinary Python functions. Called with z3 terms they give the formulas that
-are proved; called with numbers and sets they are the predicates that states of ``spec`` are held
-against. There is no second text.
+are proved; called with numbers and sets they are predicates on concrete states of ``spec``.
+So the proof and the checks share one definition.
 """

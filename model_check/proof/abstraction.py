@@ -1,11 +1,11 @@
-"""How a server of ``spec`` is seen in the abstract protocol.
+"""Map a server of ``spec`` to the state of the abstract protocol.
 
-The value of an entry is its payload; with joint consensus it also says which configuration governs
-the entry, and where that came from (``membership``).
+The value of an entry is its payload. With joint consensus the value also records the configuration
+that governs the entry, and that configuration's origin (``membership``).
 
-The entries that a snapshot covers stay where they were, but the server knows them no more. So they
-are unknown here (``Covered``), and a step is one of the abstract protocol *whatever* they are.
-``runs`` has the true entries.
+The abstract protocol keeps compacted entries, but a server does not. They are unknown here
+(``Covered``), so a step must refine the protocol *whatever* they are. ``runs`` tracks the true
+entries.
 """
 
 from __future__ import annotations
@@ -25,31 +25,31 @@ from spec.state import Configuration, Entry, Index, Log, Server, Snapshot
 
 
 class NotRefined(Exception):
-    """A step is no step of the abstract protocol; the message says why."""
+    """A step does not refine the abstract protocol; the message says why."""
 
 
 class NotLocal(Exception):
-    """An action looked beyond its server and the message that arrived."""
+    """An action read something other than its own server and the incoming message."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Covered:
-    """Something of an entry that a snapshot covers: equal to itself, and else nobody knows."""
+    """An unknown field of a compacted entry. It equals itself; other equalities are unclear."""
 
     what: str
     snapshot: Snapshot
     index: int
 
     def __eq__(self, other: object) -> Any:
-        """Is it the same thing of the same entry under the same snapshot?"""
+        """Return ``True`` for the same field, entry and snapshot, else ``UNCLEAR``."""
         return True if isinstance(other, Covered) and self._name == other._name else UNCLEAR
 
     def __ne__(self, other: object) -> Any:
-        """It may be the same even so."""
+        """Return ``False`` for the same field, entry and snapshot, else ``UNCLEAR``."""
         return False if isinstance(other, Covered) and self._name == other._name else UNCLEAR
 
     def __le__(self, number: int) -> Any:
-        """As an index it is that of the entry, or one before it."""
+        """Compare an unknown index, which is at most the index of its entry."""
         return True if self.index <= number else UNCLEAR
 
     def __hash__(self) -> int:
@@ -62,7 +62,7 @@ class Covered:
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """A payload, and what governs its entry."""
+    """A payload, with the configuration that governs its entry."""
 
     payload: Any
     by: Governing
@@ -70,38 +70,38 @@ class Value:
 
 @dataclass(frozen=True, slots=True)
 class Abstraction:
-    """The states of which abstract protocol servers are seen as."""
+    """The mapping from servers to one type of abstract state."""
 
     state: type[State] = State
     first: Configuration | None = None
-    """The configuration before any entry; ``None``: the one with which a server began."""
+    """The initial configuration; ``None`` means the server's ``first_configuration``."""
 
     @property
     def joint(self) -> bool:
-        """Do entries have values as ``membership`` has them?"""
+        """Return whether values record configurations, as in ``membership``."""
         return issubclass(self.state, JointState)
 
     @property
     def snapshots(self) -> bool:
-        """May logs be compacted?"""
+        """Return whether logs may be compacted."""
         return issubclass(self.state, SnapshotState)
 
     @property
     def reads(self) -> bool:
-        """Are there reads?"""
+        """Return whether the state includes reads."""
         return issubclass(self.state, ReadState)
 
     def first_of(self, server: Server) -> Configuration:
-        """The configuration before any entry, as a server sees it."""
+        """Return the initial configuration as a server sees it."""
         return server.first_configuration if self.first is None else self.first
 
     def values(self, server: Server) -> list[Any]:
-        """The values of a server's log, with history that is only named."""
+        """Return the values of a server's log, with placeholders for history."""
         covered = self.covered_values(server.log.snapshot)
         return covered + self.following(server, covered, server.log.entries)
 
     def covered_values(self, snapshot: Snapshot | None) -> list[Any]:
-        """The values of what a snapshot covers."""
+        """Return the unknown values of the entries that a snapshot covers."""
         if snapshot is None:
             return []
         last = snapshot.last_included_index
@@ -112,7 +112,7 @@ class Abstraction:
         return values
 
     def following(self, server: Server, before: list[Any], entries: Iterable[Entry]) -> list[Any]:
-        """The values of entries that follow those of ``before`` in a log of the server."""
+        """Return the values of entries that follow ``before`` in the server's log."""
         found = list(before)
         for entry in entries:
             index = Index(len(found) + 1)
@@ -123,10 +123,10 @@ class Abstraction:
     def value(
         self, server: Server, last: Any, entry: Entry, index: int, history: tuple[Any, Any]
     ) -> Any:
-        """The value of an entry after one with the value ``last`` (``None`` if it is the first).
+        """Return the value of an entry whose predecessor has the value ``last`` (or ``None``).
 
-        ``history`` is the count that has committed the configuration before, if the entry brings
-        the next one.
+        For a configuration entry, ``history`` is the count that committed the previous
+        configuration.
         """
         if not self.joint:
             return entry.payload
@@ -142,7 +142,7 @@ JOINT = Abstraction(JointState)
 
 
 def covered_terms(snapshot: Snapshot | None) -> list[Any]:
-    """The terms of what a snapshot covers: it tells the last one."""
+    """Return the terms of the entries that a snapshot covers; only the last is known."""
     if snapshot is None:
         return []
     last = snapshot.last_included_index
@@ -150,7 +150,7 @@ def covered_terms(snapshot: Snapshot | None) -> list[Any]:
 
 
 def entry_term(log: Log) -> Callable[[int], Any]:
-    """The term at each index of a log; 0 means nothing."""
+    """Return a function from a log index to its term, which is 0 outside the log."""
     covered = covered_terms(log.snapshot)
 
     def term(index: int) -> Any:
@@ -163,7 +163,7 @@ def entry_term(log: Log) -> Callable[[int], Any]:
 
 
 def known_of(value: Any, server: Server) -> Any:
-    """What a server knows of a value after its snapshot; history it does not know."""
+    """Return the part of a value that a server knows: no history, and nothing compacted."""
     if not isinstance(value, Value):
         return value
     base = base_index(server.log)
@@ -179,12 +179,12 @@ def _not_before(index: Any, base: int) -> Any:
 
 
 def with_payload_of(value: Any, entry: Entry) -> Any:
-    """The value, with the payload that was really sent."""
+    """Return the value with the payload that was actually sent."""
     return replace(value, payload=entry.payload) if isinstance(value, Value) else entry.payload
 
 
 def functions() -> dict[str, Callable[..., Any]]:
-    """What values say of configurations, and which configuration may replace which (§6)."""
+    """Return the accessors of values, and the relations between configurations (§6)."""
     return {
         "configuration_index": lambda v: _by(v).index,
         "entry_configuration": lambda v: _by(v).configuration,
@@ -199,18 +199,18 @@ def functions() -> dict[str, Callable[..., Any]]:
 
 
 def _by(value: Value | None) -> Governing:
-    """What governs an entry; of an index without one it means nothing."""
+    """Return what governs an entry, or a meaningless placeholder if there is no entry."""
     return value.by if value else Governing(0, None, 0, None, None, None)
 
 
 def follows(c: Configuration, d: Configuration) -> bool:
-    """C_old,new follows C_old, and C_new follows C_old,new (§6)."""
+    """Return whether ``d`` follows ``c``: C_old, then C_old,new, then C_new (§6)."""
     if c.new is None:
         return d.new is not None and d.old == c.old
     return d.new is None and d.old == c.new
 
 
 def is_near(c: Configuration, d: Configuration) -> bool:
-    """One and the same, one and the next, or two that follow the same one."""
+    """Return whether two configurations are equal, consecutive, or follow the same one."""
     siblings = c.new is not None and d.new is not None and c.old == d.old
     return c == d or follows(c, d) or follows(d, c) or siblings

@@ -1,8 +1,8 @@
-"""The operations in which actions and lemmas are written.
+"""Logical operators for writing actions and lemmas.
 
-Each works on Python values and on z3 terms alike: given only Python truth values it computes, given
-a z3 term it builds a formula. Equality, order, ``+`` and ``-`` are Python's own operators, which z3
-overloads. Quantifiers inside formulas are bounded, so that Python can evaluate them.
+Each works on both Python values and z3 terms: it evaluates Python booleans, and builds a formula
+from z3 terms. Equality, order, ``+`` and ``-`` are Python's own operators, which z3 overloads.
+Quantifiers inside formulas are bounded, so that Python can evaluate them.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import z3
 
 @dataclass(frozen=True, slots=True)
 class Sort:
-    """What a variable ranges over; ``is_number`` for those with an order."""
+    """The type of a variable; ``is_number`` marks the ordered ones."""
 
     name: str
     is_number: bool = False
@@ -35,7 +35,7 @@ Formula: TypeAlias = Any
 """A Python bool, or a z3 formula."""
 
 UNCLEAR = z3.Bool("unclear")
-"""The truth of what cannot be known here; a formula that rests on it is not ``True``."""
+"""An unknown truth value; a formula that depends on it is not ``True``."""
 
 
 def all_of(*parts: Formula) -> Formula:
@@ -53,12 +53,12 @@ def any_of(*parts: Formula) -> Formula:
 
 
 def same(one: Sequence[Any], other: Sequence[Any]) -> Formula:
-    """Are both equal, part by part?"""
+    """Return whether two sequences are equal, element by element."""
     return all_of(*(a == b for a, b in zip(one, other, strict=True)))
 
 
 def between(low: Any, number: Any, high: Any) -> Formula:
-    """Is the number from ``low`` to ``high``, both included?"""
+    """Return whether ``low <= number <= high``."""
     return all_of(low <= number, number <= high)
 
 
@@ -67,14 +67,14 @@ def negation(part: Formula) -> Formula:
 
 
 def implies(premise: Formula, conclusion: Callable[[], Formula]) -> Formula:
-    """If ``premise`` then ``conclusion``, which Python evaluates only where it is needed."""
+    """Return the implication; a false Python ``premise`` skips evaluating ``conclusion``."""
     if isinstance(premise, bool):
         return conclusion() if premise else True
     return z3.Implies(premise, conclusion())
 
 
 def choose(condition: Formula, then: Any, otherwise: Any) -> Any:
-    """``then`` where the condition holds, else ``otherwise``."""
+    """Return ``then`` if the condition holds, else ``otherwise``."""
     if isinstance(condition, bool):
         return then if condition else otherwise
     return z3.If(condition, then, otherwise)
@@ -94,7 +94,7 @@ Predicate: TypeAlias = Callable[[Any], Formula]
 def every(
     first: Any, last: Any, holds: Predicate, trigger: Callable[[Any], list[Any]] | None = None
 ) -> Formula:
-    """For all indices from ``first`` to ``last``, both included; ``trigger`` is for z3 only."""
+    """Quantify universally from ``first`` to ``last`` inclusive; only z3 uses ``trigger``."""
     if isinstance(first, int) and isinstance(last, int):
         return all_of(*(holds(i) for i in range(first, last + 1)))
     i = z3.FreshInt("i")
@@ -105,7 +105,7 @@ def every(
 def some(
     first: Any, last: Any, holds: Predicate, trigger: Callable[[Any], list[Any]] | None = None
 ) -> Formula:
-    """For some term from ``first`` to ``last``, both included; ``trigger`` is for z3 only."""
+    """Quantify existentially from ``first`` to ``last`` inclusive; only z3 uses ``trigger``."""
     if isinstance(first, int) and isinstance(last, int):
         return any(holds(i) for i in range(first, last + 1))
     i = z3.FreshInt("t")
@@ -114,7 +114,7 @@ def some(
 
 
 def _patterns(i: Any, trigger: Callable[[Any], list[Any]] | None) -> list[Any]:
-    """The trigger; after an action it is hidden in an ``if``, then what it was before."""
+    """Return the trigger's patterns, looking inside the ``if`` terms that actions add."""
     open_terms = [] if trigger is None else list(trigger(i))
     found = []
     for term in open_terms:
@@ -140,7 +140,7 @@ def member(server: Any, servers: Any) -> Formula:
 
 
 def subterms(*terms: Any) -> Iterator[Any]:
-    """All that z3 terms are made of, each once, themselves included."""
+    """Yield each distinct subterm of the z3 terms, including the terms themselves."""
     waiting, seen = list(terms), set[int]()
     while waiting:
         term = waiting.pop()
@@ -151,12 +151,12 @@ def subterms(*terms: Any) -> Iterator[Any]:
 
 
 def occurs(part: Any, term: Any) -> bool:
-    """Is one a part of the other?"""
+    """Return whether ``part`` is a subterm of ``term``."""
     return any(z3.eq(part, other) for other in subterms(term))
 
 
 def put(function: Callable[..., Any], *place: Any) -> Callable[..., Any]:
-    """``function`` changed at one place: ``put(f, x, y, value)`` has ``value`` at (x, y).
+    """Return ``function`` updated at one point: ``put(f, x, y, value)`` maps (x, y) to it.
 
     If the place has fewer arguments than the function, ``value`` may be a function of the others.
     """

@@ -1,13 +1,13 @@
-"""Joint consensus (§6): what it adds to the abstract protocol.
+"""Extend the abstract protocol with joint consensus (§6).
 
-A configuration is any thing that has quorums; ``follows(c, d)`` says that d may replace c. With
-joint consensus C_old,new follows C_old and C_new follows C_old,new. All that the proof needs is
-that quorums of configurations that are *near* share a server: of one and the same, of one and the
-next, and of two that follow the same one (``quorums`` proves this of majorities).
+A configuration is anything that has quorums; ``follows(c, d)`` says that d may replace c. With
+joint consensus, C_old,new follows C_old and C_new follows C_old,new. Two configurations are *near*
+if they are equal, consecutive, or follow the same one. The proof needs only that quorums of near
+configurations intersect, which ``quorums`` proves for majorities.
 
 A server uses the latest configuration in its log, committed or not, and appends the next one only
-when that is committed. So the entry at each index is governed by a configuration; the entry that
-brought it, and the one before, are noted in each value as history.
+once that is committed. So each entry is *governed* by one configuration. Its value records, as
+history, the entries that introduced this configuration and the previous one.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ from model_check.proof.state import Function, State
 
 
 class Governing(NamedTuple):
-    """What governs an entry, and where that comes from. The last three are history."""
+    """The configuration that governs an entry, and its origin. The last three are history."""
 
     index: Index
-    """Of the entry that brought it; 0 for the initial one."""
+    """The index of the entry that introduced it; 0 for the initial configuration."""
     configuration: Configuration
     previous_index: Index
-    """Of the entry that brought the configuration before it; 0 for the initial one."""
+    """The index that introduced the previous configuration; 0 for the initial one."""
     previous: Configuration
     commit_term: Term
     commit_event: Index
@@ -60,7 +60,7 @@ class Governing(NamedTuple):
 class JointState(State):
     """A state of Raft with joint consensus."""
 
-    # --- What a value says of configurations; never changes ---
+    # --- The configuration fields of a value; constant ---
     configuration_index: Annotated[Function, (Value,), Index]
     entry_configuration: Annotated[Function, (Value,), Configuration]
     previous_index: Annotated[Function, (Value,), Index]
@@ -74,15 +74,15 @@ class JointState(State):
     is_near: Annotated[Function, (Configuration, Configuration), Truth]
 
     def about(self, term: Term, value: Value) -> list[Any]:
-        """Terms about an entry that z3 must meet in order to use lemmas for it."""
+        """Return the z3 terms that trigger the lemmas about an entry."""
         return [term, self.previous_index(value)]
 
     def near(self, c: Configuration, d: Configuration) -> Formula:
-        """Do all quorums of ``c`` and ``d`` share a server?"""
+        """Return whether every quorum of ``c`` intersects every quorum of ``d``."""
         return self.is_near(c, d)
 
     def said(self, v: Value) -> Governing:
-        """What a value says of its entry."""
+        """Return the configuration fields of a value."""
         return Governing(
             *(self.configuration_index(v), self.entry_configuration(v), self.previous_index(v)),
             self.previous_configuration(v),
@@ -90,7 +90,7 @@ class JointState(State):
         )
 
     def governing(self, value: Callable[[Index], Value], last: Index) -> Governing:
-        """What governs a log of this length."""
+        """Return what governs a log that ends at ``last``."""
         empty, v = last == 0, self.said(value(last))
         return v._replace(
             index=choose(empty, 0, v.index),
@@ -99,7 +99,7 @@ class JointState(State):
         )
 
     def configuration_of(self, value: Callable[[Index], Value], last: Index) -> Configuration:
-        """The configuration in force in a log: the latest one in it, committed or not (§6)."""
+        """Return the latest configuration in a log, committed or not (§6)."""
         return self.governing(value, last).configuration
 
 
@@ -111,7 +111,7 @@ class JointSnapshotState(JointState, SnapshotState):
 AXIOMS: list[Lemma] = []
 ORIGINS: list[Lemma] = []
 SPANS: list[Lemma] = []
-"""Where configurations come from; from where to where they govern."""
+"""The lemmas on where configurations originate, and on the spans that they govern."""
 axiom = partial(register, AXIOMS)
 origin = partial(register, ORIGINS)
 span = partial(register, SPANS)
@@ -176,7 +176,7 @@ def append_configuration(s: JointState, n: Server, value: Value) -> Effect:
 
 
 def with_configurations(actions: Sequence[Action]) -> tuple[Action, ...]:
-    """The actions of basic Raft, with two kinds of entries."""
+    """Return the actions with ``client_request`` split into commands and configurations."""
     at = list(actions).index(client_request)
     return (*actions[:at], append_command, append_configuration, *actions[at + 1 :])
 
@@ -260,7 +260,7 @@ def previous_configuration_was_committed_before(s: JointState, t: Term, i: Index
 
 
 def shares(s: JointState, t: Term, a: Index, u: Term, b: Index) -> Formula:
-    """Is what brought the previous configuration of the log of t up to a in that of u up to b?"""
+    """Return whether log u, up to b, has the previous configuration entry of log t, up to a."""
     p = _entry(s, t, a).previous_index
     return any_of(p == 0, all_of(p <= b, same(s.log(t, p), s.log(u, p))))
 
@@ -286,9 +286,10 @@ NEAR = Lemma(configurations_are_near, "§6", None)
 
 
 def by_two_logs(logs: Callable[..., tuple[Any, ...]], *before: Fact) -> dict[str, Any]:
-    """Prove a lemma by way of the configurations of two logs, of terms t and u up to a and b.
+    """Return proof steps for a lemma that show the configurations of two logs to be near.
 
-    Where it would be false, each of them has the other's previous configuration.
+    ``logs`` gives the terms t and u and their lengths a and b. The steps show that if the lemma
+    were false, each log would contain the other's previous configuration.
     """
 
     def has_previous(s: JointState, *at: Any) -> Formula:
@@ -306,7 +307,7 @@ def by_two_logs(logs: Callable[..., tuple[Any, ...]], *before: Fact) -> dict[str
 
 
 def backed(s: JointState, n: Server, q: ServerSet, c: Configuration) -> Formula:
-    """Does n stand with the votes of a quorum of its configuration?"""
+    """Return whether n is a candidate with the votes of a quorum of its configuration."""
     return all_of(
         s.is_candidate(n),
         c == s.configuration(n),
@@ -373,7 +374,7 @@ def server_keeps_a_configuration(s: JointState, n: Server, i: Index, j: Index) -
 
 
 def with_steps(consequences: Sequence[Lemma]) -> tuple[Lemma, ...]:
-    """The same consequences; Leader Completeness and the first leader by way of near ones."""
+    """Return the consequences, with the extra proof steps that joint consensus needs."""
     completeness, *others = consequences
     assert completeness.holds is lemmas.leader_completeness
     return (

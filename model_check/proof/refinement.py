@@ -1,15 +1,13 @@
-"""How a step of ``spec.raft`` is a sequence of actions of the abstract protocol.
+"""Check that a concrete step of ``spec.raft`` refines the abstract protocol.
 
-``check_step`` looks at one step of one server. It names the abstract actions that the step consists
-of, with their arguments (``witness``), runs the very functions of ``actions`` on the server before
-the step, and demands three things:
+``check_step`` maps one step of one server to a sequence of abstract actions (``witness``), and runs
+those actions on the state before the step. Every guard must hold, the resulting server must equal
+the server after the step (``same_server``), and the actions must send every message that the step
+sends (``covered``).
 
-1. every guard is true, of this server and of the message that arrived;
-2. the server after the actions is the server after the step (``same_server``);
-3. every message sent is one that the actions have sent (``covered``).
-
-So each run of a cluster is a run of the abstract protocol. ``proofs.md`` says why, and what has no
-counterpart there. History is out of reach here, and asking for another server is refused.
+It follows that each run of a cluster is a run of the abstract protocol. ``proofs.md`` has the
+argument, and lists the features without an abstract counterpart. An action may read only this
+server and the incoming message: reading history or another server raises ``NotLocal``.
 """
 
 from __future__ import annotations
@@ -62,9 +60,9 @@ Carrier: TypeAlias = AppendEntries | InstallSnapshot
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """AppendEntries, or InstallSnapshot for all that it covers, with terms and values of entries.
+    """An abstract request: an AppendEntries or InstallSnapshot, with the entries that it covers.
 
-    And with history: the count on which its ``leader_commit`` rests.
+    It also carries history: the count that justifies its ``leader_commit``.
     """
 
     message: Carrier
@@ -91,7 +89,7 @@ Wrap: TypeAlias = Callable[[Carrier], Request]
 
 
 def server_functions(server: Server, abstraction: Abstraction) -> dict[str, Callable[..., Any]]:
-    """Figure 2, "State", as functions of the server's own id, which they do not look at."""
+    """Return a server's Figure 2 state as functions that ignore their server argument."""
     values, term = abstraction.values(server), entry_term(server.log)
     votes = server.role.votes_granted if isinstance(server.role, Candidate) else frozenset()
     match = server.role.match_index if isinstance(server.role, Leader) else {}
@@ -112,7 +110,7 @@ def server_functions(server: Server, abstraction: Abstraction) -> dict[str, Call
 
 
 def request_functions() -> dict[str, Callable[..., Any]]:
-    """What an AppendEntries carries; a snapshot begins with the first entry, and is committed."""
+    """Return the accessors of a request. A snapshot counts as a committed prefix of the log."""
     return {
         "request_term": lambda m: m.message.term,
         "prev_log_index": lambda m: _prev_log_index(m.message),
@@ -136,7 +134,7 @@ def _sent(request: Request, parts: Sequence[Any], index: int, otherwise: Any = N
 
 
 def quorum_functions(configuration: Configuration) -> dict[str, Callable[..., Any]]:
-    """Quorums are those of ``spec.quorum``."""
+    """Return the quorum functions, implemented by ``spec.quorum``."""
     return {
         "is_quorum": lambda servers, c: is_quorum(c, servers),
         "common": lambda a, b: min(a & b, default=None),
@@ -153,10 +151,10 @@ def _of(me: ServerId, function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC) -> State:
-    """All that a step may look at: the server, and the message that arrives, as having been sent.
+    """Return the abstract state visible to a step: the server, and the incoming message as sent.
 
-    That no more than this was acknowledged before is the worst case: an action only raises it. A
-    leader counts itself for what is durable.
+    The message counts as its sender's highest acknowledgement. That is the worst case, since
+    actions only raise it. A leader acknowledges its own durable entries.
     """
     me = server.server_id
     source = event.source if isinstance(event, Receive) else None
@@ -201,7 +199,7 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
 
 
 def seen_by(step: Step, received: Wrap, abstraction: Abstraction) -> Seen:
-    """What ``witness`` asks of a real server; ``received`` adds values and history to requests."""
+    """Adapt a concrete step for ``witness``; ``received`` adds values and history to requests."""
     before, event, after = step.before, step.event, step.after
     n = before.server_id
 
@@ -235,7 +233,7 @@ def seen_by(step: Step, received: Wrap, abstraction: Abstraction) -> Seen:
 
 
 def _match_index(before: Server, event: Event, after: Server) -> dict[ServerId, Index]:
-    """What a leader knows of the others when it commits; it may have stepped down then."""
+    """Return the match_index with which a leader commits, even if it then steps down."""
     if isinstance(after.role, Leader):
         return dict(after.role.match_index)
     known = dict(before.role.match_index) if isinstance(before.role, Leader) else {}
@@ -247,7 +245,7 @@ def _match_index(before: Server, event: Event, after: Server) -> dict[ServerId, 
 def _append(
     n: ServerId, entry: Entry, index: Index, server: Server, abstraction: Abstraction
 ) -> Call:
-    """A leader appends an entry; its value says what governs it."""
+    """Return the action that appends an entry; its value records the governing configuration."""
     if not abstraction.joint:
         return act.client_request, (n, entry.payload)
 
@@ -261,16 +259,16 @@ def _append(
 
 
 def sending(state: State, n: ServerId, effects: Effects) -> Iterator[Call]:
-    """The abstract actions that send requests, once the server has changed."""
+    """Yield the abstract actions that send requests; they run after the server has changed."""
     for effect in effects:
         if isinstance(effect, Send) and isinstance(effect.message, AppendEntries | InstallSnapshot):
             yield act.send_entries, (n, sent_by(state, n, effect.message))
 
 
 def sent_by(state: State, n: ServerId, message: Carrier) -> Request:
-    """A request with the values, and the history, of its sender; also the terms under a snapshot.
+    """Return the abstract request for a message, with values and history from its sender.
 
-    But the term of a snapshot's last entry is the one that it tells.
+    For a snapshot, the terms also come from the sender's log, except ``last_included_term``.
     """
     if isinstance(message, AppendEntries):
         terms = tuple(entry.term for entry in message.entries)
@@ -290,7 +288,7 @@ def sent_by(state: State, n: ServerId, message: Carrier) -> Request:
 
 
 def run(state: State, calls: Iterable[Call]) -> State:
-    """The state after the actions; raises ``NotRefined`` at the first guard that is false."""
+    """Return the state after the actions; raise ``NotRefined`` at the first false guard."""
     for action, arguments in calls:
         effect = action(state, *(a.function(state) if isinstance(a, Of) else a for a in arguments))
         for name, guard in effect.guards.items():
@@ -301,7 +299,7 @@ def run(state: State, calls: Iterable[Call]) -> State:
 
 
 def same_server(state: State, server: Server, abstraction: Abstraction) -> None:
-    """Raises ``NotRefined`` unless the abstract state of the server is what ``server`` is."""
+    """Raise ``NotRefined`` unless the abstract state of the server matches ``server``."""
     n, base = server.server_id, base_index(server.log)
     expected = server_functions(server, abstraction)
     places: dict[str, list[tuple[Any, ...]]] = {name: [()] for name in PLAIN}
@@ -329,7 +327,7 @@ def same_server(state: State, server: Server, abstraction: Abstraction) -> None:
 
 
 def _same_configuration(state: JointState, server: Server) -> None:
-    """Raises ``NotRefined`` unless the latest configuration of the log is in force (§6)."""
+    """Raise ``NotRefined`` unless the latest configuration of the log is in force (§6)."""
     n, last, base = server.server_id, last_index(server.log), base_index(server.log)
     now = state.governing(lambda i: state.entry_value(n, i), last)
     at_or_before = (now.index <= base) is True
@@ -340,10 +338,10 @@ def _same_configuration(state: JointState, server: Server) -> None:
 
 
 def same_snapshot(state: State, before: Server, event: Event, after: Server) -> None:
-    """Raises ``NotRefined`` unless the snapshot is the one before, one taken now, or one sent.
+    """Raise ``NotRefined`` unless the snapshot is unchanged, newly taken, or received.
 
-    A state machine's owner says what it takes for the state after the last entry. Of this entry
-    the snapshot must tell the term (``same_server``) and the configuration.
+    The driver supplies the snapshot's data, which is not checked here. The snapshot must record the
+    term (``same_server``) and the configuration of its last entry.
     """
     snapshot, n = after.log.snapshot, after.server_id
     if snapshot is None:
@@ -365,7 +363,7 @@ def same_snapshot(state: State, before: Server, event: Event, after: Server) -> 
 
 
 def covered(state: State, server: Server, effects: Effects) -> None:
-    """Raises ``NotRefined`` unless the actions have sent all that the step of ``server`` sends."""
+    """Raise ``NotRefined`` unless the actions sent every message in ``effects``."""
     n = server.server_id
     for effect in effects:
         if not isinstance(effect, Send):
@@ -403,7 +401,7 @@ def covered(state: State, server: Server, effects: Effects) -> None:
 def follow(
     state: State, step: Step, received: Wrap, abstraction: Abstraction
 ) -> tuple[State, list[Call]]:
-    """The abstract state after a step, and its actions; raises ``NotRefined`` if there are none."""
+    """Return the abstract state after a step, and its actions, or raise ``NotRefined``."""
     before, event, after, effects = step.before, step.event, step.after, step.effects
     changing = list(witness(before, event, after, effects, seen_by(step, received, abstraction)))
     state = run(state, changing)
@@ -420,7 +418,7 @@ def follow(
 def check_step(
     before: Server, event: Event, after: Server, effects: Effects, abstraction: Abstraction = STATIC
 ) -> list[str]:
-    """The names of the actions that make up the step; raises ``NotRefined`` if there are none."""
+    """Return the names of the actions that make up the step, or raise ``NotRefined``."""
     abstraction = _told(before, event, abstraction)
     state = local_state(before, event, abstraction)
     received = _received(before, abstraction)
@@ -429,9 +427,9 @@ def check_step(
 
 
 def _told(server: Server, event: Event, abstraction: Abstraction) -> Abstraction:
-    """A server that is being added learns from a snapshot with which configuration all began.
+    """Take the initial configuration from an incoming snapshot if the server is being added.
 
-    That is, if no entry that the snapshot covers brought another one; else it does not matter.
+    This is right if the snapshot covers no configuration change, and irrelevant otherwise.
     """
     match event:
         case Receive(message=InstallSnapshot(snapshot=sent)) if (
@@ -443,7 +441,7 @@ def _told(server: Server, event: Event, abstraction: Abstraction) -> Abstraction
 
 
 def _received(server: Server, abstraction: Abstraction) -> Wrap:
-    """How a server sees what it receives: the values of entries follow those of its log."""
+    """Return a function that maps incoming messages to requests, given the receiver's log."""
 
     def received(message: Carrier) -> Request:
         if isinstance(message, InstallSnapshot):
@@ -458,7 +456,7 @@ def _received(server: Server, abstraction: Abstraction) -> Wrap:
 
 
 def _values_of(server: Server, message: AppendEntries, abstraction: Abstraction) -> list[Any]:
-    """The values of the entries of a request; of those that a snapshot covers nothing is known."""
+    """Return the values of a request's entries; those under the snapshot are unknown."""
     log, start = abstraction.values(server), message.prev_log_index
     covered = max(base_index(server.log) - start, 0)
     begin = log[start : start + covered][: len(message.entries)]
@@ -466,7 +464,7 @@ def _values_of(server: Server, message: AppendEntries, abstraction: Abstraction)
 
 
 def refinement_of(abstraction: Abstraction) -> Callable[..., bool | None]:
-    """The property that ``--refinement`` judges of every step of a server."""
+    """Return the action property that ``--refinement`` checks for every step."""
 
     def refinement(step: Step) -> bool | None:
         """Each step is a sequence of abstract actions, or changes and sends nothing."""

@@ -1,11 +1,10 @@
-"""The lemmas on states of ``spec``: plain runs of a cluster, each followed by its abstract state.
+"""Evaluate the lemmas on unreduced runs of ``spec``, alongside their abstract state.
 
-A plain state is a tuple of servers, the set of messages ever sent, and the whole abstract state,
-history included. The abstract state is never computed from the servers: it starts as ``initial``
-and is changed only by the actions of ``actions``, run on tables. At each step the servers' part of
-it must be what the servers are, and every lemma and consequence must hold, for all values of its
-variables. Slow and simple, with no reduction of any kind: for small bounds to the end, and for
-random walks beyond.
+A state consists of the servers, all messages ever sent, and the full abstract state, including
+history. The abstract state is never computed from the servers: it starts as ``initial`` and changes
+only by abstract actions, evaluated on tables. After each step it must match the servers, and every
+lemma and consequence must hold for all values of its variables. This is simple and slow, so small
+bounds are explored exhaustively and larger ones by random walks.
 """
 
 from __future__ import annotations
@@ -45,12 +44,12 @@ Packet: TypeAlias = tuple[int, int, Message]
 Table: TypeAlias = frozenset[tuple[tuple[Any, ...], Any]]
 
 TRIES = 20
-"""How often a random walk looks for a step that is no stutter."""
+"""The number of attempts that a random walk makes to find a non-stuttering step."""
 DEFAULTS: dict[str, Any] = {"Truth": False, "ServerSet": frozenset()}
 
 
 def _payload(value: Any) -> Any:
-    """What an entry with this value carries."""
+    """Return the payload of an entry with this value."""
     return value.payload if isinstance(value, Value) else value
 
 
@@ -60,9 +59,9 @@ class LemmaBroken(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A plain state: the servers, what was sent, and for each changing function its table.
+    """An unreduced state: the servers, the sent messages, and a table per mutable function.
 
-    Tables are numbered, function by function, so that states are short.
+    Tables are interned and stored by number, to keep states small.
     """
 
     servers: tuple[Server, ...]
@@ -72,18 +71,18 @@ class Node:
 
 @dataclass
 class Counts:
-    """What was done."""
+    """The statistics of a search."""
 
     states: int = 0
     transitions: int = 0
     evaluations: int = 0
-    """Of a lemma, for some values of its variables."""
+    """The number of lemma instances evaluated."""
     actions: Counter[str] = field(default_factory=Counter)
 
 
 @dataclass
 class Judged:
-    """A lemma, its variables, and the tables that it reads; ``seen`` are those it was true of."""
+    """A lemma, its variables and the tables that it reads; ``seen`` caches those checked."""
 
     lemma: Lemma
     names: tuple[tuple[str, Sort], ...]
@@ -92,12 +91,12 @@ class Judged:
 
 
 class Runs:
-    """All plain runs of a cluster within bounds."""
+    """The unreduced runs of a cluster within bounds."""
 
     def __init__(self, setup: Setup, theory: Theory | None = None) -> None:
-        """Prepare the tables; the theory must be about all that may happen to the cluster.
+        """Prepare the tables. The theory must cover all features of the setup.
 
-        Reads are requested without clients: only their bound on rounds of heartbeats counts.
+        Reads are requested without clients; only the clients' bound on heartbeat rounds applies.
         """
         self.rounds = setup.clients.rounds if setup.clients else 0
         self.setup = replace(setup, clients=None)
@@ -126,7 +125,7 @@ class Runs:
     # --- Abstract states as tables ---
 
     def first(self) -> Node:
-        """All servers start for the first time."""
+        """Return the initial state, after checking it."""
         (servers,) = self.model.initial_states()
         empty = tuple(self._number(p, frozenset()) for p in range(len(self.changing)))
         nothing = self.state(empty)
@@ -137,7 +136,7 @@ class Runs:
         return node
 
     def state(self, tables: tuple[int, ...]) -> Any:
-        """The abstract state of these tables."""
+        """Return the abstract state that these tables represent."""
         functions = {
             name: known[number]
             for name, known, number in zip(self.changing, self._functions, tables, strict=True)
@@ -145,7 +144,7 @@ class Runs:
         return self.theory.state(**functions, **self.fixed)
 
     def _number(self, position: int, table: Table) -> int:
-        """The number of a table of the function at this position."""
+        """Intern a table of the function at this position, and return its number."""
         numbers = self._numbers[position]
         if table not in numbers:
             numbers[table] = len(numbers)
@@ -187,7 +186,7 @@ class Runs:
     def _tables(
         self, before: Any, after: Any, tables: tuple[int, ...], requests: Iterable[Request]
     ) -> tuple[int, ...]:
-        """The functions of ``after`` as tables; what an action did not change stays as it is."""
+        """Tabulate the functions of ``after``, reusing the tables of unchanged ones."""
         numbers = list(tables)
         for position, name in enumerate(self.changing):
             function = getattr(after, name)
@@ -206,7 +205,7 @@ class Runs:
     # --- Steps ---
 
     def successors(self, node: Node) -> Iterator[Node]:
-        """The state after each step that is possible."""
+        """Yield the state after each enabled step."""
         for position, process in enumerate(self.model.processes):
             server = node.servers[position]
             for action in self._actions(process, server):
@@ -217,15 +216,15 @@ class Runs:
                     yield self.step(node, position, outcome)
 
     def _actions(self, process: int, server: Server) -> list[Event]:
-        """What may happen to a server by itself; requests for reads have one name in a term."""
+        """Return a server's spontaneous events. Read requests use one ID per term."""
         name = RequestId(client_id=ClientId(0), serial_number=server.current_term)
         request = ReadRequest(read_id=name)
         return [*self.model.actions(process, server), *([request] if self.rounds else [])]
 
     def step(self, node: Node, position: int, outcome: Any) -> Node:
-        """The plain and the abstract state after a step, which must agree.
+        """Return the next state, and check that its concrete and abstract parts agree.
 
-        A step that changes nothing, and sends nothing that was not sent before, is a stutter.
+        A step that changes nothing and sends no new message is a stutter, and returns ``node``.
         """
         before, event, after, effects = outcome.step
         process = self.model.processes[position]
@@ -258,7 +257,7 @@ class Runs:
         return Node(servers, node.network | packets, tables)
 
     def _same_machine(self, state: Any, server: Server) -> None:
-        """A snapshot is the state of the model's machine after the entries that it covers."""
+        """Raise ``NotRefined`` unless the snapshot's data matches the entries that it covers."""
         n, base = server.server_id, base_index(server.log)
         entries = tuple(
             Entry(term=state.entry_term(n, i), payload=_payload(state.entry_value(n, i)))
@@ -291,7 +290,7 @@ class Runs:
     # --- Drivers ---
 
     def exhaust(self, limit: int | None = None) -> Counts:
-        """Visit every plain state, or ``limit`` of them, breadth first."""
+        """Visit every state, or ``limit`` of them, breadth first."""
         level = [self.first()]
         seen = set(level)
         while level and (limit is None or len(seen) < limit):
@@ -309,7 +308,7 @@ class Runs:
         return self.counts
 
     def walk(self, steps: int, seed: int) -> Counts:
-        """One random run of steps, most of which change something; only new states are judged."""
+        """Take a random walk that avoids stuttering steps, and check the lemmas along it."""
         chance = random.Random(seed)
         node = self.first()
         for _ in range(steps):

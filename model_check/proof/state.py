@@ -1,13 +1,12 @@
-"""What the abstract protocol knows: Figure 2 for every server, the network, and history.
+"""The state of the abstract protocol: Figure 2 for every server, the network, and history.
 
-Each field is a function; its annotation tells the sorts of its arguments and of its value. For the
-proof they are uninterpreted functions, for a state of ``spec`` look-ups. An action gives the next
-state by ``put``; whatever it does not name stays as it was. Terms and indices are whole
-numbers, index 0 and term 0 are "before the first entry". What a function says about indices after
-the last one means nothing.
+Each field is a function, annotated with the sorts of its arguments and result. The proof treats the
+fields as uninterpreted functions; for a state of ``spec`` they are look-ups. An action builds the
+next state with ``put``, which leaves all other values unchanged. Terms and indices are integers,
+and 0 means "before the first entry". Values beyond the last index are meaningless.
 
-History only serves the proof: it hinders no action. A guard named "history" says which history a
-request or a value takes along, and nothing else.
+History variables serve only the proof and never disable an action. A guard named "history" only
+fixes the history that a request or a value carries.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ class State:
     last_index: Annotated[Function, (Server,), Index]
     entry_term: Annotated[Function, (Server, Index), Term]
     entry_value: Annotated[Function, (Server, Index), Value]
-    """What an entry carries besides its term."""
+    """The content of an entry, apart from its term."""
     commit_index: Annotated[Function, (Server,), Index]
     is_candidate: Annotated[Function, (Server,), Truth]
     is_leader: Annotated[Function, (Server,), Truth]
@@ -55,17 +54,17 @@ class State:
     match_index: Annotated[Function, (Server, Server), Index]
     """(n, k): leader n knows that the log of k matches its own up to here."""
 
-    # --- The network: what was ever sent ---
+    # --- The network: all messages ever sent ---
     vote_requested: Annotated[Function, (Server, Term, Index, Term), Truth]
     """(c, t, i, x): RequestVote of candidate c for term t with last log index i of term x."""
     vote_sent: Annotated[Function, (Server, Term, Server), Truth]
     """(k, t, c): k granted its vote of term t to c; for its own candidature too."""
     acknowledged: Annotated[Function, (Server, Term), Index]
-    """(k, t): the highest match_index that k ever answered to AppendEntries of term t."""
+    """(k, t): the highest match_index that k ever acknowledged in term t."""
     append_sent: Annotated[Function, (Request,), Truth]
-    """Was this AppendEntries ever sent?"""
+    """Whether this AppendEntries was ever sent."""
 
-    # --- What an AppendEntries carries; never changes ---
+    # --- The fields of an AppendEntries; constant ---
     request_term: Annotated[Function, (Request,), Term]
     prev_log_index: Annotated[Function, (Request,), Index]
     prev_log_term: Annotated[Function, (Request,), Term]
@@ -76,14 +75,14 @@ class State:
     leader_commit: Annotated[Function, (Request,), Index]
     request_commit_term: Annotated[Function, (Request,), Term]
     request_commit_event: Annotated[Function, (Request,), Index]
-    """History: the count (term, index) on which ``leader_commit`` rests."""
+    """History: the count (term, index) that justifies ``leader_commit``."""
 
     # --- History: elections. The log of a term is its leader's log while it leads ---
     elected: Annotated[Function, (Term,), Truth]
     leader_of: Annotated[Function, (Term,), Server]
     voters: Annotated[Function, (Term,), ServerSet]
     election_last: Annotated[Function, (Term,), Index]
-    """How long the leader's log was when it was elected."""
+    """The length of the leader's log when it was elected."""
     term_last: Annotated[Function, (Term,), Index]
     log_term: Annotated[Function, (Term, Index), Term]
     log_value: Annotated[Function, (Term, Index), Value]
@@ -93,10 +92,10 @@ class State:
     holders: Annotated[Function, (Term, Index), ServerSet]
     """The quorum that was counted."""
     count_last: Annotated[Function, (Term, Index), Index]
-    """How long the leader's log was then."""
+    """The length of the leader's log at the count."""
     commit_term: Annotated[Function, (Server,), Term]
     commit_event: Annotated[Function, (Server,), Index]
-    """The count (term, index) on which a server's commit_index rests."""
+    """The count (term, index) that justifies a server's commit_index."""
 
     # --- Quorums; never change ---
     is_quorum: Annotated[Function, (ServerSet, Configuration), Truth]
@@ -105,12 +104,12 @@ class State:
     initial_configuration: Annotated[Function, (), Configuration]
 
     def put(self, *place: Any, **values: Any) -> Self:
-        """The state in which these functions have other values at one place, or everywhere."""
+        """Return the state with these functions updated at one point, or everywhere."""
         changed = {name: put(getattr(self, name), *place, v) for name, v in values.items()}
         return replace(self, **changed)
 
     def initial(self) -> Self:
-        """All servers start for the first time; nothing was sent and nothing happened yet."""
+        """Return the initial state: all servers are new, and no message was sent."""
         return (
             self.put(current_term=0, has_voted=False, last_index=0, commit_index=0)
             .put(is_candidate=False, is_leader=False, vote_requested=False, vote_sent=False)
@@ -120,53 +119,53 @@ class State:
     # --- Derived: entries, each with its term and its value ---
 
     def entry(self, server: Server, index: Index) -> tuple[Term, Value]:
-        """The one at an index of a server's log."""
+        """Return the entry at an index of a server's log."""
         return self.entry_term(server, index), self.entry_value(server, index)
 
     def log(self, term: Term, index: Index) -> tuple[Term, Value]:
-        """The one in the log of a term."""
+        """Return the entry at an index of the log of a term."""
         return self.log_term(term, index), self.log_value(term, index)
 
     def sent(self, request: Request, index: Index) -> tuple[Term, Value]:
-        """The one that a request carries."""
+        """Return the entry that a request carries for an index."""
         return self.sent_term(request, index), self.sent_value(request, index)
 
     # --- Derived ---
 
     def compacted(self, server: Server) -> Index:
-        """Up to where the log was replaced by a snapshot; never, here."""
+        """Return the last index covered by a snapshot, which is 0 in basic Raft."""
         return 0
 
     def about(self, term: Term, value: Value) -> list[Any]:
-        """Terms about an entry that z3 must meet in order to use lemmas for it."""
+        """Return the z3 terms that trigger the lemmas about an entry."""
         return [term]
 
     def near(self, c: Configuration, d: Configuration) -> Formula:
-        """Do all quorums of ``c`` and ``d`` share a server?"""
+        """Return whether every quorum of ``c`` intersects every quorum of ``d``."""
         return c == d
 
     def has(self, term: Term, entry_term: Term, index: Index) -> Formula:
-        """Does the log of ``term`` hold the entry that the leader of ``entry_term`` created?"""
+        """Return whether the log of ``term`` has an entry of ``entry_term`` at ``index``."""
         return all_of(index <= self.term_last(term), self.log_term(term, index) == entry_term)
 
     def holds(self, server: Server, entry_term: Term, index: Index) -> Formula:
-        """Does the log of ``server`` hold that entry?"""
+        """Return whether the log of ``server`` has an entry of ``entry_term`` at ``index``."""
         return all_of(
             index <= self.last_index(server), self.entry_term(server, index) == entry_term
         )
 
     def last_term(self, server: Server) -> Term:
-        """Term of the last entry; 0 when the log is empty."""
+        """Return the term of the last entry, or 0 if the log is empty."""
         last = self.last_index(server)
         return choose(last == 0, 0, self.entry_term(server, last))
 
     def configuration_of(self, value: Callable[[Index], Value], last: Index) -> Configuration:
-        """The configuration in force in a log; it never changes here."""
+        """Return the configuration in force in a log, which is constant in basic Raft."""
         return self.initial_configuration()
 
     def configuration(self, server: Server) -> Configuration:
         return self.configuration_of(lambda i: self.entry_value(server, i), self.last_index(server))
 
     def term_configuration(self, term: Term, last: Index) -> Configuration:
-        """The configuration in force in the log of ``term`` up to ``last``."""
+        """Return the configuration in force in the log of ``term`` up to ``last``."""
         return self.configuration_of(lambda i: self.log_value(term, i), last)

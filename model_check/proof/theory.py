@@ -1,4 +1,4 @@
-"""Which actions and lemmas make up which proof, and what they take for granted."""
+"""The theories: the actions, axioms and lemmas that make up each proof."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from model_check.raft.setup import Setup
 
 @dataclass(frozen=True, kw_only=True)
 class Theory:
-    """One proof: the lemmas hold in the first state, and every action keeps them."""
+    """One inductive proof: the lemmas hold initially, and every action preserves them."""
 
     name: str
     title: str
@@ -26,7 +26,7 @@ class Theory:
     actions: Sequence[Action]
     axioms: Sequence[Lemma]
     layers: Sequence[Sequence[Lemma]]
-    """Inductive lemmas. What is proved of a layer uses that layer and those before it."""
+    """The inductive invariant. The proof of a layer assumes that layer and the earlier ones."""
     consequences: Sequence[Lemma]
     used: Sequence[str] = ("leader_completeness",)
     """The consequences that the proof of inductive lemmas uses."""
@@ -38,14 +38,14 @@ class Theory:
 
 @cache
 def variables(function: Callable[..., Any]) -> tuple[tuple[str, Sort], ...]:
-    """Name and sort of each parameter after the state."""
+    """Return the name and sort of each parameter after the state."""
     hints = get_type_hints(function, include_extras=True)
     names = list(signature(function).parameters)[1:]
     return tuple((name, hints[name].__metadata__[0]) for name in names)
 
 
 def vocabulary(state: type[State]) -> dict[str, tuple[tuple[Sort, ...], Sort]]:
-    """The sorts of the arguments and of the value of each function of a state."""
+    """Return the argument sorts and the result sort of each field of a state."""
     hints = get_type_hints(state, include_extras=True)
     found = {}
     for field in fields(state):
@@ -58,7 +58,7 @@ def vocabulary(state: type[State]) -> dict[str, tuple[tuple[Sort, ...], Sort]]:
 
 
 def theory_about(setup: Setup) -> Theory:
-    """The smallest theory about all that may happen to a cluster."""
+    """Return the smallest theory that covers the features of a setup."""
     reads = setup.clients is not None and setup.clients.reads > 0
     if setup.snapshots and reads:
         return WHOLE
@@ -67,7 +67,7 @@ def theory_about(setup: Setup) -> Theory:
 
 
 def without_guard(theory: Theory, action: str, guard: str) -> Theory:
-    """The theory with one guard of one action deleted, which must not be provable."""
+    """Return the theory with one guard deleted, which should make it unprovable."""
 
     def weaken(whole: Action) -> Action:
         @wraps(whole)
@@ -84,7 +84,7 @@ def without_guard(theory: Theory, action: str, guard: str) -> Theory:
 
 
 def without_lemma(theory: Theory, name: str) -> Theory:
-    """The theory without one lemma or axiom."""
+    """Return the theory without one lemma or axiom."""
     return replace(
         theory,
         axioms=[axiom for axiom in theory.axioms if axiom.name != name],
@@ -160,5 +160,5 @@ WHOLE = replace(
 )
 
 PARTS = STATIC, STATIC_SNAPSHOTS, STATIC_READS, JOINT, JOINT_SNAPSHOTS, JOINT_READS
-"""The proofs of which the whole is put together: in these nothing is idle."""
+"""The theories that ``WHOLE`` combines. None has a redundant guard or lemma."""
 THEORIES = {theory.name: theory for theory in (*PARTS, WHOLE)}

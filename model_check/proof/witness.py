@@ -1,8 +1,8 @@
-"""Which actions of the abstract protocol a step of ``spec.raft`` consists of.
+"""The refinement mapping from a step of ``spec.raft`` to abstract actions.
 
-``witness`` names them in order, with their arguments. Nothing here is trusted: wrong actions have
-false guards, or lead elsewhere. It is told of real servers (``refinement``), and runs on unknown
-ones (``code``).
+``witness`` yields the actions in order, with their arguments. This module is not trusted: a wrong
+action fails a guard or produces a different state. It runs on both concrete servers
+(``refinement``) and symbolic ones (``code``).
 """
 
 from __future__ import annotations
@@ -47,26 +47,26 @@ Call: TypeAlias = tuple[Action, tuple[Any, ...]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Seen:
-    """What is told in other words of real servers and of unknown ones."""
+    """The operations that differ between concrete and symbolic servers."""
 
     request: Callable[[Any], Any]
-    """The abstract request that a message is."""
+    """Map a message to its abstract request."""
     counted: Callable[[Index], Any]
-    """The quorum that has stored all up to an index."""
+    """Return the quorum that has stored the log up to an index."""
     appended: Callable[[PersistEntries], Iterable[Call]]
-    """How a leader appends these entries."""
+    """Return the actions by which a leader appends these entries."""
     is_same: Callable[[Any, Any], bool]
-    """Are two configurations the same?"""
+    """Return whether two configurations are equal."""
     heard: Callable[[AppendEntries], Iterable[Call]]
-    """How a server confirms the round of a heartbeat, if it belongs to one."""
+    """Return the actions that confirm a heartbeat's round, if it belongs to one."""
     confirmed: Callable[[Reads], Any]
-    """The servers that have answered the round under way."""
+    """Return the servers that have confirmed a pending round."""
 
 
 def witness(
     before: Server, event: Event, after: Server, effects: Effects, seen: Seen
 ) -> Iterator[Call]:
-    """The abstract actions that change the server, in order, with their arguments."""
+    """Yield the abstract actions that change the server, in order, with their arguments."""
     n = before.server_id
     match event:
         case Receive(message=message):
@@ -91,7 +91,7 @@ def witness(
             if isinstance(before.role, Leader) and after.durable_index != before.durable_index:
                 yield act.save_entries, (n, index)
         case _:
-            pass  # a leader does by itself what there is to do
+            pass  # a leader's own actions follow below
     elected = any(isinstance(effect, BecameLeader) for effect in effects)
     if elected:
         yield act.become_leader, (n, _votes(before, event, after))
@@ -100,18 +100,18 @@ def witness(
 
 
 def _leads(before: Server, after: Server) -> bool:
-    """Was the step taken as leader, even if its last act was to step down (§6)?"""
+    """Return whether the server took the step as leader, even if it then stepped down (§6)."""
     return isinstance(before.role, Leader) and before.current_term == after.current_term
 
 
 def _stands(after: Server) -> Iterator[Call]:
-    """A server stands for election, and asks for votes before it does anything else."""
+    """Yield the actions that start an election and immediately request votes."""
     yield act.start_election, (after.server_id, after.current_term)
     yield act.request_votes, (after.server_id,)
 
 
 def _votes(before: Server, event: Event, after: Server) -> Any:
-    """The votes with which a server was elected."""
+    """Return the votes that elected a server."""
     if not isinstance(before.role, Candidate) or before.current_term != after.current_term:
         return frozenset({before.server_id})
     votes = before.role.votes_granted
@@ -121,7 +121,7 @@ def _votes(before: Server, event: Event, after: Server) -> Any:
 def _handled(
     before: Server, event: Receive, after: Server, effects: Effects, seen: Seen
 ) -> Iterator[Call]:
-    """What the message does after its term was adopted."""
+    """Yield the actions that handle a message once its term has been adopted."""
     n, source, message = before.server_id, event.source, event.message
     answers = [effect.message for effect in effects if isinstance(effect, Send)]
     match message:
@@ -171,7 +171,7 @@ def _handled(
 
 
 def _led(before: Server, after: Server, effects: Effects, seen: Seen) -> Iterator[Call]:
-    """What a leader does by itself: append, commit, serve reads, step down."""
+    """Yield a leader's own actions: append, commit, serve reads, step down."""
     n = before.server_id
     for effect in _appended_and_committed(before, effects, seen):
         if isinstance(effect, CommittedUpTo):
@@ -190,10 +190,10 @@ def _led(before: Server, after: Server, effects: Effects, seen: Seen) -> Iterato
 def _appended_and_committed(
     before: Server, effects: Effects, seen: Seen
 ) -> Iterator[PersistEntries | CommittedUpTo]:
-    """What is appended, and up to where is committed, in order (§5.3, §6).
+    """Yield the appends and commits of a step in the order in which they happened (§5.3, §6).
 
-    Commands are appended before anything is counted. A configuration may be appended because the
-    one before it was committed just now, which each count names.
+    Commands are appended before any commit. A configuration may be appended because the previous
+    one was just committed; ``counted_by`` shows which configuration each commit used.
     """
     stored = [effect for effect in effects if isinstance(effect, PersistEntries)]
     counts = [effect for effect in effects if isinstance(effect, CommittedUpTo)]

@@ -1,20 +1,20 @@
-"""The very functions of ``spec`` take steps of the abstract protocol, whatever the server is.
+"""Prove by symbolic execution that the functions of ``spec`` refine the abstract protocol.
 
 Reading order:
 
-1. ``paths``      run Python on unknown values: each comparison is decided, each path has its facts
-2. ``values``     unknown numbers, servers, configurations and sets
-3. ``sequences``  unknown sequences, what a generator makes of them, and tables by server
-4. ``builtin``    the built-in functions that the rules use, for such values
-5. ``requests``   the requests for reads that wait at a leader
+1. ``paths``      the symbolic executor: branches, path conditions and path merging
+2. ``values``     symbolic numbers, servers, configurations and sets
+3. ``sequences``  symbolic sequences, generators over them, and per-server tables
+4. ``builtin``    symbolic versions of the built-in functions that the rules use
+5. ``requests``   the symbolic read requests that wait at a leader
 6. ``lift``       the functions of ``spec``, the same code objects, with these built-in functions
-7. ``unknown``    a server of which only the lemmas are known
-8. ``events``     a message or an event of which only is known what its sender has proved
-9. ``contracts``  rules that are proved by themselves, and what others know of them
-10. ``claims``    what must be true of a step, with the actions that ``proof.witness`` names
-11. ``exchanges`` what follows from claims about steps: a leader, and a committed log
-12. ``check``     z3 proves it of every path, in several processes
-13. ``example``   a path that is not proved, as a small real step
+7. ``unknown``    a symbolic server, constrained only by the invariant
+8. ``events``     symbolic events, and messages constrained by what their sender proved
+9. ``contracts``  helper rules that are proved once, and the contracts that callers assume
+10. ``claims``    the proof obligations of a step, given the actions from ``proof.witness``
+11. ``exchanges`` ranking functions: round trips lead to a leader and a committed log
+12. ``check``     proves the obligations of every path with z3, in several processes
+13. ``example``   a small concrete counterexample for an unproved path
 14. ``scope``     which events are covered, and which functions they use
 15. ``unsupported`` an expression that the executor cannot run, and what to write instead
 """

@@ -1,8 +1,8 @@
-"""A path on real values: a small cluster, the step that its rules take, and who judges it.
+"""Turn an unproved path into a concrete counterexample in a small cluster.
 
-z3 finds numbers and servers that take the path. With them the same records are made as the server
-has, and the real rules and the real ``refinement.check_step`` take the step again: what they refuse
-is no artefact of the executor.
+z3 finds numbers and servers that satisfy the path condition. They are converted to real records,
+and the step is replayed with the real rules and the real ``refinement.check_step``. A failure there
+cannot be an artefact of the executor.
 """
 
 from __future__ import annotations
@@ -80,10 +80,10 @@ VALUES = (S.entry_value, ME), (S.sent_value, MESSAGE)
 
 
 class Values(Path):
-    """Instead of a path: everything has the value that z3 has found."""
+    """A stand-in for a path, which evaluates every term in a z3 model."""
 
     def __init__(self, path: Path, model: Any) -> None:
-        """Decide as the model says."""
+        """Create a path that takes its decisions from ``model``."""
         super().__init__(path.explorer, ())
         self.model = model
 
@@ -94,7 +94,7 @@ class Values(Path):
         return self.model.eval(term, model_completion=True)
 
     def real(self, value: Any) -> Any:
-        """The value as the rules know it."""
+        """Convert a symbolic value to the concrete value that the model gives it."""
         match value:
             case Record():
                 kind = value.kind
@@ -137,18 +137,18 @@ class Values(Path):
         return 1 + [str(self.of(k)) for k in CLUSTER].index(str(self.of(server)))
 
     def payload(self, term: Term) -> NoOp | Command:
-        """The blank entry, or a command."""
+        """Return the no-op or the command that a content term denotes."""
         if z3.eq(self.of(term), self.of(BLANK)):
             return NoOp()
         return Command(data=self.data(term))
 
     def data(self, term: Term) -> bytes:
-        """Some bytes, others for each value."""
+        """Return bytes that differ for each value of the model."""
         return str(self.of(term)).rpartition("!")[2].encode()
 
 
 def values(ended: Ended, *more: Term) -> Values | None:
-    """Small values that take the path, and of which ``more`` is true; ``None`` if none do."""
+    """Return small values that satisfy the path condition and ``more``, or ``None``."""
     rules = [written_out(rule, few) for rule in ended.path.rules]
     facts = [*ended.path.facts, *more, *rules, *lifelike()]
     facts += spelled_out(facts)
@@ -160,7 +160,7 @@ def values(ended: Ended, *more: Term) -> Values | None:
         solver.add(wish)
         if solver.check() == z3.sat:
             found = Values(ended.path, solver.model())
-            solver.set("rlimit", work(5))  # a wish is worth no more
+            solver.set("rlimit", work(5))  # preferences get less time
         elif found is None:
             return None
         else:
@@ -169,12 +169,12 @@ def values(ended: Ended, *more: Term) -> Values | None:
 
 
 def few(sort: Any) -> Sequence[Term]:
-    """These servers, or small numbers."""
+    """Return the finite domain of a sort: three servers, or small numbers."""
     return CLUSTER if sort == SERVER else [z3.IntVal(-1), *PLACES]
 
 
 def spelled_out(facts: Sequence[Term]) -> Iterator[Term]:
-    """What the sets and configurations are of which the facts speak: ``unknown.meanings``."""
+    """Yield ``unknown.meanings`` for the sets and configurations in the facts, over 3 servers."""
     terms, seen = list(facts), set()
     while terms:
         term = terms.pop()
@@ -200,7 +200,7 @@ def spelled_out(facts: Sequence[Term]) -> Iterator[Term]:
 
 
 def lifelike() -> Iterator[Term]:
-    """What makes a small state look as it would: most of it follows from the lemmas."""
+    """Yield constraints that make a small state realistic; most follow from the lemmas."""
     term, last, m = S.current_term(ME), S.last_index(ME), MESSAGE
     yield z3.Distinct(*CLUSTER)
     yield z3.Not(is_joint(FIRST))
@@ -228,7 +228,7 @@ def lifelike() -> Iterator[Term]:
 
 
 def wishes() -> Iterator[Term]:
-    """What makes a state easy to read, each where the path allows it."""
+    """Yield optional constraints that make a counterexample easier to read."""
     told = [S.entry_configuration(f(who, i)) for i in PLACES for f, who in VALUES]
     yield z3.And([z3.Or([member(k, old(c)) for k in CLUSTER]) for c in (FIRST, *told)])
     yield S.initial_configuration() == FIRST
@@ -240,7 +240,7 @@ def wishes() -> Iterator[Term]:
 
 @contextmanager
 def on(found: Values) -> Iterator[Values]:
-    """Whatever is asked of unknown values is answered by these."""
+    """Evaluate symbolic values in this model for the duration of the context."""
     PATHS.append(found)
     try:
         yield found
@@ -248,20 +248,20 @@ def on(found: Values) -> Iterator[Values]:
         PATHS.pop()
 
 
-# --- What a step looks like ---------------------------------------------------------------------
+# --- Describing a step --------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A small real step that breaks a claim."""
+    """A small concrete step that violates an obligation."""
 
     lines: list[str]
     is_refuted: bool
-    """Does the bounded refinement refuse it, too? Else a later step may be refused."""
+    """Whether the bounded checks reject it too. If not, they may reject a later step."""
 
 
 def shown(ended: Ended, claims: Sequence[Claim], step: Any, options: Any) -> Shown | None:
-    """A step that refutes one of the claims, or at least breaks one; ``None`` if none was found."""
+    """Return a step that violates an obligation, preferably a refuting one, or ``None``."""
     broken = None
     for claim in claims if "given" in ended.path.notes else ():
         found = values(ended, z3.Not(claim.holds))
@@ -276,7 +276,7 @@ def shown(ended: Ended, claims: Sequence[Claim], step: Any, options: Any) -> Sho
 
 
 def taken_again(claim: Claim, before: Server, event: Any, step: Any) -> Shown:
-    """What the real rules do, line by line, and whether the bounded refinement refuses that."""
+    """Replay the step with the real rules, describe it, and apply the bounded checks."""
     lines: list[Line] = []
     try:
         with executed(lines):
@@ -293,7 +293,7 @@ def taken_again(claim: Claim, before: Server, event: Any, step: Any) -> Shown:
 
 
 def refusal(before: Server, event: Any, after: Server, effects: Any) -> str:
-    """Why the bounded checks refuse a step; empty if they do not, or cannot tell."""
+    """Return why the bounded checks reject a step; empty if they accept it or cannot tell."""
     try:
         check_step(before, event, after, effects, Abstraction(WholeState))
     except NotRefined as refused:
@@ -305,7 +305,7 @@ def refusal(before: Server, event: Any, after: Server, effects: Any) -> str:
 
 
 def changes(before: Server, after: Server) -> str:
-    """What a step changes, part by part."""
+    """Describe the fields that a step changes."""
     parts = [(f.name, getattr(before, f.name), getattr(after, f.name)) for f in fields(Server)]
     return ", ".join(f"{name}={show(new)}" for name, old, new in parts if new != old) or "nothing"
 
@@ -314,7 +314,7 @@ NOTATION = RaftModel(parse_setup("--servers 3"))
 
 
 def show(value: object) -> str:
-    """As in traces."""
+    """Format a value as in the checker's traces."""
     return NOTATION.show(value)
 
 
@@ -337,7 +337,7 @@ class Line:
 
 @contextmanager
 def executed(lines: list[Line]) -> Iterator[None]:
-    """Note every line of the rules that is executed."""
+    """Record every executed line of the rules in ``lines``."""
 
     def trace(frame: FrameType, what: str, _: object) -> Any:
         if "spec" not in frame.f_code.co_filename:

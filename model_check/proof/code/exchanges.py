@@ -1,9 +1,9 @@
-"""Exchanges lead to a leader, and to a committed log: it follows from the claims about steps.
+"""Prove from the action properties that round trips lead to a leader and a committed log.
 
-A server asks another one, which answers. No rule runs here. A step is any of which some claims of
-``spec`` are true, and these are proved of all that the rules do, as the same functions. Each
-exchange lowers a *measure*: two numbers that are never negative, of which the first counts more. So
-exchanges cannot go on for ever without reaching their end.
+An *exchange* is a round trip: a request and its response. No rule runs here. A step is any
+transition that satisfies certain properties of ``spec``, which are proved separately of all rules.
+Each exchange decreases a ranking function, a lexicographic pair of non-negative numbers. So
+finitely many exchanges reach the goal.
 """
 
 from __future__ import annotations
@@ -59,14 +59,14 @@ OF_A_LOG = (
     lemmas.commit_index_rests_on_a_count,
     snapshots.snapshots_are_committed,
 )
-"""So its snapshot ends within it."""
+"""The lemmas that keep a snapshot within its log."""
 
 
 def takes(told: Any, step: Step, other: Any, *claims: Callable[..., Any]) -> None:
-    """Some server takes this step: these claims are true of it, and the first one applies.
+    """Assume that a step satisfies these properties; require that the first one applies.
 
-    What they say of all servers is counted on for one, the other that takes part. Each message
-    carries the term of its sender.
+    Statements about all servers are instantiated for ``other``. Each message is also assumed to
+    carry its sender's term.
     """
     now, one = path(), path().fresh("the other", SERVER)
     now.assume(one == other.term)
@@ -85,18 +85,18 @@ def takes(told: Any, step: Step, other: Any, *claims: Callable[..., Any]) -> Non
 
 
 def ends(server: Any, name: str, holds: Term) -> Taken:
-    """An exchange of the server ends so."""
+    """Return the obligations of a completed exchange, including ``holds``."""
     claims = [*path().notes["applies"], Claim(name, holds)]
     return Taken(server, events.ElectionTimeout(), server, (), [], [], [], claims)
 
 
 def either(name: str) -> bool:
-    """Both may be so."""
+    """Return a named symbolic boolean; both values are explored."""
     return path().decide(z3.Bool(name))
 
 
 def servers(name: str) -> Any:
-    """A set of which nothing is known."""
+    """Return an unconstrained set of servers."""
     return Set.known_as(z3.Const(name, SET))
 
 
@@ -104,11 +104,11 @@ def servers(name: str) -> Any:
 
 
 def election(told: Any) -> Taken:
-    """Each exchange of a server that may stand with a voter wins its vote, or raises its own term.
+    """Show that each round trip with a voter wins its vote or raises the server's term.
 
-    The measure is how far its term is below one that is newer than those of all who are up, then
-    the number of votes that it lacks. Nobody hears a leader, no voter has a newer log, and nothing
-    else happens to the server meanwhile.
+    The ranking function is the server's distance to a term higher than those of all live servers,
+    then the number of votes that it lacks. This assumes that the server may campaign, no server
+    hears from a leader, no voter has a newer log, and nothing else happens to the server meanwhile.
     """
     server, voter = waiting(ASKER), waiting(ASKED)
     newest, alone = told["last_entry"](server.log), frozenset({ASKER})
@@ -154,7 +154,7 @@ def election(told: Any) -> Taken:
 
 
 def waiting(who: Any) -> Any:
-    """Any server that does not lead and hears no leader."""
+    """Return a symbolic follower that has not heard from a leader."""
     n = who.term
     path().assume(*(by_lemma(lemma, n) for lemma in OF_A_LOG))
     parts = {
@@ -174,11 +174,11 @@ def waiting(who: Any) -> Any:
 
 
 def replication(told: Any) -> Taken:
-    """Each exchange of a leader with a member lowers what the member is known to lack.
+    """Show that each round trip of a leader with a member decreases a ranking function.
 
-    The measure is the number of entries that the leader does not know it to have, then next_index.
-    So in the end a majority is known to have the whole log; ``whole_log_is_committed`` says what
-    comes of that. The member is up and has its log on disk, and is in no newer term.
+    That is the number of entries that the leader does not know the member to have, then next_index.
+    So eventually a majority is known to have the whole log, and ``whole_log_is_committed`` applies.
+    This assumes that the member is up, has a durable log, and is in no higher term.
     """
     path().assume(S.is_leader(ME))
     leader, carried = a_server(), z3.Int("carried")
@@ -223,9 +223,9 @@ def replication(told: Any) -> Taken:
 
 
 def why_it_sends(told: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:
-    """What makes a leader send a member what comes from next_index on, and the claim that it does.
+    """Return an event that makes the leader send from next_index, and the property for it.
 
-    Where nothing comes, a heartbeat asks for the last entry.
+    If there is nothing to send, a heartbeat probes the last entry.
     """
     if path().decide(first > end):
         return events.HeartbeatTimeout(), progress.heartbeats_reach_all
@@ -237,7 +237,7 @@ def why_it_sends(told: Any, first: Term, end: Term) -> tuple[Any, Callable[..., 
 
 
 def leading_on(leader: Any, when: str) -> Any:
-    """The leader at another time, of whose tables nothing is known."""
+    """Return the leader at a later time, with unconstrained next_index and match_index."""
     names = "next_index", "match_index"
     indices = {name: z3.Function(f"{name} {when}", SERVER, INT) for name in names}
     path().assume(*(index(SOURCE) >= 0 for index in indices.values()))
@@ -246,9 +246,9 @@ def leading_on(leader: Any, when: str) -> Any:
 
 
 def lacking(leader: Any, end: Term) -> tuple[Term, Term]:
-    """How many entries the leader does not know the member to have, and where it goes on."""
+    """Return the ranking function: the member's unacknowledged entries, then next_index."""
     return end - leader.role.match_index.at(SOURCE), leader.role.next_index.at(SOURCE)
 
 
 EXCHANGES = {each.__name__: each for each in (election, replication)}
-"""Each is proved beside the events."""
+"""The round trips, which are proved along with the events."""

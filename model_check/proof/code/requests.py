@@ -1,7 +1,7 @@
-"""Requests for reads that wait at a leader: one of them, and whether there are others.
+"""Symbolic sets of the read requests that wait at a leader.
 
-All that is claimed of reads is claimed of each by itself. So one request is followed, of which
-nothing is known; a set of requests tells whether that one is in it, and whether any is.
+Every property of reads applies to each request separately. So the executor tracks one arbitrary
+request, and a set records only whether it contains that request and whether it is non-empty.
 """
 
 from __future__ import annotations
@@ -17,32 +17,32 @@ from model_check.proof.code.values import SERVER, Id, Term
 from spec.state import ClientId, Read, RequestId
 
 ONE, OTHER, NEW = (RequestId(client_id=ClientId(i), serial_number=1) for i in (1, 2, 3))
-"""The request that is followed, another that waits, and another that arrives."""
+"""The IDs of the tracked request, of another waiting one, and of another arriving one."""
 ASKER = z3.Const("asker", SERVER)
 IS_ASKED_HERE = z3.Bool("is asked here")
-"""Is the request that is followed one of the leader's own clients?"""
+"""Whether the tracked request comes from one of the leader's own clients."""
 FOLLOWED: Any = Record(
     Read, {"read_id": ONE, "asked_by": lambda: None if path().decide(IS_ASKED_HERE) else Id(ASKER)}
 )
 
 
 class Requests:
-    """A set of requests."""
+    """A symbolic set of read requests."""
 
     __class__ = property(lambda self: frozenset)
 
     def __init__(self, has_it: Term, some: Term) -> None:
-        """Is the one in it that is followed? Is any?"""
+        """Create a set from two conditions: it has the tracked request; it has any request."""
         self.has_it, self.some = has_it, z3.Or(has_it, some)
 
     @staticmethod
     def named(name: str) -> Requests:
-        """A set of which nothing is known."""
+        """Return an unconstrained set."""
         return Requests(z3.Bool(f"{name} has the request"), z3.Bool(f"{name} has others"))
 
     @staticmethod
     def of(requests: Any) -> Requests:
-        """The same requests, which may be known."""
+        """Convert a set of requests to a symbolic one."""
         if type(requests) is Requests:
             return requests
         has_it = any(read == FOLLOWED for read in requests)
@@ -56,7 +56,7 @@ class Requests:
         return path().decide(self.some) and path().either("it is among them")
 
     def __iter__(self) -> Iterator[Any]:
-        """The one that is followed stands for all; if it is not there, another does."""
+        """Yield the tracked request if it is present, else another one if there is any."""
         if path().follows(Requests, self.has_it):
             yield FOLLOWED
         elif path().decide(self.some):
@@ -73,7 +73,7 @@ class Requests:
     __hash__ = object.__hash__
 
     def __le__(self, other: Any) -> bool:
-        """Is the one that is followed in the other set if it is in this one?"""
+        """Test inclusion for the tracked request only."""
         return path().decide(z3.Implies(self.has_it, Requests.of(other).has_it))
 
     def __ge__(self, other: Any) -> bool:
@@ -93,12 +93,12 @@ class Requests:
 
 
 class Earlier:
-    """Rounds of heartbeats before the last one that are under way: one of them stands for all."""
+    """The pending heartbeat rounds before the latest one; one round represents them all."""
 
     __class__ = property(lambda self: tuple)
 
     def __init__(self, one: Any) -> None:
-        """If there are any, this is one."""
+        """Take ``one`` as the representative, in case any earlier round is pending."""
         self.one, self.some = one, z3.Bool("an earlier round is under way")
 
     def __iter__(self) -> Iterator[Any]:
@@ -107,7 +107,7 @@ class Earlier:
 
     @staticmethod
     def of(rounds: Any) -> list[tuple[Term, Any]]:
-        """The rounds, each with the condition under which it is there."""
+        """Return the rounds, each with the condition under which it exists."""
         if type(rounds) is Earlier:
             return [(rounds.some, rounds.one)]
         return [(z3.BoolVal(True), each) for each in rounds]
