@@ -37,6 +37,7 @@ def observe(directory: Path) -> dict[str, Any]:
         assert nodes.run("set", "greeting", "hello").returncode == 0
         leader = nodes.leader()
         eventually(lambda: leader.get("/readyz")[0] == 200, "the leader is ready")
+        eventually(lambda: "slave1" in info_fields(leader), "both followers are connected")
         found = {
             "routes": {route: leader.get(route)[0] for route in ROUTES},
             "/overview": field_paths(json.loads(leader.get("/overview")[1])),
