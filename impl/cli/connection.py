@@ -86,7 +86,8 @@ def exit_codes() -> Iterator[None]:
         hint = "" if str(error).startswith("UNKNOWN") else "; whether it was done is not known"
         raise OutcomeUnknown(f"{error}{hint}") from None
     except errors.Unavailable as error:
-        raise (Refused if str(error).startswith("DISKFULL") else NotReached)(str(error)) from None
+        is_refusal = str(error).startswith(("DISKFULL", "TRYAGAIN", "LOADING"))
+        raise (Refused if is_refusal else NotReached)(str(error)) from None
     except errors.CommandFailed as error:
         text = str(error).removeprefix("ERR ").removeprefix("REFUSED ")
         raise Refused(text + " Give --password-file." * (error.code == "NOAUTH")) from None
