@@ -122,7 +122,7 @@ def _warning(properties: Sequence[Property], moves: int) -> str:
     """Return why clean walks show little or nothing, if so."""
     if not moves:
         return "no step changed any process"
-    return "" if properties else "no property was judged, only that no step raises an exception"
+    return "" if properties else "no property was checked, only that no step raises an exception"
 
 
 def _reached(witnesses: Sequence[Witness], walk: Path, step: TraceStep, seen: set[str]) -> set[str]:

@@ -43,7 +43,7 @@ def why_needed(model: AnyModel) -> str:
         "it is one process, and something must happen": len(model.processes) == 1
         and any(isinstance(goal, Eventually) for goal in model.goals()),
         "it refines another model": any(isinstance(prop, Refines) for prop in properties),
-        "a claim speaks of messages, or of all facts": any(
+        "a property refers to messages, or to all facts": any(
             prop.speaks_of(AnyMessage, AllMessages, AllFacts) for prop in properties
         ),
         "a liveness property reads messages or facts": any(

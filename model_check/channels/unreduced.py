@@ -198,7 +198,7 @@ class UnreducedSearch:
         sets = (graph.values_of(graph.tokens_of(number)) for number in (facts, messages))
         now = Now(dict(zip(graph.processes, way.final, strict=True)), *sets)
         clash = violation_in_state(self.model, prop, now)
-        assert clash, "what was judged false is false"
+        assert clash, "a violation that was found is reproducible"
         lost = tuple(one for one in not_arrived(way) if not among(one, now.messages))
         return replace(clash, values={**clash.values, "lost on the way": lost}) if lost else clash
 

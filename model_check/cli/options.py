@@ -48,8 +48,8 @@ def reductions(text: str) -> Reductions:
 
 def add_subject(parser: argparse.ArgumentParser) -> None:
     """Add the flags that name another model than Raft as specified."""
-    what = parser.add_argument_group("what to explore instead of Raft as specified")
-    what.add_argument("--mutant", metavar="NAME", help="a known bug put into one rule of Raft")
+    what = parser.add_argument_group("another model, or a mutant of Raft")
+    what.add_argument("--mutant", metavar="NAME", help="a mutant: Raft with a bug in one rule")
     what.add_argument(
         "--model",
         metavar="FILE.py:NAME",

@@ -86,7 +86,7 @@ def flags() -> argparse.ArgumentParser:
         parser,
         "--mutants",
         "delete each guard and lemma in turn and print what is lost; with --code, put each "
-        "known bug into the rules and print what refuses it",
+        "mutant into the rules and print which obligation fails",
     )
     switch(parser, "--list", "list the lemmas, in words")
     switch(
@@ -105,7 +105,7 @@ def flags() -> argparse.ArgumentParser:
         choices=["server", "paper", "any"],
         help="with which options (default server); any: with all combinations of them",
     )
-    code.add_argument("--mutant", metavar="NAME", help="a known bug put into one rule of Raft")
+    code.add_argument("--mutant", metavar="NAME", help="a mutant: Raft with a bug in one rule")
     parser.add_argument("--export", metavar="DIR", help="write the queries as SMT-LIB, prove none")
     parser.add_argument("--json", metavar="FILE", help="write the result as JSON")
     switch(parser, "--details", "also print a table of lemmas and actions")

@@ -17,7 +17,7 @@ from model_check.explorer.traces import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
 
 TEST = '''\
-"""A run that violated a claim. This test passes when it cannot happen, or does no harm."""
+"""A run that violated a property. This test passes when it cannot happen, or does no harm."""
 
 from model_check import rerun
 
@@ -32,7 +32,7 @@ def test_{name}():
 
 def as_test(trace: Trace, flags: str) -> str:
     """The file of a test that fails as long as the model allows this violation."""
-    assert trace.clash is not None, "only a violated claim can be tested along one run"
+    assert trace.clash is not None, "only a violated property can be tested along one run"
     claim = trace.clash.property.name
     return TEST.format(
         model=_quoted(flags),

@@ -231,10 +231,10 @@ class Result:
         claims = [t for t in self.properties if t.property is not NO_EXCEPTION]
         is_asked = any(goal.applicable for goal in self.goals)
         if not claims and not self.goals:
-            return "no property was judged, only that no step raises an exception"
+            return "no property was checked, only that no step raises an exception"
         if not any(t.applies() for t in claims) and (claims or not is_asked):
             return (
-                "no property ever applied: there was nothing to judge, or predicates returned None"
+                "no property ever applied: there was nothing to check, or predicates returned None"
             )
         return ""
 

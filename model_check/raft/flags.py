@@ -116,7 +116,7 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
         bounds, "--clocks-jump", "drop the assumption on clocks on which leases rest", default=None
     )
     bounds.add_argument(
-        "--profile", choices=sorted(PROFILES), help="which rules are in force (default paper)"
+        "--profile", choices=sorted(PROFILES), help="which rules apply (default paper)"
     )
 
 

@@ -267,9 +267,9 @@ class RelevanceCheck:
             for fact in self._sets.all[there]:
                 wrong[states] |= past[states] & clashes[:, column[fact]]
         yield from failures("a fact that is past stays past", lost)
-        yield from failures("no fact that is recorded clashes with one that is past", wrong)
+        yield from failures("no recorded fact violates a property with a past one", wrong)
         wrong = self._false_of(facts, past)
-        yield from failures("no state clashes with a fact that is past", wrong)
+        yield from failures("no state violates a property with a past fact", wrong)
 
     def _past(self, facts: list[int], column: dict[int, int]) -> Words:
         """Return [state, fact] -> whether it is past.

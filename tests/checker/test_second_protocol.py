@@ -322,7 +322,7 @@ def test_a_search_that_shows_nothing_says_so() -> None:
     stuck = judging(ALWAYS)
     stuck.actions = lambda *_: []
     for model, warning in (
-        (judging(), "no property was judged"),
+        (judging(), "no property was checked"),
         (judging(silent), "no property ever applied"),
         (stuck, "no step changes any process"),
     ):
@@ -332,7 +332,7 @@ def test_a_search_that_shows_nothing_says_so() -> None:
         assert warning in result.warning
         assert f"WARNING: {result.warning}" in str(result)
         assert "every property" not in str(result)
-    for model, warning in ((judging(), "no property was judged"), (stuck, "no step changed")):
+    for model, warning in ((judging(), "no property was checked"), (stuck, "no step changed")):
         assert warning in simulation_summary(simulate(model, runs=2, depth=5, seed=1))
     assert not simulate(judging(ALWAYS), runs=2, depth=5, seed=1).warning
     assert "holds: every property" in str(check(judging(ALWAYS, silent)))
@@ -559,9 +559,9 @@ MALFORMED: dict[str, Callable[[TwoPhaseCommit], None]] = {
     "lists nothing": _has(initial_states=[]),
     "kinds hides the method": lambda m: setattr(m, "kinds", ("prepare",)),
     "must list instances of Property": _has(properties=["consistent"]),
-    "two claims have the name": _has(properties=[ALWAYS, ALWAYS]),
-    "a claim no_exception of its own": _has(properties=[NO_EXCEPTION]),
-    "a claim no_deadlock of its own": _has(properties=[NO_DEADLOCK]),
+    "two properties have the name": _has(properties=[ALWAYS, ALWAYS]),
+    "a property no_exception of its own": _has(properties=[NO_EXCEPTION]),
+    "a property no_deadlock of its own": _has(properties=[NO_DEADLOCK]),
     "must list groups": _has(interchangeable=(1, 2)),
     "disjoint groups": _has(interchangeable=[(1, 7)]),
     "a tuple of pairs": _acts(sends=(0, "no")),
