@@ -1,4 +1,4 @@
-"""The compiled search is built from the sources that are there, by whoever comes first."""
+"""The C kernel is compiled on first use from the current sources, also concurrently."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_an_edited_source_is_compiled_again(tmp_path: Path) -> None:
     assert sorted(building.BUILT.iterdir()) == sorted(building.build(building.FOLDER))
 
 
-def test_several_may_build_at_once(tmp_path: Path) -> None:
+def test_concurrent_builds_succeed(tmp_path: Path) -> None:
     building = copy_of(tmp_path / "kernel")
     program = f"import compiler as c; c.FLAGS = {FLAGS}; c.build(c.Path.cwd())"
     command = [sys.executable, "-c", program]
@@ -60,7 +60,7 @@ def test_without_a_compiler_it_says_what_to_install(
         building.build(building.FOLDER)
 
 
-def test_an_error_in_the_source_is_told(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_compile_error_is_reported(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     building = copy_of(tmp_path / "kernel")
     with (building.FOLDER / "visited.c").open("a") as source:
         source.write("nonsense\n")

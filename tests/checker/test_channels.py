@@ -1,4 +1,4 @@
-"""Networks that promise something: exactly their behaviours are explored, and nothing else."""
+"""Channels with guarantees, such as FIFO order: the search explores exactly their behaviours."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def queues(model, holds=None):
     ],
     ids=["ring of 4", "ring of 5", "mutual exclusion", "alternating bit", "threads"],
 )
-def test_as_many_states_are_found_as_by_another_search(model, holds):
+def test_state_count_matches_the_reference_search(model, holds):
     found = check(model)
     assert (found.result, found.states) == ("exhausted", len(queues(model, holds)))
 
@@ -138,14 +138,14 @@ ROWS = re.findall(
 
 
 @pytest.mark.parametrize(("file", "name", "states"), ROWS)
-def test_the_page_tells_how_many_states_there_are(file, name, states):
+def test_documented_state_counts_are_correct(file, name, states):
     model = getattr(import_module(f"examples.{file}"), name)()
     assert check(model, reductions=UNREDUCED).states == int(states.replace(",", ""))
     assert len((ROOT / "examples" / f"{file}.py").read_text().splitlines()) <= 80
 
 
 @pytest.mark.parametrize("model", [TwoPhaseCommit, Fenced, Patient])
-def test_without_promises_the_compiled_search_finds_the_same(model):
+def test_compiled_search_agrees_on_a_channel_without_guarantees(model):
     class Defined(model):
         def channel(self, source, target):
             return Channel()
@@ -171,7 +171,7 @@ def test_without_promises_the_compiled_search_finds_the_same(model):
         (Exchanged, "violated", "one_inside"),
     ],
 )
-def test_examples_show_what_they_say(model, result, claim):
+def test_examples_give_their_documented_verdicts(model, result, claim):
     found = check(model())
     assert (found.result, found.warning) == (result, "")
     assert claim == (found.trace and found.trace.clash.property.name)
@@ -185,7 +185,7 @@ def test_examples_show_what_they_say(model, result, claim):
     ],
     ids=["reordered", "lost"],
 )
-def test_mutual_exclusion_needs_what_it_asks_for(channel, claim):
+def test_mutual_exclusion_needs_its_channel_guarantees(channel, claim):
     class Worse(MutualExclusion):
         def channel(self, source, target):
             return channel
@@ -283,14 +283,14 @@ def of_length(most, choose):
     ],
     ids=lambda value: str(value) if isinstance(value, Channel) else None,  # sets have no order
 )
-def test_what_arrives_is_what_the_channel_promises(channel, expected):
+def test_deliveries_respect_the_channel_guarantees(channel, expected):
     assert arrivals(channel) == expected
     assert {path.states[1] for path in by_hand(Talk(channel))} == expected
 
 
 @pytest.mark.parametrize("end", [(), (1, 2), (1, 2, 3), "never"], ids=str)
 @pytest.mark.parametrize("promises", [*itertools.product((True, False), repeat=3)], ids=str)
-def test_a_run_chosen_by_hand_ends_early_where_the_search_finds_it(end, promises):
+def test_a_manual_run_deadlocks_where_the_search_does(end, promises):
     in_order, loses, repeats = promises
     model = Talk(Channel(in_order=in_order, loses=loses, repeats=repeats), end=end)
     found = check(model)
@@ -301,7 +301,7 @@ def test_a_run_chosen_by_hand_ends_early_where_the_search_finds_it(end, promises
     assert bool(walks.trace) == bool(ended)
 
 
-def test_what_has_left_a_channel_makes_room():
+def test_a_message_that_leaves_a_channel_frees_capacity():
     """Whether it was lost, or arrived as often as it does."""
     for channel, expected in {
         Channel(capacity=1): of_length(3, itertools.combinations_with_replacement),
@@ -320,14 +320,14 @@ def test_a_full_channel_loses_or_lets_the_sender_wait():
     assert arrivals(waits, sends=(1, 2)) == {(), (1,), (1, 2)}
 
 
-def test_a_run_that_ends_early_is_a_violation(capsys):
+def test_a_deadlock_is_a_violation(capsys):
     assert check(Talk(FIFO, end=(1, 2, 3))).exit_code == 0
     found = check(Talk(Channel(in_order=True, repeats=False), end=(1, 2, 3)))
     assert (found.exit_code, found.trace.clash.property.name) == (12, "no_deadlock")
     assert found.trace.final == (("sent",), ())  # everything was lost
 
 
-def test_a_run_that_never_ends_is_no_property_that_never_applied():
+def test_a_nonterminating_model_is_not_reported_as_vacuous():
     class Endless(Talk):
         def actions(self, process, state):
             return ["on"] if process == 1 else []
@@ -369,7 +369,7 @@ class Counter:
         ("not a pure function", 0, lambda _: next(CALLS)),
     ],
 )
-def test_mistakes_are_told_as_where_nothing_is_promised(complaint, initial, step):
+def test_model_errors_are_reported_as_on_the_default_network(complaint, initial, step):
     class Wrong(Talk):
         def initial_states(self):
             return [(initial, initial)]
@@ -384,7 +384,7 @@ def test_mistakes_are_told_as_where_nothing_is_promised(complaint, initial, step
         check(Wrong(FIFO))
 
 
-def test_a_change_in_place_shows_however_deep_in_tuples():
+def test_in_place_mutation_is_detected_in_nested_tuples():
     values, counter = Numbering(), Counter()
     values.of((1, Sent(0, 1, ((counter,),))))
     values.refuse_changed()
@@ -402,7 +402,7 @@ def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
     assert "messages arrive in order, none is lost, none arrives again" in capsys.readouterr().out
 
 
-def test_random_walks_keep_the_promises():
+def test_random_walks_respect_the_channel_guarantees():
     found = simulate(MutualExclusion(3), runs=50, depth=60, seed=1)
     assert found.trace is None
     assert max(length for length, _ in found.lengths) > 20
@@ -413,7 +413,7 @@ def test_a_limit_stops_the_search():
     assert check(Ring(tuple(range(1, 9))), limits=Limits(states=1000)).result == "stopped"
 
 
-def test_a_channel_that_is_none_is_refused():
+def test_an_invalid_channel_is_rejected():
     with pytest.raises(ModelError, match="must return a Channel, not None"):
         check(Talk(None))
 

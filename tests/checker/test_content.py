@@ -1,4 +1,4 @@
-"""Values that Python calls equal, and a model does not: every search tells them apart."""
+"""Every search distinguishes values that Python considers equal but that differ in type."""
 
 from __future__ import annotations
 
@@ -237,7 +237,7 @@ EACH_USE = pytest.mark.parametrize("use", ["state", "message", "fact", "action"]
 
 
 @EACH_USE
-def test_every_search_tells_them_apart(use, tmp_path):
+def test_every_search_distinguishes_equal_values_of_different_types(use, tmp_path):
     model = Choice(use)
     states = states_of(model)
     assert states > len(VALUES)
@@ -259,7 +259,7 @@ def test_every_search_tells_them_apart(use, tmp_path):
 
 
 @EACH_USE
-def test_a_counterexample_shows_the_very_value(use):
+def test_a_counterexample_shows_the_exact_value(use):
     for never, value in [*enumerate(VALUES)][::4]:
         result = check(Choice(use, never=never))
         assert result.result == "violated"
@@ -268,7 +268,7 @@ def test_a_counterexample_shows_the_very_value(use):
 
 
 @pytest.mark.parametrize("channel", [None, *CHANNELS[:4]], ids=str)
-def test_a_run_that_is_chosen_by_hand_has_each_message(channel):
+def test_a_manual_run_keeps_equal_messages_of_different_types(channel):
     network = Network(InLine("message", channel) if channel else Choice("message"))
     network.send(0, [(1, value) for value in VALUES])
     for value in VALUES:
@@ -326,12 +326,12 @@ class Counter(Model):
 
 @pytest.mark.parametrize("search", [check, lambda model: simulate(model, runs=1, depth=3, seed=1)])
 @pytest.mark.parametrize("kind", [Noted, Ticket])
-def test_what_is_not_compared_is_refused_by_name(search, kind):
+def test_a_field_excluded_from_comparison_is_rejected_by_name(search, kind):
     with pytest.raises(ModelError, match=f"two values of {kind.__name__} .* differ in note"):
         search(Counter(kind(1, "a"), kind(1, "b")))
 
 
-def test_what_is_not_compared_may_follow_from_the_rest():
+def test_a_derived_field_may_be_excluded_from_comparison():
     read = Noted(2, "b")
     assert read.text() == "2"
     wide = [Noted(3, more={"a": [1]}) for _ in range(2)]

@@ -1,4 +1,4 @@
-"""Servers that doubt at once that there is a leader: nothing is lost, and what is found is so."""
+"""The early-timeout reduction misses no violation and reports no spurious one."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def doubting_tuples(raft: RaftModel) -> tuple[int, set[tuple[str, ...]]]:
     ],
     ids=str,
 )
-def test_the_same_servers_are_met_but_for_what_they_have_heard(
+def test_the_same_server_states_are_reached_except_for_leader_contact(
     bounds: tuple[int, int, int], profile: str, membership: Membership | None, transfer: bool
 ) -> None:
     states, met = doubting_tuples(
@@ -85,7 +85,7 @@ def test_the_same_servers_are_met_but_for_what_they_have_heard(
     assert fewer < states
 
 
-def test_a_server_that_doubts_may_have_trusted_before() -> None:
+def test_a_timed_out_server_may_have_had_leader_contact_before() -> None:
     search = searched(model((3, 1, 1), "server", early_timeouts=True))
     servers = [search.transitions.state(number) for number in range(len(search.transitions.states))]
     assert all(after_timeout(server) == server for server in servers)
@@ -119,13 +119,15 @@ DEAF = Rules(step=deaf)
 
 
 @pytest.mark.parametrize(("rules", "ends"), [(RULES, "exhausted"), (DEAF, "violated")])
-def test_that_hearing_only_hinders_is_judged(rules: Rules, ends: str) -> None:
+def test_the_assumption_that_leader_contact_only_disables_steps_is_checked(
+    rules: Rules, ends: str
+) -> None:
     raft = model((2, 1, 1), "paper", early_timeouts=True, rules=rules)
     found = searched(raft, only=["hearing_only_hinders"]).finding
     assert ("violated" if found else "exhausted") == ends
 
 
-def test_rules_by_which_hearing_does_more_are_explored_without_the_reduction() -> None:
+def test_rules_that_break_the_assumption_are_explored_without_the_reduction() -> None:
     raft = model((2, 1, 1), "paper", early_timeouts=True, rules=DEAF)
     result = check(raft)
     assert isinstance(result.model, RaftModel)
@@ -134,7 +136,7 @@ def test_rules_by_which_hearing_does_more_are_explored_without_the_reduction() -
     assert (result.result, result.states) == (full.result, full.states)
 
 
-def test_what_is_judged_alone_is_judged_without_the_reduction() -> None:
+def test_a_property_checked_alone_is_checked_without_the_reduction() -> None:
     result = check(model((2, 1, 0), "paper", early_timeouts=True), only=["election_safety"])
     assert isinstance(result.model, RaftModel)
     assert result.model.without_shortcuts() is None

@@ -1,4 +1,4 @@
-"""Nothing is said to hold that was not seen to the end, or that was seen to be violated."""
+"""A property is reported to hold only after an exhaustive search that found no violation."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Landing(Stairs):
     ],
     ids=["exploring", "judging progress", "one by one"],
 )
-def test_a_search_that_was_ended_is_not_called_exhausted(model, where, error, monkeypatch):
+def test_a_stopped_search_is_not_reported_as_exhausted(model, where, error, monkeypatch):
     def end(*_):
         raise error
 
@@ -100,7 +100,7 @@ def test_the_nearest_violation_is_shown(kind):
 
 
 @pytest.mark.parametrize("kind", [Stairs, Landing])
-def test_the_shortest_way_counts_even_if_it_is_met_last(kind):
+def test_the_shortest_path_counts_even_if_it_is_found_last(kind):
     class Detour(kind):
         """One goes to 2 by way of 1, or at once, and then says so."""
 
@@ -129,7 +129,7 @@ def test_a_step_that_fails_late_is_found(kind):
 
 @pytest.mark.parametrize("kind", [Stairs, Landing])
 @pytest.mark.parametrize("over", [AnyState(), AnyStep(), AnyFact(int)], ids=str)
-def test_what_was_never_seen_is_missing(over, kind):
+def test_an_unreached_witness_is_reported_as_missing(over, kind):
     class Told(kind):
         """Each step is told and recorded."""
 
@@ -143,7 +143,7 @@ def test_what_was_never_seen_is_missing(over, kind):
     assert check(Told()).missing_witnesses == ("tenth",)
 
 
-def test_not_all_holds_if_a_claim_never_applied():
+def test_a_vacuous_property_prevents_a_pass():
     class Silent(Stairs):
         """One more claim says nothing."""
 

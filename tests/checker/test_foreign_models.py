@@ -1,4 +1,4 @@
-"""Models as people write them: puzzles without messages, records and enums, and usual mistakes."""
+"""User-defined models: puzzles without messages, records and enums, and common mistakes."""
 
 from __future__ import annotations
 
@@ -142,7 +142,7 @@ class InOrder(Names):
         return Channel(in_order=True)
 
 
-def test_a_puzzle_needs_no_messages_and_tells_where_it_began():
+def test_a_puzzle_needs_no_messages_and_shows_its_initial_state():
     result = check(Crossing())
     assert (result.exit_code, result.trace.initial) == (12, (Boat(4),))
     told = str(result.trace)
@@ -150,7 +150,7 @@ def test_a_puzzle_needs_no_messages_and_tells_where_it_began():
     assert "people: 4 -> 3\n       bank: LEFT -> RIGHT" in told
 
 
-def test_what_a_check_returns_can_be_read():
+def test_the_result_of_a_check_is_readable():
     """In a notebook, and where a test fails."""
     result = check(Crossing())
     assert f"{result}" == "violated: never_three"
@@ -194,7 +194,7 @@ def test_values_are_shown_by_their_names():
     assert [*map(kind_of, kinds)] == ["LEFT", "LEFT", "vote", "vote", "Boat", "tuple", "tuple"]
 
 
-def test_of_a_tuple_of_records_those_that_differ_are_shown():
+def test_only_the_changed_records_of_a_tuple_are_shown():
     boats = Boat(1), Boat(2), Boat(3)
     after = boats[0], Boat(1, Bank.RIGHT), boats[2]
     both = [("[1].people", "2", "1"), ("[1].bank", "LEFT", "RIGHT")]
@@ -203,7 +203,7 @@ def test_of_a_tuple_of_records_those_that_differ_are_shown():
     assert differences(Crossing(), boats, after[:2]) == shorter
 
 
-def test_a_model_without_a_name_is_called_like_its_class():
+def test_a_model_without_a_name_uses_its_class_name():
     boats, ferry = type("Boats", (Crossing,), {}), type("Ferry", (Crossing,), {"name": "a ferry"})
     slow = type("Slow", (ferry,), {})
     assert [kind().name for kind in (Crossing, boats, ferry, slow)] == [
@@ -212,7 +212,7 @@ def test_a_model_without_a_name_is_called_like_its_class():
 
 
 @pytest.mark.parametrize("channel", [Channel(), Channel(loses=False)])
-def test_a_run_without_an_end_shows_what_grows(channel):
+def test_an_unbounded_search_reports_the_growing_values(channel):
     class Endless(Crossing):
         def actions(self, process, boat):
             return [1]
@@ -257,7 +257,7 @@ def test_a_run_from_another_initial_state_is_opened_again(tmp_path, monkeypatch,
     assert rerun("--model up.py:Counter", ["P0: up"] * steps) == {"small"}
 
 
-def test_walks_begin_in_every_initial_state_and_judge_it():
+def test_walks_begin_in_every_initial_state_and_check_it():
     found = simulate(Crossing(), runs=50, depth=5, seed=1)
     assert found.trace.initial != (Boat(2),)
 
@@ -311,13 +311,13 @@ def changed(kind, **members):
         "no-deliver",
     ],
 )
-def test_what_would_differ_from_run_to_run_is_refused(kind, members, complaint):
+def test_a_nondeterministic_model_is_rejected(kind, members, complaint):
     assert check(kind()).exit_code == check(Named()).exit_code == 0
     with pytest.raises(ModelError, match=complaint):
         check(changed(kind, **members))
 
 
-def test_a_method_that_is_almost_called_like_one_of_the_checker_is_named():
+def test_a_misspelled_model_method_is_reported():
     class Typing(TwoPhaseCommit):
         def mayend(self, states):
             return False
@@ -337,7 +337,7 @@ def test_a_method_that_is_almost_called_like_one_of_the_checker_is_named():
 
 
 @pytest.mark.parametrize("name", ["queue", "token", "select"])
-def test_a_model_may_be_called_like_a_module_of_python(tmp_path, name):
+def test_a_model_may_have_the_name_of_a_standard_module(tmp_path, name):
     (tmp_path / f"{name}.py").write_text(f"from other import LAST\n{MODEL}", encoding="utf-8")
     (tmp_path / "other.py").write_text("LAST = 9", encoding="utf-8")
     command = [sys.executable, "-m", "model_check", "--model", f"{name}.py:Counter", "--quiet"]
@@ -397,7 +397,7 @@ def test_a_setting_that_the_model_does_not_have_is_refused(tmp_path, capsys, set
 
 
 @pytest.mark.parametrize("place", ["N: int = 2\nclass M(Model):", "class M(Model):\n    N = 2"])
-def test_what_is_made_of_a_constant_follows_its_setting(tmp_path, capsys, place):
+def test_values_derived_from_a_constant_follow_its_setting(tmp_path, capsys, place):
     body = "processes = tuple(range(N))\n    initial_states = lambda self: [self.processes]"
     (tmp_path / "made.py").write_text(f"from model_check import Model\n{place}\n    {body}")
     for settings, size in (["--set", "N=5"], 5), ([], 2):
@@ -405,13 +405,13 @@ def test_what_is_made_of_a_constant_follows_its_setting(tmp_path, capsys, place)
         assert f"M, {size} processes" in capsys.readouterr().out
 
 
-def test_a_setting_is_for_a_model_of_ones_own(capsys):
+def test_settings_apply_only_to_user_models(capsys):
     assert main(["--set", "servers=3"]) == 2
     assert "Raft has flags" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("place", ["ON = True", ""])
-def test_a_switch_is_set_in_any_spelling_and_to_no_text(tmp_path, capsys, place):
+def test_a_boolean_setting_accepts_any_spelling_but_no_other_text(tmp_path, capsys, place):
     make = "lambda ON=True: " if not place else "lambda: "
     body = f"make = {make}Counter(first=1 if ON else 3)"
     (tmp_path / "switch.py").write_text(f"{SIZED}\n{place}\n{body}")
@@ -424,7 +424,7 @@ def test_a_switch_is_set_in_any_spelling_and_to_no_text(tmp_path, capsys, place)
     assert "give true or false" in capsys.readouterr().err
 
 
-def test_a_step_that_draws_the_same_twice_is_no_function_either():
+def test_a_random_step_is_rejected_even_if_it_repeats_a_value():
     class Lucky(Model):
         processes = (0,)
         draws = iter([1] * 5 + [2] * 99)
@@ -446,7 +446,7 @@ def test_a_step_that_draws_the_same_twice_is_no_function_either():
         check(Lucky())
 
 
-def test_a_line_that_grows_is_shown():
+def test_a_growing_channel_is_reported():
     class Floods(Model):
         processes = (0, 1)
 

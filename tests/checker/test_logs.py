@@ -1,4 +1,4 @@
-"""The log of a program is held against a model of it (`replay --model`)."""
+"""Trace validation of a program's log against its model (`replay --model`)."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_log_of_a_run_that_violates_a_property_is_a_finding(replay):
     assert (code, said.splitlines()[-1]) == (12, "violated: no_old_write")
 
 
-def test_what_a_line_leaves_open_may_be_either(replay):
+def test_details_that_a_line_omits_match_any_value(replay):
     """Which client was granted the lock shows only when one of them writes."""
     lines = [{"node": 2, "event": "ask"}, {"node": 3, "event": "ask"}]
     lines += [{"node": 0, "event": "ask"}, {"event": "granted"}, {"node": 3, "event": "write"}]
@@ -77,7 +77,7 @@ def test_a_line_that_says_nothing_is_refused(replay, line, said):
     assert said in told
 
 
-def test_a_step_may_be_given_as_a_value_and_beside_a_sentence(replay):
+def test_a_step_may_be_given_as_a_value_and_next_to_free_text(replay):
     lines = [*LOG.splitlines()[:-1], '{"node": 1, "message": ["write", 2]}']
     lines[0] = '{"node": 2, "action": "ask", "msg": "asks for the lock"}'
     assert replay("Fenced", *lines)[0] == 0

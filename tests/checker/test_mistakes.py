@@ -1,4 +1,4 @@
-"""A mistake of a model ends in one line that names the method and its place, not in a fault."""
+"""An error in a model gives one line with the method and its location, not a crash."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_a_helper_with_the_name_of_a_method_is_named(name):
 
 @pytest.mark.parametrize("name", HELPERS)
 @pytest.mark.parametrize("answer", [None, 7, "text", [[1]], object(), -(10**5000)], ids=type)
-def test_an_answer_of_the_wrong_type_is_named_or_shown(name, answer):
+def test_a_return_value_of_the_wrong_type_is_named_or_shown(name, answer):
     try:
         assert report(changed(**{name: lambda *_: answer}))
     except ModelError as error:
@@ -95,7 +95,7 @@ def test_a_predicate_that_is_no_function_is_named(over, every):
         check(changed(properties=lambda self: [claim]))
 
 
-def test_a_limit_of_time_holds_while_goals_are_judged():
+def test_the_time_limit_applies_while_goals_are_checked():
     def view(state):
         time.sleep(0.05)
         return state
@@ -134,7 +134,7 @@ def test_a_crash_that_need_not_happen_hides_no_deadlock():
     assert not Path(Fragile()).clashes
 
 
-def test_the_recommended_test_notices_a_model_that_shows_nothing():
+def test_the_recommended_test_fails_for_a_vacuous_model():
     low = changed(properties=lambda self: [claim])
     claim = Property(name="low", over=(AnyState(),), predicate=lambda state: state < 9)
     assert check(low).holds

@@ -1,4 +1,4 @@
-"""The catalogue of known bugs: every patch applies, changes the rules, and leaves nothing behind.
+"""The mutant catalogue: every patch applies, changes the rules, and leaves nothing behind.
 
 Where the unreduced graph is small, ``model_check.small`` confirms which property kills a mutant.
 """
@@ -182,7 +182,7 @@ def test_loading_leaves_nothing_behind() -> None:
     assert len({rules.step for rules in loaded}) == len(loaded)
 
 
-def test_mutants_speak_of_the_same_types() -> None:
+def test_mutants_share_the_types_of_the_original_rules() -> None:
     server = initial_server(1, [1, 2, 3])
     after, effects = load(find("B07")).step(PAPER, server, ElectionTimeout())
     assert (after, effects) == spec.raft.step(PAPER, server, ElectionTimeout())
@@ -202,7 +202,7 @@ def test_every_mutant_says_what_it_is() -> None:
     assert len({mutant.title for mutant in MUTANTS}) == len(MUTANTS)
 
 
-def test_what_kills_is_a_claim() -> None:
+def test_every_killer_is_a_known_property() -> None:
     known = {claim.name for claim in PROPERTIES + WITNESSES} | {goal.name for goal in GOALS}
     known |= {NO_EXCEPTION.name, "within_bounds", "snapshots_remember"}
     known.add("only_leaders_take_requests")

@@ -1,4 +1,4 @@
-"""Known bugs put into the rules: each ends as the table says, and no claim is idle."""
+"""Mutation testing of the rules: each mutant has its listed result; each property kills one."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def check_alone(claim: str, mutant: str, flags: str) -> int:
 
 
 @pytest.mark.parametrize("claim", KILLED_ALONE)
-def test_claims_that_are_forestalled_kill_alone(claim: str) -> None:
+def test_masked_properties_kill_when_checked_alone(claim: str) -> None:
     assert check_alone(claim, *KILLED_ALONE[claim])
 
 
@@ -81,7 +81,7 @@ def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
     assert result.trace is not None
 
 
-def test_every_claim_kills_a_mutant() -> None:
+def test_every_property_kills_a_mutant() -> None:
     killers = {mutant.noticed_by for mutant in KILLED.values()}
     killers |= {*KILLED_ALONE, "disk_follows_server"}
     assert {*(claim.name for claim in PROPERTIES), *(goal.name for goal in GOALS)} <= killers
@@ -139,7 +139,7 @@ def found_at_the_same_length(name: str, choices: Sequence[Reductions]) -> None:
     assert len(lengths) <= 1
 
 
-def test_a_search_after_a_story_begins_where_it_ends() -> None:
+def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
     mutant = find("B28")
     found = {
         rules: explored(RaftModel(mutant.setup, rules), mutant.schedule)
@@ -155,7 +155,7 @@ def test_a_search_after_a_story_begins_where_it_ends() -> None:
     assert "S1: ElectionTimeout" in str(wrong.trace).splitlines()[0]
 
 
-def test_a_story_that_breaks_a_claim_itself_is_refused() -> None:
+def test_a_scenario_that_violates_a_property_is_rejected() -> None:
     mutant = find("B28")
     whole = mutant.schedule + "S1: heartbeat\nS1 -> S2: AppendEntries t3\n"
     with pytest.raises(BadStory, match="the story itself violates match_index_truthful"):

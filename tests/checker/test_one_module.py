@@ -1,4 +1,4 @@
-"""A file of a user's model is one module, by whatever way it is reached."""
+"""A user's model file is loaded as one module, however it is imported."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def write(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("place", ["above", "inside", "below"])
 @pytest.mark.parametrize("name", ["town.py", "./town.py:Town", "town:Town", "link.py"])
-def test_a_claim_in_a_second_file_is_about_the_same_classes(write, place, name):
+def test_a_property_in_a_second_file_sees_the_same_classes(write, place, name):
     write(**{place: "import rules"})
     Path("link.py").symlink_to("town.py")
     assert main(["--model", name, "--quiet"]) == 12

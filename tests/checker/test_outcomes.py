@@ -168,7 +168,7 @@ def test_a_run_that_sends_again_and_again_does_not_end():
     ],
 )
 @pytest.mark.parametrize("method", ["act", "deliver"])
-def test_what_is_no_outcome_is_refused(method, returned, complaint):
+def test_an_invalid_outcome_is_rejected(method, returned, complaint):
     with pytest.raises(ModelError, match=complaint):
         check(
             type(

@@ -1,4 +1,4 @@
-"""Servers that write in parallel, as the checker explores them: evidence that it misses nothing."""
+"""The model of parallel disk writes misses no behaviour."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class OnDisk(InMemory):
 
 
 @pytest.mark.parametrize("size", SMALL, ids=str)
-def test_nothing_is_missed_when_writes_complete_at_once_where_nobody_is_led(
+def test_completing_the_writes_of_non_leaders_at_once_misses_nothing(
     size: tuple[int, int, int],
 ) -> None:
     settled, free = (search_of(size, settled=settled) for settled in (True, False))

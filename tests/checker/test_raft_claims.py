@@ -1,4 +1,4 @@
-"""What the claims see of processes that are not just servers."""
+"""Raft's server properties ignore processes that are not servers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def cluster() -> Cluster:
 
 
 @pytest.mark.parametrize("claim", OF_STATES, ids=lambda c: c.name)
-def test_claims_about_servers_say_nothing_of_others(claim: SpecProperty, cluster: Cluster) -> None:
+def test_server_invariants_ignore_other_processes(claim: SpecProperty, cluster: Cluster) -> None:
     predicate = predicate_of(claim, plain=False)
     leader, follower = cluster.servers[S1], cluster.servers[S2]
     of_servers = (leader, follower)[: len(quantifiers(claim))]
@@ -47,7 +47,7 @@ def test_claims_about_servers_say_nothing_of_others(claim: SpecProperty, cluster
 
 
 @pytest.mark.parametrize("claim", OF_STEPS, ids=lambda c: c.name)
-def test_claims_about_steps_of_servers_say_nothing_of_others(
+def test_server_step_properties_ignore_other_processes(
     claim: SpecProperty, cluster: Cluster
 ) -> None:
     before, event = cluster.servers[S2], ElectionTimeout()
@@ -59,7 +59,7 @@ def test_claims_about_steps_of_servers_say_nothing_of_others(
     assert predicate(STRANGER, event, STRANGER, ()) is None
 
 
-def test_sets_of_servers_have_no_others(cluster: Cluster) -> None:
+def test_sets_of_servers_exclude_other_processes(cluster: Cluster) -> None:
     commit = next(fact for fact in cluster.history if getattr(fact, "index", None) == Index(1))
     leader = cluster.servers[S1]
     for claim, first in (("committed_on_a_quorum", commit), ("electable_holds_committed", leader)):

@@ -1,4 +1,4 @@
-"""One answer for many states is what each of them would have answered."""
+"""Read-set memoisation returns the same result as evaluating each state."""
 
 from __future__ import annotations
 
@@ -72,13 +72,13 @@ def shines(lamp: Lamp) -> str:
         (lambda lamp: Lamp("red", lamp.watts) == LAMPS[4], 8 if STOPS_EARLY else 12),
     ],
 )
-def test_states_share_an_answer_if_they_agree_in_what_was_read(
+def test_states_share_a_result_if_they_agree_on_the_read_set(
     question: Callable[[Lamp], object], asked: int
 ) -> None:
     assert answers(LAMPS, question) == ([question(lamp) for lamp in LAMPS], asked)
 
 
-def test_what_was_answered_before_counts_as_read_again() -> None:
+def test_a_cache_hit_counts_as_reading_its_read_set() -> None:
     with ReadSetCache(range(len(LAMPS)), LAMPS) as alike:
 
         def is_red(number: int) -> bool:
@@ -90,7 +90,7 @@ def test_what_was_answered_before_counts_as_read_again() -> None:
             assert found == [lamp.colour == "red" for lamp in LAMPS]
 
 
-def test_classes_are_as_they_were_afterwards() -> None:
+def test_instrumented_classes_are_restored() -> None:
     before = dict(vars(Lamp))
     with pytest.raises(ZeroDivisionError):
         answers(LAMPS, lambda lamp: 1 // lamp.watts)
@@ -121,7 +121,7 @@ class WithList:
         [LAMPS[0], WithoutSlots(1)],
     ],
 )
-def test_other_states_are_asked_one_by_one(records: list[Any]) -> None:
+def test_other_states_are_evaluated_one_by_one(records: list[Any]) -> None:
     assert answers(records, type) == ([*map(type, records)], len(records))
 
 
@@ -159,7 +159,7 @@ class Bell(Model[Lamp, str, str, str]):
         self.is_sabotaged = is_sabotaged
 
 
-def test_a_claim_that_is_false_of_one_state_is_refuted() -> None:
+def test_a_hint_that_is_false_for_one_state_is_refuted() -> None:
     assert not check(Bell(is_sabotaged=False)).refuted
     (refuted,) = check(Bell(is_sabotaged=True)).refuted
     assert refuted.failure.claim == "an obsolete message has no effect"

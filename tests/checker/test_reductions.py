@@ -1,4 +1,4 @@
-"""Evidence that a reduced exploration means what a plain one means."""
+"""Reduced and unreduced searches give the same results."""
 
 from __future__ import annotations
 
@@ -179,7 +179,7 @@ class Unclaimed(RaftModel):
     ],
     ids=str,
 )
-def test_plain_counts_are_those_of_the_small_checker(bounds: tuple[int, int, int, str]) -> None:
+def test_unreduced_counts_match_the_small_checker(bounds: tuple[int, int, int, str]) -> None:
     search = explored(*bounds, PLAIN)
     servers, terms, log_length, profile = bounds
     model = Unclaimed(Setup(servers=servers, terms=terms, log_length=log_length, profile=profile))
@@ -285,7 +285,7 @@ WIDE = [
         *(pytest.param(flags, 250, marks=pytest.mark.long) for flags in WIDE),
     ],
 )
-def test_reduced_states_dominate_plain_walks(flags: str, walks: int) -> None:
+def test_reduced_states_dominate_unreduced_walks(flags: str, walks: int) -> None:
     walk = Walk(RaftModel(parse_setup(flags)), random.Random(20261123))
     commits = 0
     for _ in range(walks):

@@ -1,7 +1,7 @@
-"""The replay leaves out what repeats, and finds what judging everything finds.
+"""Replay skips repeated checks and still finds every violation that a full check finds.
 
-Runs of three servers follow the rules. Values of one step are put into another, which breaks every
-claim sooner or later.
+Runs of three servers follow the rules. Values from one step are then copied into another, which
+eventually violates every property.
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ def judged(judge, step):
     return {clash.property.name for clash in judge.clashes(taken(step))}
 
 
-def test_no_claim_is_of_a_kind_that_nobody_judges():
+def test_every_kind_of_property_is_checked():
     """A new kind needs a place in ``States`` or ``History``."""
     assert {tuple(getattr(q, "kind", type(q)) for q in claim.over) for claim in CLAIMS} == {
         (AnyStep,),
@@ -180,7 +180,7 @@ def seen_as_repeated(repeats, step):
     return twin.form(taken(step)) in twin.right
 
 
-def test_what_is_seen_as_a_repetition_violates_nothing(monkeypatch):
+def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
     """Each step is tried with wrong values, too; others judge some steps meanwhile."""
     monkeypatch.setattr("model_check.replay.repeats.NEAR", 2)
     left_out = 0
@@ -257,7 +257,7 @@ def verdicts(seed):
     return false, found, bool(judged(Steps(), step))
 
 
-def test_what_a_changed_server_can_make_false_is_judged_again(monkeypatch):
+def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):
     monkeypatch.setattr("model_check.replay.views.STRIDE", 1)
     noticed = set()
     for seed in range(250):

@@ -1,4 +1,4 @@
-"""The compiled search touches no memory but its own, and does nothing that C leaves undefined."""
+"""The C kernel has no memory errors or undefined behaviour under the sanitizers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ RUNS = (
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("gcc"), reason="needs gcc")
 @pytest.mark.parametrize("arguments", RUNS)
-def test_no_sanitizer_finds_a_mistake(arguments: str) -> None:
+def test_sanitizers_report_no_error(arguments: str) -> None:
     runtime = subprocess.check_output(["gcc", "-print-file-name=libasan.so"], text=True).strip()
     more = {"CC": "gcc", "MODEL_CHECK_CFLAGS": FLAGS, "LD_PRELOAD": runtime}
     done = subprocess.run(

@@ -1,4 +1,4 @@
-"""The checker knows no Raft: another protocol, with counts that are known from TLA+."""
+"""The checker is independent of Raft: a second protocol, with state counts known from TLA+."""
 
 from __future__ import annotations
 
@@ -39,9 +39,7 @@ from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 
 
 @pytest.mark.parametrize(("managers", "states"), [(1, 12), (2, 56), (3, 288), (4, 1568), (5, 8832)])
-def test_plain_counts_are_those_of_the_published_tla_specification(
-    managers: int, states: int
-) -> None:
+def test_unreduced_counts_match_the_published_tla_specification(managers: int, states: int) -> None:
     result = check(TwoPhaseCommit(managers), reductions=PLAIN)
     assert (result.result, result.states, result.exit_code) == ("exhausted", states, 0)
 
@@ -81,7 +79,7 @@ def test_an_unreached_witness_has_its_own_exit_code() -> None:
     assert check(Pessimist(2)).exit_code == EXIT_WITNESS
 
 
-def test_a_false_claim_of_symmetry_is_refuted_and_the_verdict_does_not_rest_on_it() -> None:
+def test_a_false_symmetry_hint_is_refuted_and_does_not_affect_the_verdict() -> None:
     class Favourite(TwoPhaseCommit):
         def deliver(self, process: int, state: State, source: int, message: str) -> Step:
             if isinstance(state, Manager) and source == 2:
@@ -94,7 +92,7 @@ def test_a_false_claim_of_symmetry_is_refuted_and_the_verdict_does_not_rest_on_i
     assert result.exit_code == EXIT_WITNESS
 
 
-def test_a_false_claim_of_obsolescence_is_refuted() -> None:
+def test_a_false_obsolescence_hint_is_refuted() -> None:
     class Forgetful(TwoPhaseCommit):
         def is_obsolete(self, process: int, state: State, source: int, message: str) -> bool:
             return process == 0
@@ -105,7 +103,7 @@ def test_a_false_claim_of_obsolescence_is_refuted() -> None:
     assert result.exit_code == 0
 
 
-def test_a_false_claim_of_equivalence_is_refuted() -> None:
+def test_a_false_equivalence_hint_is_refuted() -> None:
     class Blurred(TwoPhaseCommit):
         def representative(self, process: int, state: State, source: int, message: str) -> str:
             return "aborted" if process == 1 else message
@@ -114,7 +112,7 @@ def test_a_false_claim_of_equivalence_is_refuted() -> None:
     assert result.refuted[0].failure.reduction == "obsolete"
 
 
-def test_a_false_claim_that_a_fact_is_past_is_refuted() -> None:
+def test_a_false_hint_that_a_fact_is_past_is_refuted() -> None:
     class Hasty(Model[int, str, str, str]):
         """Two processes that each go on twice, and record when they do."""
 
@@ -179,7 +177,7 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
     assert "fails: TimeoutError: this does not end" in str(result.trace)
 
 
-def test_an_endless_loop_in_a_goal_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("model_check.diagnostics.watchdog.PATIENCE_S", 1.0)
 
     def endless(_states: object) -> None:
@@ -206,7 +204,7 @@ def test_a_step_that_ends_the_program_is_a_violation_with_a_trace() -> None:
 
 
 @pytest.mark.parametrize("error", [SystemExit(0), ZeroDivisionError("odd")], ids=repr)
-def test_what_a_model_raises_elsewhere_is_its_fault(error: BaseException) -> None:
+def test_an_exception_outside_a_step_is_a_model_error(error: BaseException) -> None:
     class Odd(TwoPhaseCommit):
         def kind_of_message(self, message: str) -> str:
             raise error
@@ -225,7 +223,7 @@ def test_a_violation_by_a_step_that_leads_nowhere_is_found(reductions: Reduction
     assert (result.exit_code, result.states) == (12, 1)
 
 
-def test_a_violation_that_was_met_outweighs_a_limit() -> None:
+def test_a_violation_takes_precedence_over_a_limit() -> None:
     class Fragile(TwoPhaseCommit):
         def act(self, process: int, state: State, action: str) -> Step:
             raise ZeroDivisionError("at once")
@@ -248,7 +246,7 @@ def test_a_property_that_raises_is_violated_and_says_so() -> None:
     assert "the property fails = ZeroDivisionError" in str(result.trace)
 
 
-def test_a_witness_that_raises_is_no_witness_that_was_not_reached() -> None:
+def test_a_witness_that_raises_is_not_reported_as_unreached() -> None:
     class Careless(TwoPhaseCommit):
         def witnesses(self) -> list[Witness]:
             def careless(state: State) -> bool:
@@ -316,7 +314,7 @@ def test_other_functions_that_return_no_truth_value_are_refused() -> None:
         check(model)
 
 
-def test_a_search_that_shows_nothing_says_so() -> None:
+def test_a_vacuous_search_is_reported() -> None:
     """It ends with 0, as it always did, but never says that every property holds."""
     silent = Property(name="silent", over=(AnyState(),), predicate=lambda _: None)
     stuck = judging(ALWAYS)
@@ -338,7 +336,7 @@ def test_a_search_that_shows_nothing_says_so() -> None:
     assert "holds: every property" in str(check(judging(ALWAYS, silent)))
 
 
-def test_what_looks_the_same_to_a_property_is_judged_once() -> None:
+def test_states_with_the_same_view_are_checked_once() -> None:
     """Two final states that differ are a violation, whatever else can be said of them."""
 
     def end_of(state: State) -> str:
@@ -369,7 +367,7 @@ def test_what_looks_the_same_to_a_property_is_judged_once() -> None:
         assert few < many
 
 
-def test_facts_and_steps_can_be_judged() -> None:
+def test_facts_and_steps_can_be_checked() -> None:
     class Recorded(TwoPhaseCommit):
         def act(self, process: int, state: State, action: str) -> Step:
             outcome = super().act(process, state, action)
@@ -424,7 +422,7 @@ class OneDecision(TwoPhaseCommit):
         return [Property(name="one", over=(AnyFact(str), AnyFact(str)), predicate=are_one)]
 
 
-def test_facts_that_never_meet_are_no_claim_that_never_applied() -> None:
+def test_facts_that_never_coexist_do_not_make_a_property_vacuous() -> None:
     ordered = type("Ordered", (OneDecision,), {"channel": lambda *_: Channel(in_order=True)})
     for model in (OneDecision(2), ordered(2)):
         result = check(model)
@@ -455,7 +453,7 @@ class AllInOrder(AllAtOnce):
         return Channel(in_order=True)
 
 
-def test_all_processes_can_be_judged_together() -> None:
+def test_all_processes_can_be_checked_together() -> None:
     found = [check(AllAtOnce(3), reductions=reductions) for reductions in ALL_REDUCTIONS]
     for result in (*found, check(AllInOrder(3))):
         assert (result.exit_code, result.depth) == (12, 10), str(result.reductions)
@@ -475,12 +473,12 @@ def test_quantifiers_that_do_not_go_together_are_refused(over: Any) -> None:
 
 
 @pytest.mark.parametrize("over", [AnyState(), (AnyState,), AnyState])
-def test_what_is_no_tuple_of_quantifiers_is_refused(over: Any) -> None:
+def test_malformed_quantifiers_are_rejected(over: Any) -> None:
     with pytest.raises(ModelError, match=r"a tuple of quantifiers, such as \(AnyState\(\),\)"):
         Property(name="alone", over=over, predicate=lambda _: True)
 
 
-def test_only_what_the_search_calls_must_have_its_parameters() -> None:
+def test_only_methods_that_the_search_calls_need_the_right_signature() -> None:
     """A helper may be called like a method for pictures, and a decorator may give arguments."""
 
     def differ(state: object, other: object) -> bool:
@@ -610,7 +608,7 @@ class _Impure:
 
 
 @pytest.mark.parametrize("part", [{"state": []}, {"sends": ((0, {}),)}, {"facts": ([],)}])
-def test_walks_refuse_what_cannot_be_compared(part: dict[str, Any]) -> None:
+def test_walks_reject_values_that_cannot_be_compared(part: dict[str, Any]) -> None:
     model = TwoPhaseCommit(1)
     _acts(**part)(model)
     with pytest.raises(ModelError, match=r"is not hashable .*; use a tuple .* \(tests/checker/"):
@@ -633,7 +631,9 @@ def _nothing(*_: object) -> None:
         ("channel", "must return a Channel, not None"),
     ],
 )
-def test_a_mistake_is_told_with_its_line(method: str, complaint: str, channel: Channel) -> None:
+def test_a_model_error_is_reported_with_its_line(
+    method: str, complaint: str, channel: Channel
+) -> None:
     members = {"channel": lambda *_: channel} if channel != Channel() else {}
     wrong = type("Wrong", (TwoPhaseCommit,), {**members, method: _nothing})
     line = _nothing.__code__.co_firstlineno

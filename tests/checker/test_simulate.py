@@ -16,7 +16,7 @@ WIDE = Setup(servers=5, terms=8, log_length=6)
 
 
 @pytest.mark.parametrize(("runs", "unmet"), [(15, 4), pytest.param(150, 0, marks=pytest.mark.long)])
-def test_walks_beyond_exhaustible_bounds_meet_witnesses_and_no_violation(
+def test_walks_beyond_exhaustible_bounds_reach_witnesses_and_no_violation(
     runs: int, unmet: int
 ) -> None:
     found = simulate(RaftModel(WIDE), runs=runs, depth=400, seed=1)

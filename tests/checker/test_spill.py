@@ -1,4 +1,4 @@
-"""A search that keeps its states in files finds the same, within its memory limit."""
+"""A search that spills states to disk gives the same result within its memory limit."""
 
 import errno
 import gc

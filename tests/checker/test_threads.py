@@ -53,7 +53,7 @@ def test_a_step_that_forgets_the_memory_is_refused():
         check(Forgets(lock=True))
 
 
-def test_threads_that_wait_for_each_other_end_early():
+def test_threads_that_wait_for_each_other_deadlock():
     class Hungry(Threads):
         """Each takes its own fork, then that of the other."""
 

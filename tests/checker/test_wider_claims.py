@@ -1,4 +1,4 @@
-"""Claims about messages under way, about all facts, and that one model refines another."""
+"""Properties of in-flight messages and of all facts, and refinement between models."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def changed(model, *claims, **attributes):
     ],
     ids=lambda value: getattr(value, "name", value),
 )
-def test_examples_are_as_the_reference_finds_them(model, claim):
+def test_examples_agree_with_the_reference_search(model, claim):
     found, reference = check(model), Reference(model)
     walked = simulate(model, runs=99 if claim else 5, depth=40, seed=1).trace
     assert [*reference.violations] == [claim] * bool(claim)
@@ -69,7 +69,7 @@ def test_a_counterexample_says_what_was_lost():
 
 
 @pytest.mark.parametrize("in_order", [True, False])
-def test_messages_stand_as_they_will_arrive_or_else_sorted(in_order):
+def test_messages_are_listed_in_delivery_order_or_else_sorted(in_order):
     class Down(Chain):
         def act(self, replica, version, action):
             return Outcome(state=9, sends=((2, 7), (1, 3), (1, 1), (1, 3)))
@@ -89,7 +89,7 @@ def refining(mapping, model=None, **more):
     return changed(Chain(), Refines(name="r", model=model or Register(), mapping=mapping, **more))
 
 
-def test_the_simpler_model_must_begin_alike():
+def test_initial_states_must_map_to_abstract_initial_states():
     trace = check(refining(lambda states: (states[-1] + 1,))).trace
     assert (trace.steps, trace.clash.values) == ((), {"before": None, "after": (1,)})
 
@@ -109,7 +109,7 @@ def test_a_mapping_may_read_history():
     assert check(changed(Payment(), once)).holds
 
 
-def test_a_model_without_an_end_is_refuted_all_the_same():
+def test_an_unbounded_model_is_still_refuted():
     model = changed(
         refining(lambda states: states[-1:]),
         in_order=False,
@@ -130,12 +130,12 @@ def test_a_model_without_an_end_is_refuted_all_the_same():
         (lambda: refining(tuple, Register), "give an instance"),
     ],
 )
-def test_a_mistake_in_a_refinement_is_told(model, complaint):
+def test_an_error_in_a_refinement_is_reported(model, complaint):
     with pytest.raises(ModelError, match=complaint):
         check(model())
 
 
-def test_a_run_says_what_it_does_without(capsys):
+def test_a_run_reports_the_features_that_it_disables(capsys):
     flags = ["--model", "examples/payment.py:Payment"]
     assert main(flags) == 0
     assert "one worker, no checkpoints" in capsys.readouterr().out
@@ -151,7 +151,7 @@ def test_a_run_says_what_it_does_without(capsys):
         (AnyMessage(), lambda sent: sent != "token"),
     ],
 )
-def test_a_claim_that_takes_a_letter_for_its_message_does_not_hold_in_silence(over, predicate):
+def test_a_property_that_confuses_letter_and_message_does_not_pass_silently(over, predicate):
     claim = Property(name="no_token", over=(over,), predicate=predicate)
     assert "compared with 'token': compare its .message" in str(check(changed(TokenRing(), claim)))
     assert (0, 1, "token") in [Sent(0, 1, "token")]

@@ -1,4 +1,4 @@
-"""A second process checks the properties. Whatever becomes of it, the result is the same."""
+"""A worker process checks the properties; the result is the same even if it fails."""
 
 from __future__ import annotations
 
@@ -84,19 +84,19 @@ def told(model, **how):
     ],
     ids=["holds", "early", "last", "false hint", "killed", "other values", "raft"],
 )
-def test_the_same_is_found_as_alone(model, result):
+def test_result_is_the_same_as_without_a_worker(model, result):
     alone = told(model())
     assert alone["result"] == result
     assert told(model(), workers=2) == alone
 
 
-def test_the_other_process_does_the_judging():
+def test_the_worker_checks_the_properties():
     here = []
     found = check(Climbers(lambda state: here.append(state) or True), workers=2)
     assert (found.holds, found.properties[1].checked) == (True, 44)
     assert max(here) < 10
 
 
-def test_what_was_met_is_judged_at_a_limit():
+def test_visited_states_are_checked_when_a_limit_is_reached():
     model = Climbers(lambda state: state != 9)
     assert check(model, workers=2, limits=Limits(states=90)).result == "violated"
