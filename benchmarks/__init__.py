@@ -1,1 +1,1 @@
-"""The checker beside others, on one model written for each of them; see README.md."""
+"""Benchmarks of the checker and the store, and comparisons with other tools; see README.md."""

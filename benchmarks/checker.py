@@ -1,6 +1,6 @@
 """``python -m benchmarks.checker``: time the checker on this machine, print a Markdown table.
 
-Each row is a run of the command line in a process of its own, with every property, fact and side
+Each row runs the command line in its own process, with every property, fact and side
 condition. ``--write`` puts the table into BENCHMARKS.md.
 """
 

@@ -1,8 +1,8 @@
-"""``python -m benchmarks.failover``: how long there is no leader after a crash (§9.3, Figure 16).
+"""``python -m benchmarks.failover``: time the election after a leader crash (§9.3, Figure 16).
 
-Five real processes on this machine. In each trial the leader is killed at a random moment of its
-heartbeats, and the time is taken until another one leads; then the killed one comes back. One row
-for each range of election timeouts in the paper. ``--write`` puts table and plot where they belong.
+Five real processes on this machine. In each trial the leader is killed at a random point in its
+heartbeat interval, the time until another node leads is measured, and the killed node restarts.
+Each row is one of the paper's election timeout ranges. ``--write`` saves the table and the plot.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""``python -m benchmarks.load``: a closed loop of clients, the same for every server.
+"""``python -m benchmarks.load``: a closed-loop load generator, the same for every server.
 
-Each of N connections sends one request, waits for its answer, and sends the next one. Redis'
-protocol and etcd's gRPC are spoken by the same loop in the same process, so that the load costs
-about the same for all. Prints one JSON object: operations and latencies of the measured time, and
-what the load itself took of the processor.
+Each of N connections sends one request, waits for its answer, and sends the next one. One loop in
+one process speaks both the Redis protocol and etcd's gRPC, so that generating the load costs about
+the same for every server. Prints one JSON object: the operations and latencies of the measured
+period, and the generator's own CPU use.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""``python -m benchmarks.loading``: a million values of 1 kB are loaded into three nodes.
+"""``python -m benchmarks.loading``: load a million values of 1 kB into three nodes.
 
-They come in pipelines of 500, to the leader. Then one node is killed and started again, a new
-member is added while a client goes on writing, and everything is removed. What a node writes is
-what the system says that it has sent to the disk.
+The values go to the leader in pipelines of 500. Then one node is killed and restarted, a new
+member is added while a client keeps writing, and all keys are deleted. The bytes that a node writes
+to disk are as reported by the operating system.
 """
 
 from __future__ import annotations
@@ -153,7 +153,7 @@ def table(folder: Path, values: int = VALUES) -> list[str]:
 def main() -> None:
     """Print the table."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.loading", description=__doc__)
-    parser.add_argument("--values", type=int, default=VALUES, help="how many")
+    parser.add_argument("--values", type=int, default=VALUES, help="number of values")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(dir=ROOT) as folder:
         print("\n".join(table(Path(folder), options.values)))

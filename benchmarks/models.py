@@ -1,7 +1,7 @@
-"""``python -m benchmarks.models``: the examples, beside a dumb search, minicheck and SPIN.
+"""``python -m benchmarks.models``: compare with a naive search, minicheck and SPIN on the examples.
 
 Each searches every state, without a reduction. ``--write`` puts the table into BENCHMARKS.md.
-Exit code 1 if they do not find as many states.
+The exit code is 1 if their state counts differ.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""``python -m benchmarks.pairs OTHER``: this checkout and another one, in turns.
+"""``python -m benchmarks.pairs OTHER``: compare this checkout with another, in alternating runs.
 
-A machine that others use is faster in one minute than in the next. So each figure is the median of
-some pairs, in which now the one comes first and now the other. ``--write`` puts the tables into
-BENCHMARKS.md.
+The speed of a shared machine varies from minute to minute, so each figure is the median of several
+pairs of runs, in alternating order. ``--write`` puts the tables into BENCHMARKS.md.
 """
 
 from __future__ import annotations

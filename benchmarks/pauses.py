@@ -1,12 +1,12 @@
-"""``python -m benchmarks.pauses``: how long the server stands still, and how soon it is back.
+"""``python -m benchmarks.pauses``: measure event loop stalls and restart time.
 
-Three nodes with a store of 100 MB, under load: the longest time for which a node's loop did nothing
-else while snapshots were taken, and while one was installed on a node that had been away. Then how
+Three nodes with a store of 100 MB, under load: the longest stall of a node's event loop
+while snapshots are taken, and while one is installed on a node that was down. Then how
 long a node with 10^6 entries takes to start, and what a step costs as the log grows.
 
-Each node tells twice a second how late its loop was at most for a call every millisecond
+Twice a second, each node reports the worst lateness of a callback that is due every millisecond
 (``--node``). Lateness counts whatever keeps the loop waiting, other processes on the same cores
-included; the second number is the processor time that the loop's own thread used between two calls.
+included; the second number is the CPU time that the loop's own thread used between two calls.
 """
 
 from __future__ import annotations
@@ -428,7 +428,7 @@ def main() -> None:
     """Print the table, or run one node."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pauses", description=__doc__)
     parser.add_argument("--node", help="settings of a node to run, as JSON")
-    parser.add_argument("--tell", type=Path, help="where it writes how late its loop is")
+    parser.add_argument("--tell", type=Path, help="file for the node's loop lateness")
     options = parser.parse_args()
     if options.node is not None:
         run_node(json.loads(options.node), options.tell)

@@ -1,6 +1,6 @@
-"""``python -m benchmarks.peers``: our checker beside SPIN, minicheck and musil, on one model.
+"""``python -m benchmarks.peers``: compare the checker with SPIN, minicheck and musil on one model.
 
-Every run is a process of its own. ``--write`` puts the table into BENCHMARKS.md. A checker that
+Each run has its own process. ``--write`` puts the table into BENCHMARKS.md. A checker that
 is not installed gets a row that says how to install it. Exit code 1 if a checker fails or they do
 not agree.
 """

@@ -1,9 +1,9 @@
-"""``make profile-server``: where the processor time of one SET and of one GET goes.
+"""``make profile-server``: break down the CPU time of one SET and of one GET.
 
 Three nodes run in one process, with real connections, codecs, rules and stores. Sockets and disks
-are left out, and with them the system's part. In each round all clients ask the leader at once.
-The cheapest of many rounds counts, so that a busy machine disturbs little. The stages are timed
-inside the functions that they consist of, which itself costs up to a microsecond a command.
+are left out, and so is kernel time. In each round all clients send to the leader at once.
+The cheapest of many rounds is reported, to reduce noise from a busy machine. Stages are timed by
+instrumenting their functions, which adds up to a microsecond per command.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""``python -m benchmarks.server``: the server beside etcd and PySyncObj, under one load.
+"""``python -m benchmarks.server``: compare the server with etcd and PySyncObj under the same load.
 
 Three nodes and the load share this machine. Every server gets the same closed loop of clients
 (``benchmarks.load``), sent to its leader; ours also gets redis-benchmark. ``--write`` puts the
@@ -269,7 +269,7 @@ def main() -> None:
     """Print the tables, and save them with ``--write``."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.server", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
-    parser.add_argument("--seconds", type=float, default=4.0, help="of each load")
+    parser.add_argument("--seconds", type=float, default=4.0, help="duration of each load")
     parser.add_argument("--only", choices=["ours", "etcd", "pysyncobj"], help="one server")
     options = parser.parse_args()
     lines: list[str] = []

@@ -55,7 +55,7 @@ class Connection(asyncio.Protocol):
             self._reader.feed(data)
             while (reply := self._reader.gets()) is not False:
                 if isinstance(reply, hiredis.ReplyError) and str(reply) == FULL:
-                    self._loss = ConnectionAbortedError("it serves as many clients as it may")
+                    self._loss = ConnectionAbortedError("it has reached its client limit")
                     self.close()
                     return
                 self.replied(reply)
@@ -138,7 +138,7 @@ def place_of(address: str) -> tuple[str, int]:
     """Split ``host:port`` into host and port. Raises ``ValueError``."""
     host, _, port = address.rpartition(":")
     if not host or "/" in host or not (port.isascii() and port.isdigit()):
-        raise ValueError(f"{address!r} is no address: give host:port, as in 127.0.0.1:7001")
+        raise ValueError(f"{address!r} is not an address: give host:port, as in 127.0.0.1:7001")
     return host.strip("[]"), int(port)
 
 

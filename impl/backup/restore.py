@@ -53,7 +53,7 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
     to ``scratch``, which must be on another disk, and the copy is opened.
     """
     if not (directory / "store").is_dir():
-        raise StorageError(f"{directory} is no data directory of a node")
+        raise StorageError(f"{directory} is not a node's data directory")
     if scratch is not None and not os.access(directory, os.W_OK):
         with TemporaryDirectory(dir=scratch, prefix=".") as place:
             copy = Path(place) / directory.name
@@ -158,7 +158,7 @@ def read_state(saved: Verified) -> WithAddresses:
         store.check()
     except _UNREADABLE as error:
         raise StorageDamaged(
-            f"{saved.path}: its contents are as they were saved, and no state of this version: "
+            f"{saved.path}: the checksum is correct, but this version cannot load the contents: "
             f"{type(error).__name__} {error}".rstrip()
         ) from None
     if machine.key_count != saved.about.keys:
@@ -204,7 +204,7 @@ def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: st
         try:
             cast(KeyValueStore, machine.machine).begin_anew(saved.about.saved_at_ms, cluster)
         except ValueError:
-            text = f"{saved.path}: saved_at is no time: {saved.about.saved_at}"
+            text = f"{saved.path}: saved_at is not a valid time: {saved.about.saved_at}"
             raise StorageDamaged(text) from None
     machine.book = {member: Place(address) for member, address in members.items()}
     return machine

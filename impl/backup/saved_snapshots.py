@@ -113,7 +113,7 @@ def verify(path: Path) -> Verified:
     if size > about.size:
         raise StorageDamaged(f"{path} is damaged: {size - about.size} bytes follow its contents")
     if contents.hexdigest() != about.sha256:
-        raise StorageDamaged(f"{path}: the contents are damaged, their sha256 is another one")
+        raise StorageDamaged(f"{path}: the contents are damaged, their sha256 does not match")
     return Verified(path, about, start + size, whole.hexdigest())
 
 

@@ -113,7 +113,7 @@ class BenchClient(Connection):
     type=click.FloatRange(min=0, min_open=True, max=86_400),
     default=10.0,
     show_default=True,
-    help="How long is measured, after a warm-up of half a second.",
+    help="Duration of the measurement, after a warm-up of half a second.",
 )
 @click.option(
     "--reads",
@@ -130,9 +130,9 @@ class BenchClient(Connection):
     "--prefix",
     default="bench:",
     show_default=True,
-    help="Of the keys, of which there must be none; they are removed at the end.",
+    help="Key prefix. No existing key may have it; the keys are deleted at the end.",
 )
-@click.option("--spread", is_flag=True, help="Clients on all endpoints, instead of on the leader.")
+@click.option("--spread", is_flag=True, help="Connect to all endpoints, not only the leader.")
 @reaches_cluster
 @shows_rows
 def bench(

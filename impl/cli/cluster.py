@@ -185,7 +185,7 @@ _NUMBER = click.argument("number", metavar="N", type=click.IntRange(min=1))
 
 
 def _changes_members(command: Callable[..., None]) -> Callable[..., None]:
-    dry_run = click.option("--dry-run", is_flag=True, help="Only say what would happen.")
+    dry_run = click.option("--dry-run", is_flag=True, help="Only print what would happen.")
     return dry_run(reaches_cluster(shows_rows(command)))
 
 
@@ -198,7 +198,7 @@ def _one_member(text: str) -> str:
 
 @member.command("add")
 @click.argument("new", metavar="N=HOST:PORT")
-@click.option("--learner", is_flag=True, help="Let it catch up, and leave it at that for now.")
+@click.option("--learner", is_flag=True, help="Add it as a learner, and do not promote it.")
 @_changes_members
 def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access) -> None:
     """Let node N at its peer address catch up, then make it a member.
@@ -278,7 +278,9 @@ def del_command(keys: tuple[str, ...], access: Access) -> None:
 
 @click.command()
 @click.argument("prefix")
-@click.option("--after", default="$", show_default=True, help="Revision to go on after; 0: oldest.")
+@click.option(
+    "--after", default="$", show_default=True, help="Start after this revision; 0: oldest."
+)
 @reaches_cluster
 def watch(prefix: str, after: str, access: Access) -> None:
     """Print every change to the keys that begin with PREFIX, as JSON lines, until Ctrl-C.

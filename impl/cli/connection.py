@@ -204,7 +204,7 @@ def shows_rows(command: Command) -> Command:
         type=click.Choice(["table", "json", "simple"]),
         default="table",
         show_default=True,
-        help="How the answer is shown.",
+        help="Output format.",
     )(command)
 
 
@@ -233,7 +233,7 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
         type=click.FloatRange(min=0, min_open=True),
         default=8.0,
         show_default=True,
-        help="Seconds to wait for an answer; a node gives its own after 5.",
+        help="Seconds to wait for a reply; by default a node times out after 5.",
     ),
 )
 
@@ -241,7 +241,7 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
 def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext | None:
     """Return the TLS context, or ``None`` without TLS options. Raises ``ConfigError``."""
     if (cert is None) != (key is None):
-        raise ConfigError("--cert and --key belong together: give both or none")
+        raise ConfigError("--cert and --key belong together: give both or neither")
     if cacert is None and cert is None:
         return None
     try:

@@ -150,27 +150,27 @@ def cluster_group() -> None:
     "-n",
     "size",
     type=click.IntRange(1, 9),
-    help=f"How many nodes a new cluster has [default: {SIZE}].",
+    help=f"Number of nodes in a new cluster [default: {SIZE}].",
 )
 @click.option(
     "--data-dir",
     type=click.Path(path_type=Path),
     default=Path("raft-data"),
     show_default=True,
-    help="Made if it is missing; the same command starts the cluster again with its data.",
+    help="Data directory, created if missing. The same command restarts the cluster from it.",
 )
 @click.option(
     "--port",
     type=click.IntRange(1, 64_000),
     default=PORT,
     show_default=True,
-    help="Of the first node's clients, in a new cluster: it keeps its ports. Members speak 1000 "
-    "above, nodes answer browsers 2000 above, and the page of all is 3000 above, if free.",
+    help="Client port of the first node of a new cluster; it is kept on restart. Peer ports are "
+    "1000 higher, HTTP ports 2000 higher, and the cluster's page is 3000 higher, if free.",
 )
 @click.option(
     "--record",
     is_flag=True,
-    help="Keep a record of every event beside the data, for `python -m model_check replay`.",
+    help="Record every event next to the data, for `python -m model_check replay`.",
 )
 def cluster_up(size: int | None, data_dir: Path, port: int, record: bool) -> None:
     """Start a cluster on this machine; Ctrl-C stops it.

@@ -284,7 +284,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @click.argument("source", metavar="redis[s]://[USER:PASSWORD@]HOST:PORT[/DATABASE]")
 @click.option("--source-password-file", type=_FILE, help="Redis' password, if not in the URL.")
 @click.option("--source-cacert", type=_FILE, help="For rediss: trust this CA.")
-@click.option("--source-cert", type=_FILE, help="For rediss: certificate to show.")
+@click.option("--source-cert", type=_FILE, help="For rediss: client certificate.")
 @click.option("--source-key", type=_FILE, help="Its private key.")
 @click.option("--delete", is_flag=True, help="Delete keys of the cluster that Redis does not have.")
 @reaches_cluster
@@ -360,7 +360,7 @@ def _read_url(text: str) -> tuple[Access, int | None]:
         address = Address.parse(f"{url.hostname or ''}:{url.port or 6379}")
     except (ValueError, ConfigError):
         raise ConfigError(
-            "this is no URL of Redis: give redis://[USER:PASSWORD@]HOST:PORT, and in a password "
+            "this is not a Redis URL: give redis://[USER:PASSWORD@]HOST:PORT, and in a password "
             "write %2F for /, %3F for ?, %23 for # and %5B for ["
         ) from None
     query = parse_qsl(url.query, keep_blank_values=True)

@@ -60,12 +60,12 @@ def _refusing() -> Iterator[None]:
 @click.option(
     "--serial",
     is_flag=True,
-    help="Of one node as it is, even without a quorum: it may lack the last writes.",
+    help="Save one node's local state, even without a quorum; it may lack the latest writes.",
 )
 @click.option(
     "--data-dir",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="Of this directory of a node that is stopped, instead of a running one.",
+    help="Save from the data directory of a stopped node, instead of from a running node.",
 )
 @reaches_cluster
 @shows_rows
@@ -101,7 +101,7 @@ async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
             async with asyncio.timeout(access.timeout_s):
                 piece = await node.ask("RAFT", "SNAPSHOT", "READ", about.sha256, offset)
             if not piece or len(piece) > about.size - offset:
-                raise Refused("the node sends something other than it announced: try again")
+                raise Refused("the download does not match what the node announced: try again")
             with disk_errors(Path(file.name)):
                 file.write(piece)
             offset += len(piece)
@@ -158,12 +158,12 @@ def _show(verified: Verified, form: str) -> None:
     "--members",
     required=True,
     metavar="N=HOST:PORT,...",
-    help="All members of the new cluster, with the addresses where they connect to each other.",
+    help="All members of the new cluster, with their peer addresses.",
 )
 @click.option(
     "--cluster",
-    help="Name of the new cluster: give the one that the first host printed on the others. "
-    "[default: a new one is drawn]",
+    help="Name of the new cluster. On the other hosts, give the name that the first printed. "
+    "[default: randomly generated]",
 )
 @shows_rows
 def restore_command(

@@ -31,7 +31,9 @@ class Address:
         host, _, digits = text.rpartition(":")
         port = whole(digits)
         if not host or port is None or port > 65535:
-            raise ConfigError(f"{text[:80]!r} is no address: give host:port, as in 127.0.0.1:7001")
+            raise ConfigError(
+                f"{text[:80]!r} is not an address: give host:port, as in 127.0.0.1:7001"
+            )
         host = host.removeprefix("[").removesuffix("]")
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,253}|[0-9A-Fa-f:.]{2,45}(%[A-Za-z0-9]+)?", host):
             raise ConfigError(f"{host[:80]!r} is neither the name of a host nor an IP address")
@@ -73,7 +75,7 @@ def parse_members(text: str) -> Members:
     for part in filter(None, (part.strip() for part in text.split(","))):
         number, equals, address = part.partition("=")
         if not equals:
-            raise ConfigError(f"{part!r} is no member: give number=host:port")
+            raise ConfigError(f"{part!r} is not a member: give number=host:port")
         member = parse_member(number.strip())
         if member in members:
             raise ConfigError(f"member {member} is given twice")
@@ -85,5 +87,5 @@ def parse_member(text: str) -> ServerId:
     """Read a member's number, 1 or above. Raises ``ConfigError``."""
     number = whole(text)
     if not number:
-        raise ConfigError(f"{text[:80]!r} is no member number: give a whole number from 1 on")
+        raise ConfigError(f"{text[:80]!r} is not a member number: give a whole number from 1 on")
     return ServerId(number)

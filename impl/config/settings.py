@@ -45,7 +45,7 @@ def parse_cluster(text: str) -> str:
     """
     if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", text):
         raise ConfigError(
-            f"{text[:80]!r} is no name of a cluster: give 1 to 64 letters, digits, dots, - and _"
+            f"{text[:80]!r} is not a cluster name: give 1 to 64 letters, digits, dots, - and _"
         )
     return text
 
@@ -61,9 +61,9 @@ def _parse_seconds(text: str) -> Seconds:
     try:
         seconds = float(parts[1]) * TIMES[parts[2]]
     except (ValueError, KeyError):
-        raise ConfigError(f"{text[:80]!r} is no time: give it as 150ms or 1.5s") from None
+        raise ConfigError(f"{text[:80]!r} is not a duration: give it as 150ms or 1.5s") from None
     if not 0 < seconds < float("inf"):
-        raise ConfigError(f"{text[:80]!r} is no time: it must be above 0")
+        raise ConfigError(f"{text[:80]!r} is not a duration: it must be above 0")
     return Seconds(seconds)
 
 
@@ -74,16 +74,16 @@ def _parse_size(text: str) -> Size:
     number = whole(parts[1])
     factor = SIZES.get(re.sub("I?B?$", "", parts[2].upper()))
     if number is None or factor is None:
-        raise ConfigError(f"{text[:80]!r} is no size: give bytes, or a number with K, M or G")
+        raise ConfigError(f"{text[:80]!r} is not a size: give bytes, or a number with K, M or G")
     if not number:
-        raise ConfigError(f"{text[:80]!r} is no size: it must be above 0")
+        raise ConfigError(f"{text[:80]!r} is not a size: it must be above 0")
     return Size(number * factor)
 
 
 def _parse_room(text: str) -> Size:
     size = _parse_size(text)
     if size < 1 << 20:
-        raise ConfigError(f"{text[:80]!r} is too little: give at least 1M")
+        raise ConfigError(f"{text[:80]!r} is too small: give at least 1M")
     return size
 
 
@@ -94,7 +94,7 @@ def _parse_quota(text: str) -> Size | Literal["auto"]:
 def _parse_count(text: str) -> int:
     number = whole(text)
     if not number:
-        raise ConfigError(f"{text[:80]!r} is no count: give a whole number from 1 on")
+        raise ConfigError(f"{text[:80]!r} is not a count: give a whole number from 1 on")
     return number
 
 
@@ -144,13 +144,13 @@ class Settings:
     """All settings of a node, in the order in which ``config check`` prints them."""
 
     member: ServerId = setting(parse_member, "this node's number in the cluster")
-    data_dir: Path = setting(_parse_path, "where it keeps its data; made with mode 0700")
+    data_dir: Path = setting(_parse_path, "the data directory; created with mode 0700")
     cluster: str = setting(
-        parse_cluster, "the name of the cluster; nodes of another name are refused", "raft"
+        parse_cluster, "the cluster name; peers with a different one are rejected", "raft"
     )
     members: Members = setting(
         parse_members,
-        "the members at first, or those there are for one that joins: 1=host:port,2=host:port,...",
+        "the initial members, or the current ones when joining: 1=host:port,2=host:port,...",
         (),
     )
     join: bool = setting(
@@ -171,20 +171,20 @@ class Settings:
         Address.parse, "where Redis clients connect", Address("127.0.0.1", 6379)
     )
     listen_http: Address | None = setting(
-        Address.parse, "where /metrics, /livez, /readyz and /status are (default: nowhere)", None
+        Address.parse, "address for /metrics, /livez, /readyz and /status (default: none)", None
     )
     advertise_clients: Address | None = setting(
         Address.parse,
-        "where clients reach this node, as it advertises (default: listen-clients, or for 0.0.0.0 "
+        "the address that is advertised to clients (default: listen-clients, or for 0.0.0.0 "
         "its port where the members reach this node)",
         None,
     )
 
     election_timeout_min: Seconds = setting(
-        _parse_seconds, "least time without a leader before an election", Seconds(0.150)
+        _parse_seconds, "minimum time without a leader before an election", Seconds(0.150)
     )
     election_timeout_max: Seconds = setting(
-        _parse_seconds, "greatest time without a leader before an election", Seconds(0.300)
+        _parse_seconds, "maximum time without a leader before an election", Seconds(0.300)
     )
     heartbeat: Seconds = setting(_parse_seconds, "time between two heartbeats", Seconds(0.040))
     request_timeout: Seconds = setting(
@@ -194,11 +194,11 @@ class Settings:
     cert: Path | None = setting(_parse_path, "certificate shown to clients (PEM)", None)
     key: Path | None = setting(_parse_path, "its private key", None)
     cacert: Path | None = setting(
-        _parse_path, "authority of client certificates; given, each client must have one", None
+        _parse_path, "CA of client certificates; if set, each client must present one", None
     )
     peer_cert: Path | None = setting(_parse_path, "certificate shown to members (PEM)", None)
     peer_key: Path | None = setting(_parse_path, "its private key", None)
-    peer_cacert: Path | None = setting(_parse_path, "authority of the members' certificates", None)
+    peer_cacert: Path | None = setting(_parse_path, "CA of the members' certificates", None)
     password_file: Path | None = setting(
         _parse_path, "file with the password that clients give to AUTH", None
     )
@@ -211,26 +211,26 @@ class Settings:
 
     maxmemory: Size | Literal["auto"] = setting(
         _parse_quota,
-        "most memory for keys and values, beyond which commands that add data get OOM; 0 is no "
+        "memory limit for keys and values, beyond which commands that add data get OOM; 0 is no "
         "limit, auto about a quarter of the container's or machine's memory",
         "auto",
     )
-    max_clients: int = setting(_parse_count, "clients served at once", 10_000)
+    max_clients: int = setting(_parse_count, "maximum number of connected clients", 10_000)
     max_client_memory: Size = setting(
         _parse_size,
-        "what all clients together may make this node hold: commands without an answer, unread "
-        "replies; beyond it, the one that holds most is disconnected",
+        "memory limit for the pending commands and unread replies of all clients together; "
+        "beyond it, the client that uses the most is disconnected",
         Size(256 << 20),
     )
-    max_value: Size = setting(_parse_size, "longest key or value", Size(8 << 20))
+    max_value: Size = setting(_parse_size, "maximum size of a key or value", Size(8 << 20))
     snapshot_entries: int = setting(
-        _parse_count, "least entries in the log before a snapshot is taken", 100_000
+        _parse_count, "minimum number of log entries before a snapshot is taken", 100_000
     )
     snapshot_bytes: Size = setting(
-        _parse_room, "least bytes in the log before that, if they come first", 64 << 20
+        _parse_room, "minimum log size before a snapshot, if it is reached first", 64 << 20
     )
     history_bytes: Size = setting(
-        _parse_room, "bytes of the last changes that are kept for watchers", 16 << 20
+        _parse_room, "bytes of recent changes to keep for watchers", 16 << 20
     )
 
     record: Path | None = setting(
@@ -238,14 +238,14 @@ class Settings:
         "directory for a record of every event, to be replayed (default: none is kept)",
         None,
     )
-    record_size: Size = setting(_parse_size, "most bytes of the record", Size(64 << 20))
+    record_size: Size = setting(_parse_size, "maximum size of the record", Size(64 << 20))
     record_values: bool = setting(
         _parse_switch, "keep clients' commands in the record, not checksums of them", False
     )
 
-    log_format: str = setting(_parse_choice("text", "json"), "text for people, json else", "text")
+    log_format: str = setting(_parse_choice("text", "json"), "log format: text or json", "text")
     log_level: str = setting(
-        _parse_choice("debug", "info", "warning", "error"), "what is logged", "info"
+        _parse_choice("debug", "info", "warning", "error"), "lowest severity that is logged", "info"
     )
 
     def __post_init__(self) -> None:
@@ -505,7 +505,9 @@ def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
     if place := re.search(r"line (\d+), column (\d+)", str(error)):
         found = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1]
         if not found.isascii():
-            return f": U+{ord(found):04X} {unicodedata.name(found, '')} stands there; retype it"
+            return (
+                f": U+{ord(found):04X} {unicodedata.name(found, '')} is at that position; retype it"
+            )
     return ""
 
 
@@ -543,10 +545,10 @@ def _text_of(key: str, value: object, where: str) -> str:
             return str(value)
         case Mapping() if key == "members":
             if below := [name for name in map(str, value) if name.replace("-", "_") in NAMES]:
-                raise ConfigError(f"{below[0]} in {where} stands below [members]: move it above")
+                raise ConfigError(f"{below[0]} in {where} is below [members]: move it above")
             return ",".join(f"{member}={address}" for member, address in value.items())
         case _:
-            raise ConfigError(f"{key} in {where}: a {type(value).__name__} does not fit there")
+            raise ConfigError(f"{key} in {where}: a {type(value).__name__} is not allowed there")
 
 
 def _known(name: str, where: str, spelled: Callable[[str], str]) -> str:

@@ -204,11 +204,11 @@ def _reason(error: OSError, *paths: Path) -> str:
             if content[:2] in (BOM_UTF16_LE, BOM_UTF16_BE):
                 return f"{path.name} is saved as UTF-16: save it as UTF-8"
             if b"ENCRYPTED" in content:
-                return f"{path.name} has a passphrase, and a node asks nobody: store it without one"
+                return f"{path.name} has a passphrase, and a node cannot prompt: decrypt it"
         return {
             "KEY_VALUES_MISMATCH": "the key belongs to another certificate",
             "NO_CERTIFICATE_OR_CRL_FOUND": "there is no certificate in it",
-        }.get(error.reason or "", error.reason or "it is no PEM file")
+        }.get(error.reason or "", error.reason or "it is not a PEM file")
     return error.strerror or str(error)
 
 
@@ -287,7 +287,7 @@ def _certificates(path: Path) -> list[x509.Certificate]:
     except OSError as error:
         raise ConfigError(f"certificate {path}: {error.strerror}") from None
     except ValueError:
-        raise ConfigError(f"certificate {path} is no PEM certificate") from None
+        raise ConfigError(f"certificate {path} is not a PEM certificate") from None
 
 
 def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:

@@ -87,7 +87,7 @@ class Formatter(logging.Formatter):
         where += [f"{name[0]}{fields[name]}" for name in FIELDS if name in fields]
         line = f"{_time(record)} {record.levelname.lower():<7} {' '.join(where)} {_message(record)}"
         if "held_back" in fields:
-            line += f" ({fields['held_back']} more like this were held back)"
+            line += f" ({fields['held_back']} more like this were suppressed)"
         return printable(line)
 
 
@@ -139,7 +139,7 @@ class NonBlockingStream:
                     data = data[os.write(self._descriptor, data) :]
             if self._lost and self._lines.empty():
                 lost, self._lost = self._lost, 0
-                log.warning("%d lines of the log are missing here: nobody read it", lost)
+                log.warning("%d log lines were dropped here: the output was not being read", lost)
             self._lines.task_done()
 
     def finish(self) -> None:

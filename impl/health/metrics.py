@@ -61,22 +61,22 @@ class Metrics(Collector):
         self.registry = CollectorRegistry()
         self.sync_seconds = Histogram(
             "raft_sync_seconds",
-            "Time of one durable write",
+            "Duration of one durable write",
             buckets=LATENCY_BUCKETS,
             registry=self.registry,
         )
         self.commit_seconds = Histogram(
             "raft_commit_seconds",
-            "Time from the arrival of the first command of an entry to their answers; on a leader",
+            "Time on the leader from the arrival of an entry's first command to its replies",
             buckets=LATENCY_BUCKETS,
             registry=self.registry,
         )
         self.leader_changes = Counter(
-            "raft_leader_changes", "Leaders that this node has heard of", registry=self.registry
+            "raft_leader_changes", "Leader changes seen by this node", registry=self.registry
         )
         self.rejected_frames = Counter(
             "raft_rejected_frames",
-            "Connections of members that were closed for what came on them, or did not",
+            "Peer connections closed because of invalid or missing data",
             ["reason"],
             registry=self.registry,
         )
@@ -120,23 +120,23 @@ class Metrics(Collector):
     def collect(self) -> Iterable[Metric]:
         """Yield the metrics that are read from the node's status."""
         status = self._node.status()
-        yield Gauge("raft_has_leader", "Is a leader known?", value=status.leader is not None)
-        yield Gauge("raft_is_leader", "Is it this node?", value=status.role == "leader")
+        yield Gauge("raft_has_leader", "1 if a leader is known", value=status.leader is not None)
+        yield Gauge("raft_is_leader", "1 if this node is the leader", value=status.role == "leader")
         yield Gauge("raft_term", "Current term", value=status.term)
-        yield Gauge("raft_commit_index", "Highest committed entry known", value=status.commit_index)
-        yield Gauge("raft_applied_index", "Highest applied entry", value=status.applied_index)
-        yield Gauge("raft_last_index", "Last entry of the log", value=status.last_index)
+        yield Gauge("raft_commit_index", "Highest known committed index", value=status.commit_index)
+        yield Gauge("raft_applied_index", "Highest applied index", value=status.applied_index)
+        yield Gauge("raft_last_index", "Index of the last log entry", value=status.last_index)
         yield Gauge(
-            "raft_snapshot_index", "Last entry in the snapshot", value=status.snapshot_index
+            "raft_snapshot_index", "Last index in the snapshot", value=status.snapshot_index
         )
         yield Gauge("raft_members", "Members of the cluster", value=len(status.members))
         yield Gauge("raft_log_bytes", "Size of the journal's files", value=status.log_bytes)
         yield Gauge("raft_snapshot_bytes", "Size of the snapshot", value=status.snapshot_bytes)
         yield Gauge("raft_keys", "Keys in all databases", value=status.keys)
-        yield Gauge("raft_data_bytes", "What counts against maxmemory", value=status.data_bytes)
-        yield Gauge("raft_maxmemory_bytes", "The quota; 0 if none", value=status.maxmemory)
+        yield Gauge("raft_data_bytes", "Data size charged to maxmemory", value=status.data_bytes)
+        yield Gauge("raft_maxmemory_bytes", "maxmemory; 0 if unlimited", value=status.maxmemory)
         yield Gauge("raft_clients", "Connected clients", value=status.clients)
-        yield Gauge("raft_queued_commands", "Commands without an answer", value=status.queued)
+        yield Gauge("raft_queued_commands", "Commands awaiting a reply", value=status.queued)
         yield Gauge("raft_uptime_seconds", "Time since the start", value=status.uptime_s)
         if status.clock_ahead_s is not None:
             text = "How far this node's wall clock is ahead of the cluster's"
@@ -154,10 +154,10 @@ class Metrics(Collector):
         text = "Error replies to clients"
         yield _family(CounterMetricFamily, "raft_errors", text, "code", self._errors)
         connected = {peer.member: peer.connected for peer in status.peers}
-        yield _gauges("raft_peer_connected", "Can it be reached?", "member", connected)
-        text, lags = "Entries that it lacks, as its leader knows", _known(status.peers, "lag")
+        yield _gauges("raft_peer_connected", "1 if the peer is reachable", "member", connected)
+        text, lags = "Entries the peer lags behind the leader", _known(status.peers, "lag")
         yield _gauges("raft_peer_lag_entries", text, "member", lags)
-        text, times = "Time of a message to it and its answer", _known(status.peers, "round_trip_s")
+        text, times = "Round-trip time to the peer", _known(status.peers, "round_trip_s")
         yield _gauges("raft_peer_round_trip_seconds", text, "member", times)
 
 

@@ -121,7 +121,7 @@ class WithAddresses:
         while len(data) < 4 or len(data) < 4 + int.from_bytes(data[:4]):
             chunk = next(stream, None)
             if chunk is None:
-                raise msgspec.DecodeError("there is no book of addresses")
+                raise msgspec.DecodeError("the address book is missing")
             data += chunk
         end = 4 + int.from_bytes(data[:4])
         rest = chain([data[end:]] if data[end:] else [], stream)

@@ -76,7 +76,7 @@ def encode(value: object, protocol: int = 2) -> bytes:
             return mark + b"".join(items)
         case Sequence():
             return b"*%d\r\n" % len(value) + b"".join([encode(x, protocol) for x in value])
-    raise TypeError(f"{type(value).__name__} has no form in RESP")
+    raise TypeError(f"{type(value).__name__} cannot be encoded in RESP")
 
 
 def failure_of(outcome: NotDone | Unknown) -> Failure:

@@ -276,7 +276,7 @@ def parse_number(text: str) -> int:
     """Parse a non-negative integer. Raise ``ConfigError`` if it is invalid."""
     number = whole(text)
     if number is None:
-        raise ConfigError(f"{text[:80]!r} is no whole number")
+        raise ConfigError(f"{text[:80]!r} is not an integer")
     return number
 
 

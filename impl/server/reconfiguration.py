@@ -115,13 +115,15 @@ class MembershipChanges:
         if new[0] in member_numbers(current.old):
             raise Refusal("REFUSED", f"n{new[0]} is a member already")
         if new[1].is_anywhere:
-            raise Refusal("REFUSED", f"nobody can connect to {new[1]}: give the host of n{new[0]}")
+            raise Refusal(
+                "REFUSED", f"peers cannot connect to {new[1]}: give the host of n{new[0]}"
+            )
         return _Change(current.old, dict([new]))
 
     def _promoting(self, current: Configuration, member: ServerId) -> _Change:
         place = self.machine.book.get(member)
         if place is None or not place.learner:
-            raise Refusal("REFUSED", f"n{member} is no learner: add it with --learner first")
+            raise Refusal("REFUSED", f"n{member} is not a learner: add it with --learner first")
         return self._adding(current, (member, place.peers))
 
     def _removing(self, current: Configuration, member: ServerId) -> _Change:
@@ -145,7 +147,7 @@ class MembershipChanges:
         self, current: Configuration, change: _Change, dry_run: bool
     ) -> dict[str, Any]:
         if self._busy or current.new is not None:
-            raise Refusal("REFUSED", "a change of the membership is under way: wait for its end")
+            raise Refusal("REFUSED", "a membership change is in progress: wait until it completes")
         self._busy = True
         try:
             after = change.staying | await self._reach(change)

@@ -398,7 +398,7 @@ def test_a_watcher_is_cancelled_even_while_its_connection_is_lost() -> None:
 def test_invalid_arguments_get_a_clear_error() -> None:
     with pytest.raises(Unavailable, match=r"\(localhost:[12]: .*; localhost:[12]: "):
         asyncio.run(Client("localhost:1, localhost:2", timeout_s=1).get("a"))
-    with pytest.raises(ValueError, match="'localhost' is no address: give host:port"):
+    with pytest.raises(ValueError, match="'localhost' is not an address: give host:port"):
         Client(["localhost"])
 
     async def closed() -> None:

@@ -135,13 +135,13 @@ def test_noauth_suggests_the_password_option() -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["get", "k", "--endpoints", "here"], "is no address"),
+        (["get", "k", "--endpoints", "here"], "is not an address"),
         (["get", "k", "--cert", "{file}"], "--cert and --key belong together"),
         (["get", "k", "--cacert", "{file}"], "there is no certificate in"),
         (["get", "k", "--cert", "{file}", "--key", "{file}"], "are no certificate and its key"),
         (["get", "k", "--password-file", "{file}"], "is empty"),
         (["member", "add", "4"], "give number=host:port"),
-        (["member", "add", "4=a,5=b:1"], "is no address"),
+        (["member", "add", "4=a,5=b:1"], "is not an address"),
         (["transfer", "0"], "x>=1"),
         (["bench", "--reads", "2"], "0<=x<=1"),
         (["cluster", "up", "--port", "70000"], "1<=x<=64000"),

@@ -88,7 +88,7 @@ def test_an_unread_log_does_not_block_the_process(
     stream.finish()
     assert os.read(reader, 1 << 10).startswith(b"line 0\nline 1\n")
     (record,) = caplog.records
-    assert "lines of the log are missing here: nobody read it" in record.getMessage()
+    assert "log lines were dropped here: the output was not being read" in record.getMessage()
     os.close(reader), os.close(writer)
 
 

@@ -596,7 +596,7 @@ def lines_of(*words: str) -> Iterator[tuple[int, str]]:
         (["restore", "{dir}/damaged", "1={dir}/d", "--members", "1=h:1"], 1, "damaged"),
         (["save", "{saved}"], 1, "exists already"),
         (["save", "{dir}/no/file"], 1, "there is no directory"),
-        (["save", "{dir}/f", "--data-dir", "{dir}"], 1, "is no data directory of a node"),
+        (["save", "{dir}/f", "--data-dir", "{dir}"], 1, "is not a node's data directory"),
         (["save", "{dir}/f", "--endpoints", "127.0.0.1:1", "--timeout", "1"], 3, "refused"),
     ],
 )

@@ -105,7 +105,7 @@ def test_a_setting_below_the_members_table_is_reported_as_misplaced(tmp_path: Pa
     file = tmp_path / "raft.toml"
     file.write_text('[members]\n1 = "127.0.0.1:7101"\nlisten-http = "127.0.0.1:8001"\n')
     assert "listen-http" in complaint(file=file)
-    assert "stands below [members]" in complaint(file=file)
+    assert "is below [members]" in complaint(file=file)
 
 
 def test_the_environment_may_name_the_file(tmp_path: Path) -> None:
@@ -183,31 +183,31 @@ def test_other_encodings_are_rejected_naming_the_expected_one(
 @pytest.mark.parametrize(
     ("flags", "said"),
     [
-        ({"member": "0"}, "'0' is no member number"),
-        ({"cluster": "a/b"}, "is no name of a cluster"),
+        ({"member": "0"}, "'0' is not a member number"),
+        ({"cluster": "a/b"}, "is not a cluster name"),
         ({"cluster": "x" * 65}, "give 1 to 64 letters"),
         ({"member": "3"}, "add 3=host:port to --members"),
         ({"member": "3", "listen_peers": "127.0.0.1:1"}, "started with --join"),
         ({"members": "1=127.0.0.1:1,1=127.0.0.1:2"}, "member 1 is given twice"),
         ({"members": "127.0.0.1:1"}, "give number=host:port"),
-        ({"members": "1=localhost"}, "is no address"),
+        ({"members": "1=localhost"}, "is not an address"),
         ({"members": "1=no host:1"}, "neither the name of a host nor an IP address"),
-        ({"members": "1=h:" + "1" * 5000}, "is no address"),
-        ({"max_clients": "1" * 5000}, "is no count"),
+        ({"members": "1=h:" + "1" * 5000}, "is not an address"),
+        ({"max_clients": "1" * 5000}, "is not a count"),
         ({"heartbeat": "soon"}, "give it as 150ms or 1.5s"),
         ({"heartbeat": "-1s"}, "must be above 0"),
         ({"heartbeat": "nan"}, "give it as 150ms or 1.5s"),
         ({"heartbeat": "100ms"}, "at most half of it"),
         ({"election_timeout_min": "400ms"}, "above election-timeout-max"),
-        ({"heartbeat": "0,05s"}, "'0,05s' is no time"),
-        ({"heartbeat": "5 parsecs"}, "'5 parsecs' is no time"),
-        ({"max_value": "1T"}, "is no size"),
-        ({"max_value": "1.5M"}, "is no size"),
+        ({"heartbeat": "0,05s"}, "'0,05s' is not a duration"),
+        ({"heartbeat": "5 parsecs"}, "'5 parsecs' is not a duration"),
+        ({"max_value": "1T"}, "is not a size"),
+        ({"max_value": "1.5M"}, "is not a size"),
         ({"max_client_memory": "0"}, "must be above 0"),
         ({"data_dir": ""}, "data-dir (flag): it is empty"),
         ({"record": ""}, "record (flag): it is empty"),
-        ({"snapshot_bytes": "1K"}, "is too little: give at least 1M"),
-        ({"max_clients": "0"}, "is no count"),
+        ({"snapshot_bytes": "1K"}, "is too small: give at least 1M"),
+        ({"max_clients": "0"}, "is not a count"),
         ({"join": "perhaps"}, "neither true nor false"),
         ({"log_format": "xml"}, "give text, json"),
         ({"cert": "c.pem"}, "--cert needs --key beside it"),

@@ -380,7 +380,7 @@ def test_invalid_files_are_named(certificates: Path, tmp_path: Path) -> None:
     secret = serialization.BestAvailableEncryption(b"secret")
     form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
     locked.write_bytes(key.private_bytes(*form, secret))
-    with pytest.raises(ConfigError, match=r"locked.key has a passphrase, and a node asks nobody"):
+    with pytest.raises(ConfigError, match=r"locked.key has a passphrase, and a node cannot prompt"):
         Contexts(replace(own, key=locked))
     utf16 = tmp_path / "utf16.crt"
     for part in ("cert", "cacert"):
