@@ -191,7 +191,7 @@ class Member:
     def _replace_snapshot(self) -> None:
         """Replace a lost snapshot from memory. The new one must cover at least one more entry."""
         if self.node.applied_index > base_index(self.node.server.log):
-            if not self.node.snapshot_trouble:
+            if not self.node.snapshot_failure:
                 self.node.compact(is_damaged=True)
         elif self._book is not None and not self.node.queued:
             self.node.write([NOTHING], lambda _: None)

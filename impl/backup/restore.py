@@ -202,7 +202,7 @@ def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: st
     else:
         machine = read_state(saved)
         try:
-            cast(KeyValueStore, machine.machine).begin_anew(saved.about.saved_at_ms, cluster)
+            cast(KeyValueStore, machine.machine).start_new_cluster(saved.about.saved_at_ms, cluster)
         except ValueError:
             text = f"{saved.path}: saved_at is not a valid time: {saved.about.saved_at}"
             raise StorageDamaged(text) from None

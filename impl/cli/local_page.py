@@ -32,7 +32,7 @@ class LocalPage(ThreadingHTTPServer):
         super().__init__((HOST, port), _Handler)
         self.nodes = nodes
         self.actions = actions
-        self.troubles: dict[int, str] = {}
+        self.faults: dict[int, str] = {}
         """The button that was pressed last, by member."""
         self.hosts = {f"{name}:{self.server_port}" for name in (HOST, "localhost")}
         Thread(target=self.serve_forever, name="page", daemon=True).start()
@@ -50,7 +50,7 @@ class LocalPage(ThreadingHTTPServer):
         with ThreadPoolExecutor(max(len(self.nodes), 1)) as pool:
             found = list(pool.map(_ask, self.nodes, self.nodes.values()))
         for node in found:
-            node["trouble"] = self.troubles.get(node["member"])
+            node["trouble"] = self.faults.get(node["member"])
         answered = [node for node in found if "elections" in node]
         leaders = {(e["term"], e["leader"]): e for node in answered for e in node["elections"]}
         return {
@@ -94,7 +94,7 @@ class _Handler(BaseHTTPRequestHandler):
         if not self._is_ours() or "Origin" not in self.headers:
             self._send(HTTPStatus.FORBIDDEN, "text/plain", "only for pages of this server\n")
         elif action in self.server.actions and member in map(str, self.server.nodes):
-            self.server.troubles[int(member)] = action
+            self.server.faults[int(member)] = action
             self.server.actions[action](int(member))
             self._send(HTTPStatus.OK, "text/plain", "done\n")
         else:

@@ -220,7 +220,7 @@ class Host:
             member=self._settings.member,
             leader=None if self._ended.is_set() else node.leader,
             members=tuple(members),
-            unreachable=tuple(m for m in members if m in self._member.peers.troubles()),
+            unreachable=tuple(m for m in members if m in self._member.peers.failures()),
             term=node.server.current_term,
             applied_index=node.applied_index,
             checked_index=self._comparison.agreed_index,
@@ -256,8 +256,8 @@ class Host:
         while self._member.storage.snapshot_index < index:
             if self._ended.is_set():
                 raise Stopped(self._failure or "this member is closed")
-            if node.snapshot_trouble:
-                raise StorageError(node.snapshot_trouble)
+            if node.snapshot_failure:
+                raise StorageError(node.snapshot_failure)
             await asyncio.sleep(TEND_S / 10)
 
     # --- End ------------------------------------------------------------------------------------
@@ -324,7 +324,7 @@ class Host:
         await wait_for(lambda: node.applied_index >= index and not self._comparison.saving)
         if (heir := node.heir()) is not None and not node.transfer_leadership(heir):
             index = last_index(node.server.log)  # followers wait for the results up to here
-            await wait_for(lambda: node.leader_id == heir or heir in member.admission.troubles())
+            await wait_for(lambda: node.leader_id == heir or heir in member.admission.failures())
             await wait_for(lambda: node.applied_index >= index or node.leader_id != heir)
 
     async def _close(self) -> None:

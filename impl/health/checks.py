@@ -177,8 +177,8 @@ def _of_disk(member: Monitored) -> Iterator[Problem]:
         if os.strerror(EMFILE) in text:
             text = f"{member.disk.barred}: let the system allow this node more (ulimit -n)"
         yield Problem(kind="disk-barred", text=text)
-    elif trouble := node.snapshot_trouble:
-        text = f"no snapshot can be stored, so that the log only grows: {trouble}"
+    elif failure := node.snapshot_failure:
+        text = f"no snapshot can be stored, so that the log only grows: {failure}"
         yield Problem(kind="no-snapshot", text=text)
     elif member.storage.lacks_snapshot:
         text = f"the snapshot in {where} is gone or damaged: the node must run until it has another"
@@ -206,7 +206,7 @@ def of_addresses(member: Monitored) -> Iterator[Problem]:
         text = f"two processes say that they are n{number}: {one} and {other}"
         text += "; stop the second, or give it a number of its own and --join"
         yield Problem(kind="twin", text=text, is_ready=number != settings.member)
-    away = [i for i, trouble in peers.troubles().items() if trouble == ONE_WAY and i in answers]
+    away = [i for i, failure in peers.failures().items() if failure == ONE_WAY and i in answers]
     if away and settings.member not in twins:
         places = " and ".join(sorted({answers[i].looks_at or "another address" for i in away}))
         text = (
@@ -219,8 +219,8 @@ def of_addresses(member: Monitored) -> Iterator[Problem]:
 
 def unreachable(member: Monitored, servers: Iterable[ServerId]) -> dict[ServerId, str]:
     """Return the unreachable servers, each with a text that gives its name and the reason."""
-    troubles, servers = member.admission.troubles(), sorted(servers, key=member_of)
-    return {i: f"n{member_of(i)} {troubles[i]}" for i in servers if i in troubles}
+    failures, servers = member.admission.failures(), sorted(servers, key=member_of)
+    return {i: f"n{member_of(i)} {failures[i]}" for i in servers if i in failures}
 
 
 def show_reach(member: Monitored) -> str:
@@ -235,7 +235,7 @@ def reaches_quorum(member: Monitored) -> bool:
     """Return whether enough members can be reached to elect a leader and to commit."""
     configuration = member.node.server.configuration
     return is_quorum(
-        configuration, set(members(configuration)) - member.admission.troubles().keys()
+        configuration, set(members(configuration)) - member.admission.failures().keys()
     )
 
 
@@ -266,7 +266,7 @@ def absent_peers(member: Monitored) -> Iterator[Problem]:
     """Report unreachable members. This is only logged, because the node itself is healthy."""
     everyone = numbers_in(member.node.server.configuration)
     remedy = "start it, repair the network, or replace it, before another member is stopped"
-    for peer, reason in member.peers.troubles().items():
+    for peer, reason in member.peers.failures().items():
         if peer in everyone and reason not in (FOREIGN, LOST, OUTDATED, REPLACED):
             yield Problem(kind="away", text=f"n{peer} cannot be reached ({reason}): {remedy}")
 

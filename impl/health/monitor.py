@@ -135,7 +135,7 @@ class Monitor:
             node.disk_timeout_s, 2 * node.timing.election_timeout_s[1]
         )
         is_behind = self._reads_wait_since is not None and now - self._reads_wait_since > LASTS_S
-        is_blocked = node.leads and node.is_log_full and node.snapshot_trouble
+        is_blocked = node.leads and node.is_log_full and node.snapshot_failure
         if is_blocked or (is_stalled and (node.leads or not is_behind)):
             return Problem(kind="no-commit", text=self._why_no_commit(), is_ready=False)
         if is_behind:

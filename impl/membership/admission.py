@@ -175,9 +175,9 @@ class Admission:
                 self._review()
         self._node.receive(source, message)
 
-    def troubles(self) -> Mapping[ServerId, str]:
+    def failures(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
-        by_member, found = self._peers.troubles(), {}
+        by_member, found = self._peers.failures(), {}
         for server in (*peers_of(self._node.server), *self._routes, *by_member):
             member = member_of(server)
             if member in by_member:

@@ -25,7 +25,7 @@ class Network(Protocol):
     def flush(self) -> None:
         """Send all queued messages."""
 
-    def troubles(self) -> Mapping[ServerId, str]:
+    def failures(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
 
     def removed_by(self) -> ServerId | None:

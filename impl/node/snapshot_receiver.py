@@ -73,7 +73,7 @@ class Fetching:
         self._failure, self._not_before = "", 0.0
 
     @property
-    def trouble(self) -> str:
+    def failure(self) -> str:
         """Why the leader's snapshot cannot be stored, or the empty string."""
         return self._failure if self.clock.now() < self._not_before + PAUSE_S else ""
 

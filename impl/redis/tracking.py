@@ -130,7 +130,7 @@ class Tracker:
         if self._target is not None and self._target.session.identity.number == wanted:
             target: Client | None = self._target
         else:
-            target = self._target = self._listener.roster.find(wanted)
+            target = self._target = self._listener.registry.find(wanted)
         keys = keys and [*dict.fromkeys(keys)]
         if target is None:
             is_sent = False

@@ -137,11 +137,11 @@ class _Calls:
         if command.name == "time":
             return [b"%d" % part for part in divmod(self._job.time_us, 1_000_000)]
         try:
-            return self._carry_out(command, words)
+            return self._execute(command, words)
         except Refused as refused:
             return refused.failure
 
-    def _carry_out(self, command: Command[Convert], words: list[bytes]) -> Result:
+    def _execute(self, command: Command[Convert], words: list[bytes]) -> Result:
         first, last, step = command.keys
         if not first:
             reply: Result = self._on_all_keys(command, words)

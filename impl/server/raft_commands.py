@@ -145,7 +145,7 @@ class Administration:
             "role": "leader" if member == self.node.leader else role,
             "peer": str(place.peers),
             "client": str(place.clients or ""),
-            "problem": self.network.troubles().get(member, ""),
+            "problem": self.network.failures().get(member, ""),
         }
 
     async def _member(self, what: str, words: list[str]) -> Any:
@@ -211,12 +211,12 @@ class Administration:
         node = self.node
         node.compact()
         if not await soon(
-            lambda: base_index(node.server.log) >= index or node.snapshot_trouble, COMPACT_S
+            lambda: base_index(node.server.log) >= index or node.snapshot_failure, COMPACT_S
         ):
             text = f"no snapshot was complete within {COMPACT_S:g} s: look at this node's log"
             raise Refusal("UNKNOWN", text)
         if base_index(node.server.log) < index:
-            raise Refusal("REFUSED", f"no snapshot is stored: {node.snapshot_trouble}")
+            raise Refusal("REFUSED", f"no snapshot is stored: {node.snapshot_failure}")
         return {"snapshot_index": base_index(self.node.server.log)}
 
     def _log(self, first: int, count: int) -> list[dict[str, Any]]:
@@ -230,17 +230,17 @@ class Administration:
         if self.node.leader == member:
             return {"leader": member}
         await self._changes.must_lead()
-        trouble = self.network.troubles().get(member)
-        if trouble:
-            raise Refusal("REFUSED", f"n{member} cannot be reached ({trouble})")
+        failure = self.network.failures().get(member)
+        if failure:
+            raise Refusal("REFUSED", f"n{member} cannot be reached ({failure})")
         refusal = self.node.transfer_leadership(self.member.admission.server_at(member) or member)
         if refusal:
             raise Refusal("REFUSED", f"{refusal}; nothing was changed")
-        node, troubles = self.node, self.network.troubles
-        await soon(lambda: node.leader == member or member in troubles(), TRANSFER_S)
+        node, failures = self.node, self.network.failures
+        await soon(lambda: node.leader == member or member in failures(), TRANSFER_S)
         if node.leader != member:
-            trouble = self.network.troubles().get(member)
-            why = f"cannot be reached ({trouble})" if trouble else "did not take over in time"
+            failure = self.network.failures().get(member)
+            why = f"cannot be reached ({failure})" if failure else "did not take over in time"
             cause = self.member.health.reports().get(member, "look at status")
             raise Refusal("REFUSED", f"n{member} {why}: {cause}")
         return {"leader": member}

@@ -180,9 +180,9 @@ class MembershipChanges:
         server_at = self.member.admission.server_at
 
         def obstacles() -> list[str]:
-            troubles = self.network.troubles()
-            missing = [m for m in change.new if m in troubles or server_at(m) is None]
-            return [f"n{m} {troubles.get(m, 'has not answered')}" for m in missing]
+            failures = self.network.failures()
+            missing = [m for m in change.new if m in failures or server_at(m) is None]
+            return [f"n{m} {failures.get(m, 'has not answered')}" for m in missing]
 
         if not await soon(lambda: not obstacles(), CONNECT_S):
             remedy = "start it with --join and check its address; nothing was changed"

@@ -324,7 +324,7 @@ class Server:
         match_index = server.role.match_index if isinstance(server.role, Leader) else {}
         known = [i for i in members(server.configuration) if member_of(i) == peer]
         server_id = self.member.admission.server_at(peer) or next(iter(known), peer)
-        problem = self.peers.troubles().get(peer, "")
+        problem = self.peers.failures().get(peer, "")
         heard = self.peers.heard.get(peer)
         return PeerStatus(
             member=peer,
@@ -351,12 +351,12 @@ class Server:
             if m in book and book[m].clients
         }
         found[self._settings.member] = own
-        offers, troubles = self.peers.offers(), self.peers.troubles()
-        down = {m for m in found if m in troubles or (m in offers and offers[m].is_down)}
+        offers, failures = self.peers.offers(), self.peers.failures()
+        down = {m for m in found if m in failures or (m in offers and offers[m].is_down)}
         if self.health.is_down:
             down.add(self._settings.member)
         is_lost = False
-        if leader is None or leader in troubles:  # this node forwards once there is a leader
+        if leader is None or leader in failures:  # this node forwards once there is a leader
             leader, is_lost = self._settings.member, self.health.is_down
         return Members(
             own=own,
@@ -382,7 +382,7 @@ class Server:
             "Clients": {
                 "connected_clients": len(self.listener.clients),
                 "maxclients": self.listener.limits.connections,
-                "blocked_clients": len(self.listener.watchers) + self.listener.roster.waiting,
+                "blocked_clients": len(self.listener.watchers) + self.listener.registry.waiting,
             },
             "Memory": {
                 "used_memory": resident_bytes(),

@@ -126,7 +126,7 @@ class Link:
         self, peers: Peers, peer: ServerId, address: Address, *, is_trial: bool = False
     ) -> None:
         self.peer = peer
-        self.trouble: str | None = "not connected yet"
+        self.failure: str | None = "not connected yet"
         self.version = VERSION
         """The version of the newest messages that both members understand."""
         self._peers = peers
@@ -165,7 +165,7 @@ class Link:
         self._connection = connection
         self._is_trial = False
         self.version = VERSION
-        self.trouble = None
+        self.failure = None
         self.alone_since = self._peers.now()
         self.offer(is_due=True)
         log.info("connected to n%d at %s", self.peer, self.address)
@@ -299,10 +299,10 @@ class Link:
         self._peers.on_disconnected(self.peer)
         return None
 
-    def _fail(self, trouble: str) -> None:
-        if trouble != self.trouble:
-            log.info("cannot send to n%d at %s: %s", self.peer, self.address, trouble)
-        self.trouble = trouble
+    def _fail(self, failure: str) -> None:
+        if failure != self.failure:
+            log.info("cannot send to n%d at %s: %s", self.peer, self.address, failure)
+        self.failure = failure
 
 
 def _reachable(address: str, transport: asyncio.Transport) -> str:
@@ -447,14 +447,14 @@ class Peers:
         for link in self.links.values():
             link.flush()
 
-    def troubles(self) -> Mapping[ServerId, str]:
+    def failures(self) -> Mapping[ServerId, str]:
         """Return the peers that this node cannot reach now, each with the reason."""
         excluded = self.gate.exclusions if self.gate else {}
-        troubles = {
-            peer: link.trouble or excluded.get(peer) or link.why_unheard(self._from.get(peer))
+        failures = {
+            peer: link.failure or excluded.get(peer) or link.why_unheard(self._from.get(peer))
             for peer, link in self.links.items()
         }
-        return {peer: trouble for peer, trouble in troubles.items() if trouble}
+        return {peer: failure for peer, failure in failures.items() if failure}
 
     def removed_by(self) -> ServerId | None:
         """Return the leader that reports this node as removed, if one does."""

@@ -35,13 +35,13 @@ def heard(round_trip_s: float = 0.001) -> Heard:
 
 
 def member(
-    *, is_full=False, busy_s=0.0, snapshot_trouble="", barred="", heard=None
+    *, is_full=False, busy_s=0.0, snapshot_failure="", barred="", heard=None
 ) -> SimpleNamespace:
     """Return a founder whose disk and links are as given."""
     return SimpleNamespace(
         node=SimpleNamespace(
             server=initial_server(ONE, ALL),
-            snapshot_trouble=snapshot_trouble,
+            snapshot_failure=snapshot_failure,
             disk_busy_s=busy_s,
             disk_timeout_s=2.0,
             fence=None,
@@ -73,7 +73,7 @@ def certificate(days_left: float) -> Iterator[Problem]:
         (of_data(member(is_full=True)), "disk-full", "make room", False),
         (of_data(member(busy_s=9)), "disk-hangs", "has not finished a write for 9 s", False),
         (of_data(member(barred=os.strerror(errno.EMFILE))), "disk-barred", "ulimit", True),
-        (of_data(member(snapshot_trouble="d/taken.part")), "no-snapshot", "d/taken.part", True),
+        (of_data(member(snapshot_failure="d/taken.part")), "no-snapshot", "d/taken.part", True),
         (of_clients((100, "::1", 9), 100), "max-clients", "(9 from ::1) and takes no more", False),
         (of_clients((80, "::1", 9), 100), "max-clients", "ulimit", False),
         (certificate(1), "certificate", "c.crt is valid until 2", True),

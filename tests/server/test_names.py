@@ -60,7 +60,7 @@ def test_slow_name_with_a_dead_first_address(monkeypatch: pytest.MonkeyPatch) ->
         loop.create_connection = drops_packets
         one = peers_of(1, Address("127.0.0.1", first), {2: Address("two.test", second)})
         await one.start()
-        await until(lambda: "cannot be looked up" in one.troubles()[2])
+        await until(lambda: "cannot be looked up" in one.failures()[2])
         await asyncio.sleep(0.6)
         assert len(queries) == 1
         answers.set()

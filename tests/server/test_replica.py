@@ -165,9 +165,9 @@ def test_an_invalid_snapshot_value_is_reported(
         settings = {"data_dir": tmp_path, "snapshot_entries": "3"}
         async with Replica(Counter(), member=1, members=members, **settings) as replica:
             await retried(replica, b"1")
-            while not replica.node.snapshot_trouble:
+            while not replica.node.snapshot_failure:
                 await replica.write(b"1")
-            assert "snapshot has raised TypeError" in replica.node.snapshot_trouble
+            assert "snapshot has raised TypeError" in replica.node.snapshot_failure
 
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 

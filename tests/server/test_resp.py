@@ -725,9 +725,9 @@ def four(server: Server) -> tuple[list[Connection], list[int]]:
         )
         for place, connection in enumerate(connections)
     ]
-    roster = ClientRegistry(clients, lambda: 100.0)
+    registry = ClientRegistry(clients, lambda: 100.0)
     for place, connection in enumerate(connections):
-        connection.session.roster = roster
+        connection.session.registry = registry
         connection.session.identity.number = place + 1
         connection.session.identity.address = f"10.0.0.{place}:5"
         connection.session.identity.local_address = f"10.0.0.9:{place % 2}"

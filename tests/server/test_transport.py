@@ -212,7 +212,7 @@ def test_members_exchange_their_health() -> None:
             assert 0 <= heard.round_trip_s < 60
             assert one.versions() == {TWO: NEWEST}
             for two.is_cut_off, trouble in ((True, "silent"), (False, None)):
-                while (one.troubles().get(TWO), two.troubles().get(ONE)) != (trouble, trouble):
+                while (one.failures().get(TWO), two.failures().get(ONE)) != (trouble, trouble):
                     await asyncio.sleep(0.01)
         finally:
             await end(*both)
@@ -286,12 +286,12 @@ def troubles(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
         try:
             async with asyncio.timeout(30):
                 while any(
-                    set(peers.troubles().values()) & {"not connected yet", "refused", "timed out"}
+                    set(peers.failures().values()) & {"not connected yet", "refused", "timed out"}
                     for peers in both
                 ):
                     await asyncio.sleep(0.01)
             one, two = both
-            return one.troubles().get(TWO, ""), two.troubles().get(ONE, "")
+            return one.failures().get(TWO, ""), two.failures().get(ONE, "")
         finally:
             await end(*both)
 

@@ -130,11 +130,11 @@ def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> Non
     node._compaction.files.save = lambda chunks, done: done(StorageError("the disk is full"))
     longest_log(cluster, 100)
     cluster.run(1.0)
-    assert (node.leads, "full" in node.snapshot_trouble) == (False, True)
+    assert (node.leads, "full" in node.snapshot_failure) == (False, True)
     assert [operation.result for operation in cluster.operations] == ["OK"] * 100
     del node._compaction.files.save
     cluster.run(1.0)
-    assert node.snapshot_trouble == ""
+    assert node.snapshot_failure == ""
     assert size(node.server.log) < LIMITS.compaction.bytes, "the next image is complete"
 
 
@@ -153,7 +153,7 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
 
     node._fetching.receive = refuse
     cluster.run(PAUSE_S + 1)
-    assert (len(asked), "full" in node.snapshot_trouble) == (2, True)
+    assert (len(asked), "full" in node.snapshot_failure) == (2, True)
     node._fetching.receive = receive
     finish, refused = node._fetching.finish, []
 
@@ -165,9 +165,9 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
     node._fetching.finish = find_damage
     cluster.run(PAUSE_S)
     assert refused
-    assert "arrived damaged" in node.snapshot_trouble
+    assert "arrived damaged" in node.snapshot_failure
     cluster.run(PAUSE_S + 1)  # then it is asked for again
-    assert (node.applied_index, node.snapshot_trouble) == (last_index(node.server.log), "")
+    assert (node.applied_index, node.snapshot_failure) == (last_index(node.server.log), "")
 
 
 def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(

@@ -122,18 +122,18 @@ def _choose_replies(session: Session, words: list[bytes]) -> Action:
 
 def _list_clients(session: Session, words: list[bytes]) -> Action:
     given = session.latest.given(words)
-    return session.tell(lambda: session.roster.listed(given))
+    return session.tell(lambda: session.registry.listed(given))
 
 
 def _kill_clients(session: Session, words: list[bytes]) -> Action:
     given = session.latest.given(words) if len(words) > 3 else {}
-    return session.tell(lambda: session.roster.kill(words, given, session))
+    return session.tell(lambda: session.registry.kill(words, given, session))
 
 
 def _track(session: Session, words: list[bytes]) -> Action:
     """Handle CLIENT TRACKING; see ``impl.redis.tracking``."""
     given = session.latest.given(words)
-    if b"REDIRECT" in given and session.roster.find(number(given[b"REDIRECT"][-1])) is None:
+    if b"REDIRECT" in given and session.registry.find(number(given[b"REDIRECT"][-1])) is None:
         text = "The client ID you want redirect to does not exist"
         raise Refused(Failure("ERR", text))
     session.tracking = None if b"OFF" in given else enabled(session.tracking, given)
@@ -166,7 +166,7 @@ def _tracking_info(session: Session, words: list[bytes]) -> object:
     if tracking is None:
         return {b"flags": [b"off"], b"redirect": -1, b"prefixes": []}
     flags = [b"on", *map(bytes.lower, tracking.flags)]
-    if tracking.redirect and session.roster.find(tracking.redirect) is None:
+    if tracking.redirect and session.registry.find(tracking.redirect) is None:
         flags.append(b"broken_redirect")
     prefixes = sorted(tracking.prefixes) if b"BCAST" in tracking.flags else []
     return {b"flags": flags, b"redirect": tracking.redirect, b"prefixes": prefixes}
@@ -212,7 +212,7 @@ def _info(session: Session, words: list[bytes]) -> Action:
         if session.takes_for_sentinel:
             about["Server"]["redis_mode"] = "sentinel"
         leads = session.sentinel is None or session.sentinel.role()[0] == b"master"
-        seems_master = is_master(session, leads, session.roster.asking_hosts)
+        seems_master = is_master(session, leads, session.registry.asking_hosts)
         if seems_master and not leads:
             about["Replication"] = {"role": "master", "connected_slaves": 0}
         if follows and not session.takes_for_sentinel:
@@ -281,7 +281,7 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         _say(lambda s, w: s.identity.set_info(w[2], w[3])),
         "Name the client's library",
     ),
-    ("client|info", _tell(lambda s, _: s.roster.info(s)), "About this connection"),
+    ("client|info", _tell(lambda s, _: s.registry.info(s)), "About this connection"),
     ("client|reply (ON | OFF | SKIP)", _choose_replies, "Turn replies on or off"),
     (
         "client|tracking (ON | OFF) [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] "
@@ -306,11 +306,11 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         _kill_clients,
         "Close connections",
     ),
-    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.roster.pause(w)), "Pause clients"),
-    ("client|unpause", _tell(lambda s, _: s.roster.resume()), "Resume clients"),
+    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.registry.pause(w)), "Pause clients"),
+    ("client|unpause", _tell(lambda s, _: s.registry.resume()), "Resume clients"),
     (
         "client|unblock client-id [TIMEOUT | ERROR]",
-        _tell(lambda s, w: s.roster.unblock(w)),
+        _tell(lambda s, w: s.registry.unblock(w)),
         "Unblock a client that waits in XREAD",
     ),
     "admin,noscript,loading,stale - -",
