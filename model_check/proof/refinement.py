@@ -419,14 +419,14 @@ def check_step(
     before: Server, event: Event, after: Server, effects: Effects, abstraction: Abstraction = STATIC
 ) -> list[str]:
     """Return the names of the actions that make up the step, or raise ``NotRefined``."""
-    abstraction = _told(before, event, abstraction)
+    abstraction = _abstraction_for(before, event, abstraction)
     state = local_state(before, event, abstraction)
     received = _received(before, abstraction)
     _, calls = follow(state, Step(before, event, after, effects), received, abstraction)
     return [action.__name__ for action, _ in calls]
 
 
-def _told(server: Server, event: Event, abstraction: Abstraction) -> Abstraction:
+def _abstraction_for(server: Server, event: Event, abstraction: Abstraction) -> Abstraction:
     """Take the initial configuration from an incoming snapshot if the server is being added.
 
     This is right if the snapshot covers no configuration change, and irrelevant otherwise.

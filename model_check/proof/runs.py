@@ -81,7 +81,7 @@ class Counts:
 
 
 @dataclass
-class Judged:
+class CachedLemma:
     """A lemma, its variables and the tables that it reads; ``seen`` caches those checked."""
 
     lemma: Lemma
@@ -115,12 +115,12 @@ class Runs:
         self._functions: list[list[Callable[..., Any]]] = [[] for _ in self.changing]
         self._requests = self.changing.index("append_sent")
         self._requests_of: dict[int, list[Request]] = {}
-        self.lemmas = [self._judged(lemma) for lemma in (*theory.lemmas, *theory.consequences)]
+        self.lemmas = [self._cached(lemma) for lemma in (*theory.lemmas, *theory.consequences)]
 
-    def _judged(self, lemma: Lemma) -> Judged:
+    def _cached(self, lemma: Lemma) -> CachedLemma:
         fields = fields_of(self.theory, lemma)
         reads = [at for at, name in enumerate(self.changing) if name in fields]
-        return Judged(lemma, variables(lemma.holds), itemgetter(*reads) if reads else len)
+        return CachedLemma(lemma, variables(lemma.holds), itemgetter(*reads) if reads else len)
 
     # --- Abstract states as tables ---
 
@@ -132,7 +132,7 @@ class Runs:
         node = Node(servers, frozenset(), self._tables(nothing, nothing.initial(), empty, ()))
         for server in servers:
             same_server(self.state(node.tables), server, self.abstraction)
-        self.judge(node)
+        self.check_lemmas(node)
         return node
 
     def state(self, tables: tuple[int, ...]) -> Any:
@@ -267,25 +267,25 @@ class Runs:
         if remembered(Log(entries=entries), Index(base)) != known:
             raise NotRefined("a snapshot tells of other entries than those that it covers")
 
-    def judge(self, node: Node) -> None:
+    def check_lemmas(self, node: Node) -> None:
         """Evaluate each lemma, once for each combination of the tables that it reads."""
         self._configurations |= {server.configuration for server in node.servers}
         state: Any = None
-        for judged in self.lemmas:
-            key = judged.reads(node.tables)
-            if key not in judged.seen:
-                judged.seen.add(key)
+        for cached in self.lemmas:
+            key = cached.reads(node.tables)
+            if key not in cached.seen:
+                cached.seen.add(key)
                 state = self.state(node.tables) if state is None else state
-                self._evaluate(judged, state, self._sent(node))
+                self._evaluate(cached, state, self._sent(node))
 
-    def _evaluate(self, judged: Judged, state: Any, sent: Sequence[Request]) -> None:
-        holds = judged.lemma.holds
-        for values in itertools.product(*(self._domain(sort, sent) for _, sort in judged.names)):
+    def _evaluate(self, cached: CachedLemma, state: Any, sent: Sequence[Request]) -> None:
+        holds = cached.lemma.holds
+        for values in itertools.product(*(self._domain(sort, sent) for _, sort in cached.names)):
             self.counts.evaluations += 1
             if holds(state, *values) is not True:
-                named = zip(judged.names, values, strict=True)
+                named = zip(cached.names, values, strict=True)
                 at = ", ".join(f"{name}={value}" for (name, _), value in named)
-                raise LemmaBroken(f"{judged.lemma.name} is false for {at}")
+                raise LemmaBroken(f"{cached.lemma.name} is false for {at}")
 
     # --- Drivers ---
 
@@ -299,7 +299,7 @@ class Runs:
                 for after in self.successors(node):
                     if after not in seen:
                         seen.add(after)
-                        self.judge(after)
+                        self.check_lemmas(after)
                         fresh.append(after)
                         if limit is not None and len(seen) >= limit:
                             break
@@ -315,7 +315,7 @@ class Runs:
             before, tries = node, 0
             while node is before and tries < TRIES:
                 node, tries = self._random_step(before, chance), tries + 1
-            self.judge(node)
+            self.check_lemmas(node)
             self.counts.states += 1
         return self.counts
 

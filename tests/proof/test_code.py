@@ -12,9 +12,9 @@ import z3
 from model_check.cli.command_line import main
 from model_check.proof import actions
 from model_check.proof.code.check import Subject, first_refused, proof_of
-from model_check.proof.code.claims import client_requests
 from model_check.proof.code.events import EVENTS
 from model_check.proof.code.example import on, values
+from model_check.proof.code.obligations import client_requests
 from model_check.proof.code.scope import must_be_refused
 from model_check.proof.code.unknown import ME, S
 from model_check.raft.mutants import find
@@ -116,12 +116,15 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
             continue
         with on(found):
             before, happened = map(found.real, ended.path.notes["given"])
-            told = [found.real(effect) for effect in ended.result.effects]
+            predicted = [found.real(effect) for effect in ended.result.effects]
         after, effects = proof.real_step(proof.options, before, happened)
         rest = iter(effects)  # what is done to one server is done to all
-        assert all(effect in rest for effect in told)
+        assert all(effect in rest for effect in predicted)
         same += 1
-        if set(map(type, told)) == set(map(type, effects)) and "ends with" not in ended.path.notes:
+        if (
+            set(map(type, predicted)) == set(map(type, effects))
+            and "ends with" not in ended.path.notes
+        ):
             with on(found):  # no rule goes on that is proved by itself
                 assert found.real(ended.result.after) == after
     assert same >= 3

@@ -28,7 +28,7 @@ def is_open(exchange: str) -> bool:
     """Is there a path on which it does not follow?"""
     proof = proof_of(Subject("paper"))
     ended = Explorer(lambda: proof.exchange(exchange)).paths([()])
-    return any(proof.judge(each) for each in ended)
+    return any(proof.failed_obligations(each) for each in ended)
 
 
 @pytest.mark.parametrize("exchange", EXCHANGES)
@@ -37,24 +37,25 @@ def test_an_exchange_is_proved_to_make_progress(exchange: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("exchange", "claim"), [(name, claim) for name, claims in PREMISES.items() for claim in claims]
+    ("exchange", "prop"),
+    [(name, prop) for name, properties in PREMISES.items() for prop in properties],
 )
-def test_an_exchange_needs_each_of_its_properties(monkeypatch, exchange: str, claim: str) -> None:
+def test_an_exchange_needs_each_of_its_properties(monkeypatch, exchange: str, prop: str) -> None:
     """If one says nothing, it does not follow."""
-    monkeypatch.setitem(proof_of(Subject("paper")).told, claim, lambda step: True)
+    monkeypatch.setitem(proof_of(Subject("paper")).lifted, prop, lambda step: True)
     assert is_open(exchange)
 
 
 @pytest.mark.parametrize(
-    ("exchange", "claim"),
+    ("exchange", "prop"),
     [("election", "older_requests_are_rejected"), ("replication", "leaders_are_answered")],
 )
 def test_a_property_that_does_not_apply_to_a_step_proves_no_message(
-    monkeypatch, exchange, claim
+    monkeypatch, exchange, prop
 ) -> None:
-    told = proof_of(Subject("paper")).told
-    says = told[claim]
-    monkeypatch.setitem(told, claim, lambda step: says(step) and None)
+    lifted = proof_of(Subject("paper")).lifted
+    says = lifted[prop]
+    monkeypatch.setitem(lifted, prop, lambda step: says(step) and None)
     assert is_open(exchange)
 
 

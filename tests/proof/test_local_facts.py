@@ -51,10 +51,10 @@ def test_the_guard_of_a_vote_is_that_of_spec() -> None:
 
 
 def test_commit_index_is_the_larger_one() -> None:
-    known, told, new = number("known"), number("told"), number("new")
+    known, reported, new = number("known"), number("told"), number("new")
     server = replace(follower(term=1), commit_index=known)
-    for condition, index in paths(lambda: commit_up_to(server, min(told, new))[0].commit_index):
-        k, t, n = map(as_term, (known, told, new))
+    for condition, index in paths(lambda: commit_up_to(server, min(reported, new))[0].commit_index):
+        k, t, n = map(as_term, (known, reported, new))
         smaller = z3.If(t <= n, t, n)
         expected = z3.If(smaller > k, smaller, k)
         assert is_valid(z3.Implies(condition, as_term(index) == expected))

@@ -60,13 +60,13 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
             continue
         with on(real):
             before, happened = map(real.real, ended.path.notes["given"])
-            told = [real.real(effect) for effect in ended.result.effects]
+            predicted = [real.real(effect) for effect in ended.result.effects]
         with executed(lines := []):
             after, effects = proof.real_step(PROFILES[profile], before, happened)
-        if not is_part_of(told, effects):  # what is done to one server is done to all
+        if not is_part_of(predicted, effects):  # what is done to one server is done to all
             assert "match_indices" in functions_of(event), "only agreed_index may return another"
             continue
-        is_whole = set(map(type, told)) == set(map(type, effects))
+        is_whole = set(map(type, predicted)) == set(map(type, effects))
         if is_whole and "ends with" not in ended.path.notes:  # no rule goes on that has a contract
             with on(real):
                 assert real.real(ended.result.after) == after

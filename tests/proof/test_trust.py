@@ -13,8 +13,8 @@ from model_check.cli import prove_code
 from model_check.core.result import EXIT_STOPPED
 from model_check.proof.code import check
 from model_check.proof.code.check import Subject, explore, proof_of, prove
-from model_check.proof.code.claims import OF_EFFECTS, OF_PROGRESS, Claim
 from model_check.proof.code.events import EVENTS
+from model_check.proof.code.obligations import OF_EFFECTS, OF_PROGRESS, Obligation
 from model_check.proof.code.paths import BROKEN, Cut, Ended, Explorer, Path, Unsupported, path
 from model_check.proof.code.scope import ALL
 
@@ -26,24 +26,24 @@ A, B = z3.Ints("a b")
 
 @pytest.mark.parametrize("event", ALL)
 def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
-    """Not as a guard, a lemma or a claim, nor does an exception say that the path is impossible."""
+    """Not as a guard, a lemma or an obligation; an exception does not make a path infeasible."""
     proof = proof_of(SERVER)
     taken = [e for e in islice(proof.explorer(event).paths([()]), 3) if not e.error]
     real = next(ended for ended in taken if not proof.proves(ended, check.NEVER))
-    assert proof.judge(real) == []
-    claimed = {claim.name for claim in real.result.claims}
-    assert claimed
-    in_force = {claim.__name__ for claim in (*OF_EFFECTS, *OF_PROGRESS)} & set(proof.told)
-    assert claimed >= in_force or event not in EVENTS
-    false = Claim("false", z3.Int("nobody knows it") == 0)
-    for part, lemmas in product(("guards", "claims"), ([], [z3.BoolVal(True)])):
+    assert proof.failed_obligations(real) == []
+    proved_names = {obligation.name for obligation in real.result.obligations}
+    assert proved_names
+    in_force = {prop.__name__ for prop in (*OF_EFFECTS, *OF_PROGRESS)} & set(proof.lifted)
+    assert proved_names >= in_force or event not in EVENTS
+    false = Obligation("false", z3.Int("nobody knows it") == 0)
+    for part, lemmas in product(("guards", "obligations"), ([], [z3.BoolVal(True)])):
         said = {part: [*getattr(real.result, part), false]}
         wrong = replace(real.result, lemmas=lemmas, **said)
-        assert false in proof.judge(Ended(real.path, wrong, None))
+        assert false in proof.failed_obligations(Ended(real.path, wrong, None))
     for error in (*BROKEN, Cut, RecursionError, z3.Z3Exception, Unsupported, TypeError):
-        assert proof.judge(Ended(real.path, None, error("it was raised")))
+        assert proof.failed_obligations(Ended(real.path, None, error("it was raised")))
     real.path.seems(false.holds)
-    assert proof.judge(real)
+    assert proof.failed_obligations(real)
     assert explore(SERVER, event, [()], 0.1)[0].open == []
 
 
@@ -53,12 +53,12 @@ def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
     ended = next(proof.explorer("StaleTerm").paths([()]))
     ended.path.assume(z3.BoolVal(False))
     for error in (RecursionError, MemoryError, z3.Z3Exception, Unsupported, NameError):
-        assert proof.judge(Ended(ended.path, None, error("it was raised")))
+        assert proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
     for error in BROKEN:
-        assert not proof.judge(Ended(ended.path, None, error("it was raised")))
+        assert not proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
 
 
-# --- All paths are judged -----------------------------------------------------------------------
+# --- All paths are checked ----------------------------------------------------------------------
 
 
 def compared() -> int:
@@ -79,10 +79,10 @@ def test_the_paths_of_a_function_cover_all_inputs() -> None:
         assert is_valid(each.path.misses_nothing())
 
 
-def is_valid(claim: object) -> bool:
+def is_valid(statement: object) -> bool:
     """Is it true of all numbers?"""
     solver = z3.Solver()
-    solver.add(z3.Not(claim))
+    solver.add(z3.Not(statement))
     return bool(solver.check() == z3.unsat)
 
 
@@ -91,9 +91,9 @@ def test_a_branch_wrongly_pruned_as_infeasible_is_detected(monkeypatch, lie: boo
     """As if z3 had said so of each side that was asked for first, or second."""
     possible, asked = Path._possible, []
 
-    def lied(self: Path, claim: object) -> bool:
-        asked.append(claim)
-        return possible(self, claim) and bool(len(asked) % 2) == lie
+    def lied(self: Path, condition: object) -> bool:
+        asked.append(condition)
+        return possible(self, condition) and bool(len(asked) % 2) == lie
 
     monkeypatch.setattr(Path, "_possible", lied)
     ended = list(Explorer(compared).paths([()]))
@@ -106,7 +106,7 @@ def test_a_lost_merged_path_is_detected(monkeypatch) -> None:
     (ended,) = Explorer(merged).paths([()])
     assert len(ended.result) == 3
     assert is_valid(ended.path.misses_nothing())
-    monkeypatch.setattr(Path, "_possible", lambda self, claim: len(self.taken) != 1)
+    monkeypatch.setattr(Path, "_possible", lambda self, condition: len(self.taken) != 1)
     (ended,) = Explorer(merged).paths([()])
     assert not is_valid(ended.path.misses_nothing())
 
@@ -123,12 +123,12 @@ def test_a_proof_with_missing_paths_is_incomplete(monkeypatch) -> None:
     """Whatever loses them: here the pool hands out less than it was given."""
     found, left = explore(SERVER, "RequestVote", [()], 0.2)
     assert left
-    assert found.doubts == [f"only {float(found.judged):.1%} of all paths were judged"]
+    assert found.doubts == [f"only {float(found.checked):.1%} of all paths were judged"]
     assert found.status == "unknown"
     rest, none = explore(SERVER, "RequestVote", left, 100)
     assert not none
     found.add(rest)
-    assert found.judged == Fraction(1)
+    assert found.checked == Fraction(1)
     assert found.status == "proved"
 
 
@@ -136,7 +136,7 @@ def test_several_processes_check_all_paths(monkeypatch) -> None:
     monkeypatch.setattr(check, "PART_S", 0.1)
     (found,) = prove(SERVER, ["PreVoteResponse"], 2)
     assert found.status == "proved"
-    assert found.judged == 1
+    assert found.checked == 1
 
 
 def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
@@ -145,7 +145,7 @@ def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
 
 
 def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:
-    """If what is assumed contradicts itself, all that is claimed follows from it."""
+    """If what is assumed contradicts itself, every obligation follows from it."""
     proof = proof_of(SERVER)
     proof.solver.push()
     proof.solver.add(z3.BoolVal(False))

@@ -11,7 +11,7 @@ Reading order:
 7. ``unknown``    a symbolic server, constrained only by the invariant
 8. ``events``     symbolic events, and messages constrained by what their sender proved
 9. ``contracts``  helper rules that are proved once, and the contracts that callers assume
-10. ``claims``    the proof obligations of a step, given the actions from ``proof.witness``
+10. ``obligations`` the proof obligations of a step, given the actions from ``proof.witness``
 11. ``exchanges`` ranking functions: round trips lead to a leader and a committed log
 12. ``check``     proves the obligations of every path with z3, in several processes
 13. ``example``   a small concrete counterexample for an unproved path

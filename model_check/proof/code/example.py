@@ -19,8 +19,8 @@ from typing import Any
 import z3
 
 from model_check.proof.abstraction import Abstraction, NotRefined
-from model_check.proof.code.claims import PROVED, Claim
 from model_check.proof.code.lift import Record
+from model_check.proof.code.obligations import PROVED, Obligation
 from model_check.proof.code.paths import BROKEN, PATHS, Ended, Path
 from model_check.proof.code.requests import ASKER, Earlier, Requests
 from model_check.proof.code.sequences import Seq, Table
@@ -87,8 +87,8 @@ class Values(Path):
         super().__init__(path.explorer, ())
         self.model = model
 
-    def decide(self, claim: Any) -> bool:
-        return claim if isinstance(claim, bool) else bool(z3.is_true(self.of(claim)))
+    def decide(self, condition: Any) -> bool:
+        return condition if isinstance(condition, bool) else bool(z3.is_true(self.of(condition)))
 
     def of(self, term: Term) -> Any:
         return self.model.eval(term, model_completion=True)
@@ -229,8 +229,8 @@ def lifelike() -> Iterator[Term]:
 
 def wishes() -> Iterator[Term]:
     """Yield optional constraints that make a counterexample easier to read."""
-    told = [S.entry_configuration(f(who, i)) for i in PLACES for f, who in VALUES]
-    yield z3.And([z3.Or([member(k, old(c)) for k in CLUSTER]) for c in (FIRST, *told)])
+    configurations = [S.entry_configuration(f(who, i)) for i in PLACES for f, who in VALUES]
+    yield z3.And([z3.Or([member(k, old(c)) for k in CLUSTER]) for c in (FIRST, *configurations)])
     yield S.initial_configuration() == FIRST
     yield z3.And([member(k, old(IN_FORCE)) for k in CLUSTER])
     yield z3.Not(z3.Or(is_joint(IN_FORCE), CHANGES, *(member(k, LEARNERS) for k in CLUSTER)))
@@ -260,36 +260,38 @@ class Shown:
     """Whether the bounded checks reject it too. If not, they may reject a later step."""
 
 
-def shown(ended: Ended, claims: Sequence[Claim], step: Any, options: Any) -> Shown | None:
+def shown(ended: Ended, obligations: Sequence[Obligation], step: Any, options: Any) -> Shown | None:
     """Return a step that violates an obligation, preferably a refuting one, or ``None``."""
     broken = None
-    for claim in claims if "given" in ended.path.notes else ():
-        found = values(ended, z3.Not(claim.holds))
+    for obligation in obligations if "given" in ended.path.notes else ():
+        found = values(ended, z3.Not(obligation.holds))
         if found is not None:
             with on(found):
                 before, event = map(found.real, ended.path.notes["given"])
                 chosen = found.real(options)
-            broken = taken_again(claim, before, event, partial(step, chosen))
+            broken = taken_again(obligation, before, event, partial(step, chosen))
             if broken.is_refuted:
                 break
     return broken
 
 
-def taken_again(claim: Claim, before: Server, event: Any, step: Any) -> Shown:
+def taken_again(obligation: Obligation, before: Server, event: Any, step: Any) -> Shown:
     """Replay the step with the real rules, describe it, and apply the bounded checks."""
     lines: list[Line] = []
     try:
         with executed(lines):
             after, effects = step(before, event)
     except Exception as broken:
-        told, why = [], f"{type(broken).__name__}: {broken}"
+        details, why = [], f"{type(broken).__name__}: {broken}"
     else:
-        told = [f"changes {changes(before, after)}", *(f"effect  {show(e)}" for e in effects)]
+        details = [f"changes {changes(before, after)}", *(f"effect  {show(e)}" for e in effects)]
         why = refusal(before, event, after, effects)
-    there = [line for line in lines if claim.written in line.text] or lines
-    told = [f"before  {show(before)}", f"event   {show(event)}", *told]
-    told += [f"refused {why}"] if why else []
-    return Shown([f"{claim.name}{claim.broken}", *told, f"line    {there[-1]}"], bool(why))
+    there = [line for line in lines if obligation.written in line.text] or lines
+    details = [f"before  {show(before)}", f"event   {show(event)}", *details]
+    details += [f"refused {why}"] if why else []
+    return Shown(
+        [f"{obligation.name}{obligation.broken}", *details, f"line    {there[-1]}"], bool(why)
+    )
 
 
 def refusal(before: Server, event: Any, after: Server, effects: Any) -> str:
@@ -301,7 +303,7 @@ def refusal(before: Server, event: Any, after: Server, effects: Any) -> str:
     except BROKEN:
         pass
     step = Step(before, event, after, effects)
-    return ", ".join(claim.__name__ for claim in PROVED if claim(step) is False)
+    return ", ".join(prop.__name__ for prop in PROVED if prop(step) is False)
 
 
 def changes(before: Server, after: Server) -> str:

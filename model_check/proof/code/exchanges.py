@@ -16,9 +16,9 @@ import z3
 
 from model_check.proof import lemmas, snapshots
 from model_check.proof.code.builtin import truth
-from model_check.proof.code.claims import PROVED, Claim, Taken
 from model_check.proof.code.events import some
 from model_check.proof.code.lift import Record, replace
+from model_check.proof.code.obligations import PROVED, Obligation, Taken
 from model_check.proof.code.paths import Unsupported, path
 from model_check.proof.code.sequences import Seq, Table
 from model_check.proof.code.unknown import (
@@ -62,7 +62,7 @@ OF_A_LOG = (
 """The lemmas that keep a snapshot within its log."""
 
 
-def takes(told: Any, step: Step, other: Any, *claims: Callable[..., Any]) -> None:
+def takes(lifted: Any, step: Step, other: Any, *properties: Callable[..., Any]) -> None:
     """Assume that a step satisfies these properties; require that the first one applies.
 
     Statements about all servers are instantiated for ``other``. Each message is also assumed to
@@ -70,24 +70,26 @@ def takes(told: Any, step: Step, other: Any, *claims: Callable[..., Any]) -> Non
     """
     now, one = path(), path().fresh("the other", SERVER)
     now.assume(one == other.term)
-    for claim in (*claims, elections.messages_carry_current_term):
-        if claim not in PROVED:
-            raise Unsupported(f"{claim.__name__} is not proved")
+    for prop in (*properties, elections.messages_carry_current_term):
+        if prop not in PROVED:
+            raise Unsupported(f"{prop.__name__} is not proved")
         FOR_ALL.append(one)
         try:
-            said = now.outcomes(partial(told[claim.__name__], step))
+            said = now.outcomes(partial(lifted[prop.__name__], step))
         finally:
             FOR_ALL.pop()
         now.assume(z3.Or([condition for condition, holds in said if holds is not False]))
-        if claim is claims[0]:
+        if prop is properties[0]:
             applies = z3.Or([condition for condition, holds in said if holds is not None])
-            now.notes.setdefault("applies", []).append(Claim(f"{claim.__name__} applies", applies))
+            now.notes.setdefault("applies", []).append(
+                Obligation(f"{prop.__name__} applies", applies)
+            )
 
 
 def ends(server: Any, name: str, holds: Term) -> Taken:
     """Return the obligations of a completed exchange, including ``holds``."""
-    claims = [*path().notes["applies"], Claim(name, holds)]
-    return Taken(server, events.ElectionTimeout(), server, (), [], [], [], claims)
+    obligations = [*path().notes["applies"], Obligation(name, holds)]
+    return Taken(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
 
 
 def either(name: str) -> bool:
@@ -103,7 +105,7 @@ def servers(name: str) -> Any:
 # --- A leader can be elected --------------------------------------------------------------------
 
 
-def election(told: Any) -> Taken:
+def election(lifted: Any) -> Taken:
     """Show that each round trip with a voter wins its vote or raises the server's term.
 
     The ranking function is the server's distance to a term higher than those of all live servers,
@@ -111,13 +113,13 @@ def election(told: Any) -> Taken:
     hears from a leader, no voter has a newer log, and nothing else happens to the server meanwhile.
     """
     server, voter = waiting(ASKER), waiting(ASKED)
-    newest, alone = told["last_entry"](server.log), frozenset({ASKER})
+    newest, alone = lifted["last_entry"](server.log), frozenset({ASKER})
     path().assume(
         ME != SOURCE,
-        truth(lambda: newest >= told["last_entry"](voter.log)),
-        truth(lambda: ASKED in told["voters"](server.configuration)),
-        truth(lambda: not told["can_decide"](alone, server.configuration)),
-        truth(lambda: not told["is_no_member"](server)),
+        truth(lambda: newest >= lifted["last_entry"](voter.log)),
+        truth(lambda: ASKED in lifted["voters"](server.configuration)),
+        truth(lambda: not lifted["can_decide"](alone, server.configuration)),
+        truth(lambda: not lifted["is_no_member"](server)),
     )
     stands, before, term = either("it stands"), server.current_term, number("its new term")
     path().assume((term.term > before.term) if stands else (term.term == before.term))
@@ -126,7 +128,7 @@ def election(told: Any) -> Taken:
     kind = messages.RequestVote if stands else messages.PreVote
     request = some(kind, "request.", candidate_id=ASKER)
     step = Step(server, events.ElectionTimeout(), asking, (events.Send(to=ASKED, message=request),))
-    takes(told, step, ASKED, progress.elections_ask_all)
+    takes(lifted, step, ASKED, progress.elections_ask_all)
 
     is_refused, after, says = term < voter.current_term, voter, elections.due_votes_are_given
     if is_refused:
@@ -138,7 +140,7 @@ def election(told: Any) -> Taken:
         answer, after = some(vote, "answer."), replace(voter, current_term=number("voter's term"))
     arrives = made(events.Receive, source=ASKER, message=request)
     step = Step(voter, arrives, after, (events.Send(to=ASKER, message=answer),))
-    takes(told, step, ASKER, says)
+    takes(lifted, step, ASKER, says)
 
     votes, is_elected = servers("its votes then"), either("it is elected")
     role = Candidate(votes_granted=votes, pre_votes=votes)
@@ -146,9 +148,9 @@ def election(told: Any) -> Taken:
     elected = (made(events.BecameLeader, term=term),) if is_elected else ()
     step = Step(asking, made(events.Receive, source=ASKED, message=answer), later, elected)
     if is_refused:
-        takes(told, step, ASKED, progress.newer_terms_are_adopted)
+        takes(lifted, step, ASKED, progress.newer_terms_are_adopted)
         return ends(server, "its term is newer", later.current_term.term > before.term)
-    takes(told, step, ASKED, progress.votes_are_counted)
+    takes(lifted, step, ASKED, progress.votes_are_counted)
     goes_on = z3.Or(is_elected, votes.has(SOURCE), later.current_term.term > term.term)
     return ends(server, "it has another vote, or goes on", goes_on)
 
@@ -173,7 +175,7 @@ def waiting(who: Any) -> Any:
 # --- A leader can commit ------------------------------------------------------------------------
 
 
-def replication(told: Any) -> Taken:
+def replication(lifted: Any) -> Taken:
     """Show that each round trip of a leader with a member decreases a ranking function.
 
     That is the number of entries that the leader does not know the member to have, then next_index.
@@ -184,7 +186,7 @@ def replication(told: Any) -> Taken:
     leader, carried = a_server(), z3.Int("carried")
     first, end = leader.role.next_index.at(SOURCE), end_of(leader.log)
     path().assume(
-        truth(lambda: ASKED in told["voters"](leader.configuration)),
+        truth(lambda: ASKED in lifted["voters"](leader.configuration)),
         leader.role.match_index.at(SOURCE) < end,
         S.current_term(SOURCE) <= S.current_term(ME),
         by_lemma(lemmas.match_index_was_acknowledged, ME, SOURCE),
@@ -193,14 +195,14 @@ def replication(told: Any) -> Taken:
         *(by_lemma(lemma, SOURCE) for lemma in OF_A_LOG),
         carried >= 0,
     )
-    event, says = why_it_sends(told, first, end)
+    event, says = why_it_sends(lifted, first, end)
     request = some(messages.AppendEntries, "request.", leader_id=ASKER, entries=Seq(carried, Num))
     if either("it sends its snapshot"):
         snapshot = Record(Snapshot, {"last_included_index": number("covered")})
         request = some(messages.InstallSnapshot, "request.", leader_id=ASKER, snapshot=snapshot)
     asking = leading_on(leader, "meanwhile")
     step = Step(leader, event, asking, (events.Send(to=ASKED, message=request),))
-    takes(told, step, ASKED, says, progress.only_answers_tell)
+    takes(lifted, step, ASKED, says, progress.only_answers_tell)
 
     has_it, its_term = either("it has the entry before"), Num(S.current_term(SOURCE))
     log = log_of(SOURCE, "its data")
@@ -212,24 +214,24 @@ def replication(told: Any) -> Taken:
     arrives = made(events.Receive, source=ASKER, message=request)
     answer = some(kind, "answer.")
     step = Step(member, arrives, after, (*heard, events.Send(to=ASKER, message=answer)))
-    takes(told, step, ASKER, progress.leaders_are_answered, elections.leader_is_recognised)
+    takes(lifted, step, ASKER, progress.leaders_are_answered, elections.leader_is_recognised)
 
     says = progress.acknowledgements_are_counted if has_it else rejection_goes_back
     later = leading_on(leader, "later")
     step = Step(asking, made(events.Receive, source=ASKED, message=answer), later, ())
-    takes(told, step, ASKED, says)
+    takes(lifted, step, ASKED, says)
     less = is_lower(lacking(later, end), lacking(leader, end))
     return ends(leader, "the member lacks less", less)
 
 
-def why_it_sends(told: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:
+def why_it_sends(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:
     """Return an event that makes the leader send from next_index, and the property for it.
 
     If there is nothing to send, a heartbeat probes the last entry.
     """
     if path().decide(first > end):
         return events.HeartbeatTimeout(), progress.heartbeats_reach_all
-    if progress.entries_are_sent_again.__name__ in told and either("the retry timeout elapses"):
+    if progress.entries_are_sent_again.__name__ in lifted and either("the retry timeout elapses"):
         return events.RetryTimeout(), progress.entries_are_sent_again
     room = made(events.Replicate, to=ASKED, first_index=Num(first), count=number("room"))
     path().assume(room.count.term >= 1)

@@ -67,7 +67,7 @@ from spec.state import Candidate, Configuration, Follower, Leader, Server
 
 
 @dataclass(frozen=True, slots=True)
-class Claim:
+class Obligation:
     """A proof obligation: a formula that must hold at the end of a path."""
 
     name: str
@@ -92,15 +92,15 @@ class Taken:
     after: Server
     effects: Effects
     calls: list[Call]
-    guards: list[Claim]
+    guards: list[Obligation]
     """The obligations that the actions are enabled."""
     lemmas: list[Term]
     """Facts about the resulting state, which may be assumed once the guards are proved."""
-    claims: list[Claim]
+    obligations: list[Obligation]
     """The obligations about the resulting server and the effects."""
 
 
-def taken(step: Callable[[], Any], told: Any, before: Server, event: Event) -> Taken:
+def taken(step: Callable[[], Any], lifted: Any, before: Server, event: Event) -> Taken:
     """Execute a step and its abstract actions, and collect the proof obligations."""
     after, asked = step()
     about = path().notes.get("is about")
@@ -118,23 +118,23 @@ def taken(step: Callable[[], Any], told: Any, before: Server, event: Event) -> T
         heard=lambda heartbeat: [(answer_heartbeat, (ME, heartbeat))],
         confirmed=lambda reads: path().notes.get("confirmed", {}).get(str(reads.round), NOBODY),
     )
-    calls = list(told["witness"](before, event, after, effects, seen))
+    calls = list(lifted["witness"](before, event, after, effects, seen))
     state, guards, lemmas = run(S, calls)
-    told["same_reads"](Decided(state), before, event, after, effects)
+    lifted["same_reads"](Decided(state), before, event, after, effects)
     lemmas += [] if after.log is before.log else list(configurations_kept(state, after))
-    claims = same_server(state, after) + sent(state, after, effects)
-    claims += [same_data(before, event, after), *written(before, event, after, effects)]
+    obligations = same_server(state, after) + sent(state, after, effects)
+    obligations += [same_data(before, event, after), *written(before, event, after, effects)]
     for rest in others:
         may_be_asked = PARTS[rest.rule].may_be_asked(rest.server, *rest.more)
         text = f"{rest.rule} may be asked of this server"
-        claims.append(Claim(text, may_be_asked, f"{rest.rule}("))
-    claims += of_effects(told, Step(before, event, after, asked), others)
+        obligations.append(Obligation(text, may_be_asked, f"{rest.rule}("))
+    obligations += of_effects(lifted, Step(before, event, after, asked), others)
     if about in PARTS:
-        claims.append(is_as_known(told, about, Step(before, event, after, asked)))
+        obligations.append(is_as_known(lifted, about, Step(before, event, after, asked)))
     if about in CHANGES:
         text = f"only {' and '.join(CHANGES[about])} changes"
-        claims.append(Claim(text, z3.BoolVal(same_but(before, after, CHANGES[about]))))
-    return Taken(before, event, after, effects, calls, guards, lemmas, claims)
+        obligations.append(Obligation(text, z3.BoolVal(same_but(before, after, CHANGES[about]))))
+    return Taken(before, event, after, effects, calls, guards, lemmas, obligations)
 
 
 def same_but(before: Any, after: Any, parts: Sequence[str]) -> bool:
@@ -273,20 +273,20 @@ WRITTEN = {
 """For each action, source text that locates the corresponding line of ``spec``."""
 
 
-def run(s: Any, calls: Iterable[Call]) -> tuple[Any, list[Claim], list[Term]]:
+def run(s: Any, calls: Iterable[Call]) -> tuple[Any, list[Obligation], list[Term]]:
     """Return the state after the actions, their guards, and their proved consequences."""
-    claims: list[Claim] = []
+    obligations: list[Obligation] = []
     following: list[Term] = []
     for action, arguments in calls:
         effect = action(s, *map(argument, arguments))
         name = action.__name__
-        claims += [
-            Claim(f"{name}: the guard {guard!r}", holds, WRITTEN[name])
+        obligations += [
+            Obligation(f"{name}: the guard {guard!r}", holds, WRITTEN[name])
             for guard, holds in effect.guards.items()
         ]
         following += effect.consequences().values()
         s = effect.after
-    return s, claims, following
+    return s, obligations, following
 
 
 def argument(value: Any) -> Any:
@@ -334,7 +334,7 @@ def configurations_kept(s: Any, server: Server) -> Iterator[Term]:
         yield by_lemma(joint.server_keeps_a_configuration, ME, end, at, s=s)
 
 
-def same_server(s: Any, server: Server) -> list[Claim]:
+def same_server(s: Any, server: Server) -> list[Obligation]:
     """Return the obligations that the abstract state matches the server, for any index and peer."""
     n, role, entries = ME, server.role, Seq.of(server.log.entries)
     i, k, base = z3.Int("any_index"), ANY_SERVER, base_of(server.log)
@@ -361,20 +361,20 @@ def same_server(s: Any, server: Server) -> list[Claim]:
         found.append(("votes_granted", s.votes_granted(n, k) == votes.has(k)))
     if isinstance(role, Leader):
         found.append(("match_index", has_matched(s, role, k)))
-    same = [Claim(f"{name} is what the actions make it", c, f"{name}=") for name, c in found]
-    told = counts_on(server, k)
+    same = [Obligation(f"{name} is what the actions make it", c, f"{name}=") for name, c in found]
+    assumed = counts_on(server, k)
     if isinstance(role, Leader):
-        told += reads_count_on(s, server, k)
-    told.append(("who begins a round leads", begun_by_leaders(s)))
-    return [*same, *(Claim(name, holds, f"{name.split()[0]}=") for name, holds in told)]
+        assumed += reads_count_on(s, server, k)
+    assumed.append(("who begins a round leads", begun_by_leaders(s)))
+    return [*same, *(Obligation(name, holds, f"{name.split()[0]}=") for name, holds in assumed)]
 
 
-def same_data(before: Server, event: Any, after: Server) -> Claim:
+def same_data(before: Server, event: Any, after: Server) -> Obligation:
     """Return the obligation that snapshot data is unchanged, newly taken, or from a leader."""
     given = [before.log.snapshot, event, getattr(getattr(event, "message", None), "snapshot", None)]
     known = [getattr(snapshot, "data", None) for snapshot in given]
     same = after.log.snapshot is None or any(after.log.snapshot.data is data for data in known)
-    return Claim("the data of the snapshot is what it was", z3.BoolVal(same), "data=")
+    return Obligation("the data of the snapshot is what it was", z3.BoolVal(same), "data=")
 
 
 OF_EFFECTS = {
@@ -389,81 +389,81 @@ PROVED = *OF_EFFECTS, *OF_PROGRESS, new_leader_announces_itself, reads_are_not_f
 """The properties of ``spec`` that are proved in addition to the refinement."""
 
 
-def of_effects(told: Any, step: Step, others: Sequence[Rest]) -> Iterator[Claim]:
+def of_effects(lifted: Any, step: Step, others: Sequence[Rest]) -> Iterator[Obligation]:
     """Yield the obligations that the effects on disk, state machine and clients are correct."""
     effects: Any = step.effects
     for rest in others:
         is_kept = z3.BoolVal([effect for effect in effects if effect is rest] == [rest])
-        yield Claim(f"the effects of {rest.rule} are kept", is_kept, f"{rest.rule}(")
+        yield Obligation(f"the effects of {rest.rule} are kept", is_kept, f"{rest.rule}(")
         is_last = z3.BoolVal(effects[-1:] == (rest,) or not PARTS[rest.rule].writes)
-        yield Claim(f"the effects of {rest.rule} come last", is_last, "return ")
+        yield Obligation(f"the effects of {rest.rule} come last", is_last, "return ")
     asked = (to_write(effect) if type(effect) is Rest else [effect] for effect in effects)
     writing = replace(step, effects=tuple(chain.from_iterable(asked)))
-    yield from judged(told, writing, OF_EFFECTS)
+    yield from of_properties(lifted, writing, OF_EFFECTS)
     yield read_is_not_forgotten(writing)
     about = path().notes.get("is about")
-    of_progress = dict.fromkeys(PARTS[about].claims, "return ") if about else OF_PROGRESS
-    yield from judged(told, with_known(told, step), of_progress)
+    of_progress = dict.fromkeys(PARTS[about].properties, "return ") if about else OF_PROGRESS
+    yield from of_properties(lifted, with_known(lifted, step), of_progress)
 
 
-def with_known(told: Any, step: Step) -> Step:
+def with_known(lifted: Any, step: Step) -> Step:
     """Return the step with each call of a helper rule replaced by its contract's result."""
     asked: Any = step.effects
     after, effects = step.after, list[Any]()
     for effect in asked:
         if type(effect) is Rest:
-            after, known = PARTS[effect.rule].known(told["rules"], effect.server)
+            after, known = PARTS[effect.rule].known(lifted["rules"], effect.server)
             effects += known
         else:
             effects.append(effect)
     return replace(step, after=after, effects=tuple(effects))
 
 
-def is_as_known(told: Any, about: str, step: Step) -> Claim:
+def is_as_known(lifted: Any, about: str, step: Step) -> Obligation:
     """Return the obligation that a helper rule satisfies its contract.
 
     Its messages are checked separately, like those of any step.
     """
-    after, known = PARTS[about].known(told["rules"], step.before)
-    step = with_known(told, step)
+    after, known = PARTS[about].known(lifted["rules"], step.before)
+    step = with_known(lifted, step)
     kinds = {effect.__class__ for effect in known} - {Send}
     does_it = kinds <= {effect.__class__ for effect in step.effects}
     in_term = z(after.current_term) == z(step.after.current_term)
-    return Claim(f"{about} does what others know of it", z3.And(does_it, in_term), "return ")
+    return Obligation(f"{about} does what others know of it", z3.And(does_it, in_term), "return ")
 
 
-def judged(told: Any, step: Step, claims: dict[Any, str]) -> Iterator[Claim]:
+def of_properties(lifted: Any, step: Step, properties: dict[Any, str]) -> Iterator[Obligation]:
     """Yield an obligation for each of these properties that the options enable."""
-    for claim, line in claims.items():
-        if claim.__name__ not in told:
+    for prop, line in properties.items():
+        if prop.__name__ not in lifted:
             continue
         try:
-            holds = z3.Not(truth(partial(is_broken, told[claim.__name__], step)))
+            holds = z3.Not(truth(partial(is_broken, lifted[prop.__name__], step)))
         except Unmerged:  # the property may raise an exception
             holds = z3.BoolVal(False)
-        yield Claim(claim.__name__, holds, line)
+        yield Obligation(prop.__name__, holds, line)
 
 
-def read_is_not_forgotten(step: Step) -> Claim:
+def read_is_not_forgotten(step: Step) -> Obligation:
     """Return ``reads_are_not_forgotten`` for the tracked request (see ``requests``)."""
     before, after = step.before, step.after
     arrives = isinstance(before.role, Leader) and step.event == ReadRequest(read_id=ONE)
     waited = z3.Or(waits(before.role), z3.And(arrives, IS_ASKED_HERE))
-    told = z3.Or([z3.BoolVal(False), *map(answers, step.effects)])
+    is_answered_now = z3.Or([z3.BoolVal(False), *map(answers, step.effects)])
     leads_on = z3.And(
         isinstance(after.role, Leader), z(before.current_term) == z(after.current_term)
     )
     must_wait = z3.And(waited, z3.Or(IS_ASKED_HERE, leads_on), not isinstance(step.event, Restart))
-    holds = z3.Implies(must_wait, waits(after.role) != told)
-    return Claim(reads_are_not_forgotten.__name__, holds, "return ")
+    holds = z3.Implies(must_wait, waits(after.role) != is_answered_now)
+    return Obligation(reads_are_not_forgotten.__name__, holds, "return ")
 
 
 def waits(role: Any) -> Term:
     if not isinstance(role, Leader):
         return z3.BoolVal(False)
     reads, earlier = role.reads, Earlier.of(role.earlier)
-    under_way = [z3.And(there, Requests.of(each.confirming).has_it) for there, each in earlier]
-    return z3.Or(*under_way, Requests.of(reads.confirming | reads.waiting).has_it)
+    pending = [z3.And(there, Requests.of(each.confirming).has_it) for there, each in earlier]
+    return z3.Or(*pending, Requests.of(reads.confirming | reads.waiting).has_it)
 
 
 def answers(effect: Any) -> Term:
@@ -477,9 +477,9 @@ def answers(effect: Any) -> Term:
             return z3.BoolVal(False)
 
 
-def is_broken(claim: Callable[[Step], bool | None], step: Step) -> bool:
+def is_broken(prop: Callable[[Step], bool | None], step: Step) -> bool:
     """Return whether the property is violated; ``None`` means that it does not apply."""
-    return claim(step) is False
+    return prop(step) is False
 
 
 def to_write(rest: Rest) -> list[PersistEntries]:
@@ -489,13 +489,13 @@ def to_write(rest: Rest) -> list[PersistEntries]:
     return [PersistEntries(first_index=end, entries=())] if PARTS[rest.rule].writes else []
 
 
-def written(before: Server, event: Event, after: Server, effects: Effects) -> Iterator[Claim]:
+def written(before: Server, event: Event, after: Server, effects: Effects) -> Iterator[Obligation]:
     """Yield the obligation that durable_index rises only to what the disk reported."""
     if isinstance(event, DurableUpTo) and not any(isinstance(e, PersistEntries) for e in effects):
         now, index = z(after.durable_index), z(event.index)
-        told = z3.And(now == index, S.entry_term(ME, index) == z(event.term))
-        said = z3.Or(now <= z(before.durable_index), told)
-        yield Claim("what is durable is what was written", said, "durable_index=")
+        is_reported = z3.And(now == index, S.entry_term(ME, index) == z(event.term))
+        said = z3.Or(now <= z(before.durable_index), is_reported)
+        yield Obligation("what is durable is what was written", said, "durable_index=")
 
 
 def carries(value: Term, index: Term, payload: Any) -> Term:
@@ -507,22 +507,26 @@ def carries(value: Term, index: Term, payload: Any) -> Term:
 # --- The messages sent --------------------------------------------------------------------------
 
 
-def sent(s: Any, after: Server, effects: Effects) -> list[Claim]:
+def sent(s: Any, after: Server, effects: Effects) -> list[Obligation]:
     """Return the obligations that an action sends each message, and that its invariants hold."""
-    claims: list[Claim] = []
+    obligations: list[Obligation] = []
     sends = [effect for effect in effects if isinstance(effect, Send)]
     for number, effect in enumerate(sends):
         message: Any = effect.message
         name, m = type(message).__name__, z3.Const(f"sent_{number}", MESSAGE.sort())
-        claims.append(Claim(f"{name} goes to another server", z(effect.to) != ME, f"{name}("))
+        obligations.append(
+            Obligation(f"{name} goes to another server", z(effect.to) != ME, f"{name}(")
+        )
         now, own = s, z3.BoolVal(True)
         if isinstance(message, AppendEntries | InstallSnapshot):
             own = carries_own_entries(s, after, message, m)
             now, more, _ = run(s, [(act.send_entries, (ME, m))])
-            claims += more
+            obligations += more
         is_true = z3.And(own, *said(now, ME, z(effect.to), message, m))
-        claims.append(Claim(f"some action sends {name} as it was sent", is_true, f"{name}("))
-    return claims
+        obligations.append(
+            Obligation(f"some action sends {name} as it was sent", is_true, f"{name}(")
+        )
+    return obligations
 
 
 def carries_own_entries(s: Any, after: Server, message: Any, m: Term) -> Term:
