@@ -1,7 +1,7 @@
 """The graph of all states of a model, which ``kernel/graph.c`` builds: read that first.
 
-The compiled search asks for each row of steps once. Here it is told what they are, and what becomes
-of the messages in flight.
+The compiled search requests each row of steps once. This module computes the rows from the model,
+including their effect on the messages in flight.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ from model_check.core.trace import Trace, TraceStep, steps_of
 Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 LOST = 0
-"""The cause of an edge that is no step: a message is lost, or nothing happens."""
+"""The cause of an edge that is not a step: a lost message, or stuttering."""
 ASK_ROW, FLAGS, MOVES_ONE, GOES_ON = lib.ASK_ROW, lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
-"""Copied, since they are used for each step and ``lib`` is slow."""
+"""Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
-"""States between two checks of the limits while messages are dropped."""
+"""The number of states between two checks of the limits in ``lose_all``."""
 
 
 class Graph:
@@ -52,14 +52,14 @@ class Graph:
         ways = product(self.processes, repeat=2)
         every = (channel_of(model, *way) if way[0] != way[1] else Channel() for way in ways)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
-        """By the positions of source and target."""
+        """Indexed by the positions of source and target."""
         self.leaves = Numbered[tuple[int, int, Lines]]()
         self.lines = Numbered[tuple[int, int, Numbers]]((0, 0, ()))
         """The contents of channels, with their source and target; the first is an empty channel."""
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
         self.refused: dict[tuple[int, int], list[int]] = {}
-        """By a leaf and a lossy line to it: the messages that could arrive but are not taken."""
+        """By leaf and lossy channel to it: the messages that could arrive but enable no step."""
         self.struct = ffi.new("struct graph *", {"lost": lib.MISS})
         self.arrays = Arrays(self.struct)
         self.arrays["counts"], self.arrays["outside"] = np.zeros(0, np.int64), np.zeros(0, bool)
@@ -67,13 +67,13 @@ class Graph:
         """The number of causes for which there are counters."""
         self._must_go_on, self._has_constraint = must_go_on(model), has_constraint(model)
         self._constrained = 0
-        """The state constraint was evaluated for so many states."""
+        """The number of states for which the state constraint was evaluated."""
         self._maps = [Map(1 << 10, self.struct, name) for name in ("steps", "leaves", "unions")]
         begins = [self.first_leaves(states) for states in model.initial_states()]
         self.struct.processes = len(begins[0])
         self.arrays.make_room(int(with_edges), "first")
         self.states = Rows(len(begins[0]) + 1)
-        """Leaves, and facts."""
+        """Each state is a row: one leaf per process, and its set of facts."""
         self.struct.states = ffi.cast("struct rows *", self.states.struct)
         self._make_room(len(begins), 1)
         for leaves in begins:
@@ -129,11 +129,11 @@ class Graph:
         return [values[token] for token in tokens]
 
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
-        """Return process states."""
+        """Return the process states with these numbers."""
         return self.values_of(numbers)
 
     def tokens_of(self, number: int) -> Numbers:
-        """Return the members of a set."""
+        """Return the members of the set with this number."""
         return self.steps.sets.all[number]
 
     def at(self, state: int) -> tuple[Any, ...]:
@@ -165,7 +165,7 @@ class Graph:
     # --- The search -------------------------------------------------------------------------------
 
     def expand(self, most: int) -> bool:
-        """Expand up to so many states. Return whether more are left."""
+        """Expand up to ``most`` states. Return whether more are left."""
         struct, end = self.struct, self.struct.expanded + most
         if self._has_constraint:  # it has to be evaluated before a state is expanded
             end = min(end, struct.placed)
@@ -210,7 +210,7 @@ class Graph:
     def lose_all(self, look: Callable[[], None]) -> None:
         """Redirect each last edge to the state without the messages that may be lost.
 
-        It may be new.
+        That state may be new, and is then expanded too.
         """
         self.struct.lost = 0
         while self.expand(LOST_AT_ONCE):
@@ -235,7 +235,7 @@ class Graph:
         return self._maps[what].put(left << 32 | right, value)
 
     def _make_room(self, states: int, steps: int) -> None:
-        """Make room for more than so many states, and for so many steps of one."""
+        """Reserve room for more than ``states`` states, and for ``steps`` successors of one."""
         struct, arrays = self.struct, self.arrays
         self.states.reserve(states + 2)
         arrays.make_room(struct.states.capacity, "depths", fill=lib.NEVER)

@@ -1,7 +1,7 @@
-"""The graph of threads that share memory, each thread in a position of its own.
+"""The state graph of threads that share memory, with one position per thread.
 
-The memory stands in the last place. So what a thread does is looked up by its own state and the
-memory, whatever the others do.
+The memory takes the last position. The steps of a thread are therefore cached by its own state and
+the memory, independently of the other threads.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
 
 NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
-"""The outcome that properties of steps see for a thread's step."""
+"""The outcome that action properties see for a thread's step."""
 
 
 class Interleaving(Graph):
-    """All states of a model of threads; each is also the state of its one process."""
+    """The graph of a ``Threads`` model. Each global state is the state of its one process."""
 
     model: Threads
     _places = 0
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
-        """Return the threads, and the memory."""
+        """Return the leaves of an initial state: one per thread, and the memory."""
         (shared,) = states
         if not isinstance(shared, Shared) or self._places not in (0, len(shared.threads) + 1):
             wrong = ModelError("begin() must list values of Shared, all with as many threads")
@@ -52,7 +52,7 @@ class Interleaving(Graph):
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
         rows = self.states.all().take(np.fromiter(numbers, np.int64), axis=0)
         *threads, memories = map(self.values_of, rows.T[:-1].tolist())
-        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # in a third of the time
+        made = [*map(object.__new__, repeat(Shared, len(rows)))]  # three times as fast
         for name, values in ("threads", zip(*threads, strict=True)), ("memory", memories):
             deque(map(vars(Shared)[name].__set__, made, values), maxlen=0)
         return made
@@ -61,7 +61,7 @@ class Interleaving(Graph):
         """Do nothing: shared memory loses nothing."""
 
     def row(self, leaf: int, line: int) -> list[int]:
-        """Return the steps of a thread in a state, with the memory that it finds."""
+        """Return the steps of a thread, given its state and the memory."""
         steps, number, row = self.steps, self.steps.number, list[int]()
         own, thread = divmod(leaf, self._places)
         state, memory = steps.values.all[own], steps.values.all[line]
@@ -92,7 +92,7 @@ class Interleaving(Graph):
         if not repeats(self.steps.evaluator.count + 1):
             try:
                 found: object = self.model.step(thread, own, memory, choice)
-            except FAULTS:  # it is taken again, to say what is wrong
+            except FAULTS:  # it is repeated below to report the error
                 found = None
             if type(found) is tuple and len(found) == 2:
                 self.steps.evaluator.count += 1

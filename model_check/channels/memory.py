@@ -26,12 +26,12 @@ class Map:
         """Use these words as the storage."""
         self.words = words
         self.struct = ffi.cast("struct map *", pointer(words))
-        """The address for the kernel; it changes when the map grows."""
+        """The pointer for the kernel; it changes when the map grows."""
         if self._struct is not None:
             setattr(self._struct, self._name, self.struct)
 
     def make_room(self, extra: int) -> None:
-        """Grow so that ``extra`` more keys fit and still half of it is empty."""
+        """Grow the map so that it is at most half full with ``extra`` more keys."""
         size, wanted = self.struct.mask + 1, (self.struct.count + extra) * 2
         if wanted <= size:
             return
@@ -40,7 +40,7 @@ class Map:
         old, struct = self.words, self.struct
         self.replace(_empty_map(size))
         lib.map_copy(struct, self.struct)
-        del old  # not before it is copied
+        del old  # it had to stay alive during the copy
 
     def items(self) -> tuple[Words, Words]:
         """Return all keys, and their values."""
@@ -73,7 +73,7 @@ class Arrays(dict[str, Words]):
         setattr(self._struct, name, pointer(array))
 
     def make_room(self, size: int, *names: str, fill: int = 0) -> None:
-        """Make room for so many numbers in each of these arrays, growing by at least a half."""
+        """Make room for ``size`` numbers in each of these arrays, growing by at least a half."""
         for name in names:
             old = self.get(name, ())
             if len(old) < size:
@@ -83,7 +83,7 @@ class Arrays(dict[str, Words]):
                 self[name] = new
 
     def put(self, name: str, first: int, numbers: list[int]) -> None:
-        """Write a few numbers, and make room for them."""
+        """Write numbers from index ``first`` on, growing the array if necessary."""
         end = first + len(numbers)
         if end >= len(self.get(name, ())):
             self.make_room(end + 1024, name)

@@ -1,4 +1,4 @@
-"""Threads that share memory, as a ``Model``: for locks, a common clock, or what all can read."""
+"""A ``Model`` of threads that share memory: for locks, a common clock, or any global state."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Shared:
 
 
 class Turn(NamedTuple):
-    """An action: this thread goes on, with one of its choices."""
+    """An action: this thread takes a step, with one of its choices."""
 
     thread: int
     choice: Any
@@ -30,8 +30,8 @@ class Turn(NamedTuple):
 class Threads(Model[Shared, Any, Turn, Any]):
     """Each step of a thread reads and changes its own state and the memory, and nothing else.
 
-    To properties all threads are one process, whose state is a ``Shared``, and an action is a
-    ``Turn``.
+    Properties see all threads as one process, whose state is a ``Shared`` and whose actions are
+    ``Turn`` values.
     """
 
     processes = (0,)

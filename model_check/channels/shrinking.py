@@ -31,7 +31,7 @@ def taken_again(
 
 
 def not_arrived(trace: Trace) -> list[Sent]:
-    """Return the messages that a run has sent, and that may arrive yet for the first time."""
+    """Return the messages that a run has sent and that may still arrive for the first time."""
     network = taken_again(trace.model, None, trace.initial, trace.steps).network
     return [Sent(*letter) for *letter, has_arrived in network.arriving() if not has_arrived]
 
@@ -39,7 +39,7 @@ def not_arrived(trace: Trace) -> list[Sent]:
 def minimised(walk: Path) -> Trace:
     """Return a shortened walk that violates the same property.
 
-    No single step of it can be left out.
+    The result is minimal: no single step can be left out.
     """
     assert walk.clash is not None, "only a violation is minimised"
     prop = walk.clash.property
@@ -56,7 +56,7 @@ def minimised(walk: Path) -> Trace:
 
 
 def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
-    """Return the walk without some ``size`` steps in a row, if it still violates the property."""
+    """Return the walk without ``size`` consecutive steps, if it still violates the property."""
     for first in range(len(walk.steps) - size, -1, -1):
         shorter = Path(walk.model, walk.initial, [prop])
         for step in (*walk.steps[:first], *walk.steps[first + size :]):

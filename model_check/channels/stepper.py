@@ -36,7 +36,7 @@ class Choice(NamedTuple):
 
     step: TraceStep
     has_arrived: bool = False
-    """Has its message arrived before?"""
+    """Whether its message has arrived before."""
 
 
 class Path:
@@ -50,7 +50,7 @@ class Path:
     ) -> None:
         """Begin in this initial state of the model, or in the first, and check it.
 
-        Without ``claims``, all that the model makes are checked.
+        ``claims`` are the properties to check; by default, all those of the model.
         """
         self.model = model
         self.initial = tuple(initial or next(iter(model.initial_states())))
@@ -61,7 +61,7 @@ class Path:
         self.facts: dict[Content, Any] = {}
         self.steps: list[TraceStep] = []
         self.clashes: dict[str, tuple[int, Violation]] = {}
-        """The violated properties by name, each with the number of steps until then."""
+        """The violated properties by name, each with the number of steps up to the violation."""
         self.claims = claims_of(model) if claims is None else claims
         self._known: list[dict[Content | None, list[TraceStep]]] = [{} for _ in self.states]
         """The steps of each process in its present state, by message; ``None`` for its actions."""
@@ -140,7 +140,7 @@ class Path:
         )
 
     def deadlock(self) -> Violation | None:
-        """Return the violation if the run must not end here, but does after all possible losses."""
+        """Return a violation if the run may not end here, but losses can leave no step enabled."""
         steps = [
             step
             for step in self._actions()
@@ -177,9 +177,9 @@ class Path:
         )
 
     def moments(self, prop: Property) -> Iterator[Now]:
-        """Yield the moments on which to check a property.
+        """Yield the global states on which to check a property.
 
-        Several if messages may have been lost.
+        There are several if the property reads messages and some may have been lost.
         """
         now = Now(dict(zip(self.model.processes, self.states, strict=True)), [*self.facts.values()])
         if not prop.speaks_of(AnyMessage, AllMessages):

@@ -33,8 +33,9 @@ class Numbered(dict[Key, int]):
 Cause = tuple[int, int | None, int, int, tuple[tuple[int, int], ...], bool]
 """The label of an edge, independent of the state in which it begins.
 
-The place of the process, and that of the sender if a message arrives; the action or the message;
-which of the outcomes it is; what it sends to which place; does it change the process, or fail to?
+Its fields are: the position of the process; that of the sender, for a delivery; the action or the
+message; the index of the outcome; the messages sent, with their targets; and whether the step
+changes the process or raises.
 """
 
 
@@ -50,7 +51,7 @@ class Taken:
 
 
 class Steps:
-    """The steps that a model has been asked for so far."""
+    """The cache of the steps that have been evaluated so far."""
 
     def __init__(self, model: AnyModel, *, with_facts: bool) -> None:
         self._model, self._with_facts = model, with_facts
@@ -60,9 +61,9 @@ class Steps:
         self.number = partial(number_of, self.values)
         """Interns a value; the first argument names its role, for error messages."""
         self.sets = Numbered[tuple[int, ...]](())
-        """Of facts, and of messages in flight."""
+        """The interned sets of facts, and of messages in flight."""
         self.causes = Numbered[Cause]((-1, None, -1, 0, (), False))
-        """The first one is that of an edge that is no step: a message is lost, or nothing."""
+        """The first cause labels edges that are not steps: a lost message, or stuttering."""
         self.evaluator = RepeatingEvaluator(model)
         self._about: dict[tuple[bool, int], tuple[str, bool]] = {}
         self._known: dict[tuple[int, ...], list[Taken]] = {}
@@ -98,7 +99,7 @@ class Steps:
     def came(
         self, place: int, before: Any, source: int | None, what: int
     ) -> list[AnyOutcome] | str:
-        """Evaluate a step."""
+        """Evaluate a step, and return its outcomes or its error."""
         model, (kind, _) = self._model, self.about(source, what)
         process, value = model.processes[place], self.values.all[what]
         call: tuple[Any, ...] = model.act, process, before, value

@@ -1,8 +1,9 @@
 """The search without reductions, for the models to which they do not apply.
 
-They rest on a network in which anything may happen to a message, and on properties that more
-messages and facts cannot make true. Without that, what is in flight is part of each state, and all
-states are explored (``graph``), breadth first. So what is found first is nearest.
+The reductions assume a network that may lose, duplicate and reorder any message, and properties
+that more messages and facts cannot make true. Without these assumptions the messages in flight are
+part of each state, and all states are explored (``graph``). The search is breadth first, so the
+first violation found has a shortest counterexample.
 """
 
 from __future__ import annotations
@@ -38,11 +39,11 @@ STATES_AT_ONCE = 1 << 13
 
 
 class Wrong(NamedTuple):
-    """A property is violated in a state, or by a step from it."""
+    """A violation of a property in a state, or by a step from it."""
 
     depth: int
     order: int
-    """Of the property among all."""
+    """The index of the property among all."""
     state: int
     cause: int = LOST
 
@@ -75,7 +76,7 @@ class UnreducedSearch:
             for prop in self._properties
             if isinstance(prop, Refines)
         ]
-        """Each refinement with the simpler model's states, and which may follow which."""
+        """Each refinement, with the simpler model's states and the verdicts on pairs of them."""
         self.wrong: list[Wrong] = []
         self._placed = self._expanded = self._ended = 0
         """How much of the graph has been checked."""
@@ -94,7 +95,7 @@ class UnreducedSearch:
                 with self._monitor.timing("expanding states, and asking the model"):
                     chunk = min(STATES_AT_ONCE, 32 + struct.expanded // 2)
                     there_are_more = self.graph.expand(chunk)
-            except ModelError:  # it may come of a state that is wrong
+            except ModelError:  # it may be caused by an earlier violation
                 self._check_states()
                 if not self.wrong:
                     raise
@@ -164,7 +165,7 @@ class UnreducedSearch:
                 self._note(prop, states[edge], causes[edge])
 
     def _check_ends(self) -> None:
-        """Check ``may_end`` in the states in which nothing has to happen once all losses have."""
+        """Check ``may_end`` in the states in which no step is required after all losses."""
         graph, tally = self.graph, self.tallies.get(NO_DEADLOCK.name)
         ends, self._ended = (
             graph.arrays["ends"][self._ended : graph.struct.ended],

@@ -1,4 +1,4 @@
-"""Where modules are looked for. A model may be called like one of Python's own, as ``queue.py``."""
+"""Order the import path, so that a model file such as ``queue.py`` shadows no standard module."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ import sys
 
 
 def prefer_python() -> None:
-    """Have Python's own modules found before any file of the same name."""
-    own = os.path.dirname(os.__file__)  # pathlib loads modules that a file may be called like
+    """Move the standard library to the front of ``sys.path``."""
+    own = os.path.dirname(os.__file__)  # not pathlib: its imports could be shadowed
     sys.path.sort(key=lambda path: not path.startswith(own) or "site-" in path)

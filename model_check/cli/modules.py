@@ -1,7 +1,7 @@
-"""The files of a user's model: each is one module, whatever it is called, and is read anew.
+"""Import the files of a user's model: one module per file, reloaded with each model.
 
-Python takes a file that is named by its path for another module than the same file imported by a
-second one. ``isinstance`` would then compare with another class of the same name.
+Python treats a file that is loaded by its path and the same file imported by name as two modules.
+``isinstance`` would then compare against a different class of the same name.
 """
 
 from __future__ import annotations
@@ -21,26 +21,26 @@ from model_check.cli.settings import default_in, parse_value
 from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"
-"""The last part of what a file that is named by its path is called."""
+"""The last component of the module name of a file that is loaded by its path."""
 OURS = tuple(f"{Path(__file__).parents[2] / name}{os.sep}" for name in ("model_check", "spec"))
-"""How the names of files begin that are no user's."""
+"""The path prefixes of this project's own files."""
 READ: dict[str, ModuleType | None] = {}
-"""The module of each file of the user's; ``None`` while it is read for the first time."""
+"""The module of each user file; ``None`` while it is being loaded for the first time."""
 EDITED: dict[str, int] = {}
-"""When each file that came with a model had been edited last, as it was read."""
+"""The modification time of each file of the model when it was loaded."""
 SETTINGS: dict[str, str] = {}
-"""Constants that have other values than the files give them."""
+"""The constants that ``--set`` overrides."""
 
 
 class _Loader(SourceFileLoader):
-    """Runs a file once. It keeps no bytecode, which is taken for right for a second."""
+    """Executes a file once, without the bytecode cache, which misses edits within one second."""
 
     def path_stats(self, path: str) -> NoReturn:
-        """Without these, nothing is kept."""
+        """Raise ``OSError``, which disables the bytecode cache."""
         raise OSError
 
     def source_to_code(self, data: Any, path: Any, **_: Any) -> CodeType:  # type: ignore[override]
-        """With the settings in the place of constants, so that all follows that is made of them."""
+        """Compile with the settings substituted for constants, so that derived values follow."""
         tree = ast.parse(data, path)
         classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
         inner = [node for kind in classes for node in kind.body if isinstance(node, ast.Assign)]
@@ -56,23 +56,23 @@ class _Loader(SourceFileLoader):
         return compile(tree, path, "exec", dont_inherit=True)
 
     def exec_module(self, module: ModuleType) -> None:
-        """Run the file, or let its name stand for the module that it is already."""
+        """Execute the file, or alias its name to the module that was already loaded from it."""
         name, file = module.__name__, os.path.realpath(self.path)
         if READ.setdefault(file, None) is None:
             EDITED[file] = os.stat(file).st_mtime_ns
             super().exec_module(module)
-            READ[file] = READ[file] or module  # a file that it imports may have imported it
+            READ[file] = READ[file] or module  # a circular import may have loaded it
         sys.modules[name] = READ[file] or module
 
 
 class _Finder:
-    """Finds what a model imports."""
+    """An import finder that loads the user's files with ``_Loader``."""
 
     @staticmethod
     def find_spec(
         name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """As Python does, but only files of the user's."""
+        """Find a module as Python does, but only among the user's files."""
         spec = PathFinder.find_spec(name, path, target)
         if not spec or type(spec.loader) is not SourceFileLoader or not _is_own(spec.loader.path):
             return None
@@ -85,7 +85,7 @@ def _is_own(file: str) -> bool:
 
 
 def _forget() -> None:
-    """Let all that came with models be read anew; what else the program has imported stays."""
+    """Unload the modules that earlier models imported; keep the program's other modules."""
     for name, module in sorted(sys.modules.items(), reverse=True):  # packages come last
         loader = getattr(module, "__loader__", None)
         is_folder = isinstance(loader, NamespaceLoader)
@@ -103,7 +103,7 @@ def _forget() -> None:
 
 
 def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
-    """The module of a file, or one that is named as in an import; ``None`` if there is none."""
+    """Load a module by its path or its import name; return ``None`` if there is none."""
     _forget()
     SETTINGS.clear()
     SETTINGS.update(settings)
@@ -123,7 +123,7 @@ def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
         return None
     if isinstance(spec.loader, SourceFileLoader):
         spec.loader = _Loader(spec.name, spec.loader.path)
-        if settings:  # the program may have imported it as it is
+        if settings:  # the program may have imported it without them
             READ.pop(os.path.realpath(spec.loader.path), None)
     module = sys.modules[spec.name] = module_from_spec(spec)
     spec.loader.exec_module(module)
@@ -131,23 +131,23 @@ def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
 
 
 def _package_of(file: Path) -> str:
-    """The package that a file is in; Python finds it from now on, and what is beside the file."""
+    """Return the package of a file, and make that package and the file's siblings importable."""
     root = file.parent
     while (root / "__init__.py").is_file():
         root = root.parent
     _look_in([str(file.parent), str(root)])
-    if root == file.parent:  # a package needs no such file
+    if root == file.parent:  # a namespace package has no ``__init__.py``
         root = Path.cwd() if Path.cwd() in root.parents else root.parent
         sys.path.append(str(root))
     return ".".join(file.parent.relative_to(root).parts)
 
 
 def _look_in(folders: Sequence[str]) -> None:
-    """Have modules found in these folders before all others, but for Python's own."""
+    """Put these folders first on the import path, after the standard library."""
     sys.path[:] = dict.fromkeys([*folders, *sys.path])
     prefer_python()
 
 
 def is_edited() -> bool:
-    """Has anybody edited the model that was read last, or a file that it imports?"""
+    """Return whether a file of the last loaded model has been edited since."""
     return any(not os.path.exists(f) or os.stat(f).st_mtime_ns != t for f, t in EDITED.items())

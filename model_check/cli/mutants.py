@@ -1,4 +1,4 @@
-"""The kill table: every known bug is explored, and must end as its file says."""
+"""The mutant table: explore every mutant, and compare the result with what its file expects."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ HEADER = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """How one mutant ended."""
+    """The result of one mutant."""
 
     mutant: Mutant
     as_expected: bool
@@ -34,14 +34,14 @@ class Row:
     seconds: float | None = None
 
     def __str__(self) -> str:
-        """The row of the table, in Markdown."""
+        """Format the row in Markdown."""
         seconds = "" if self.seconds is None else f"{self.seconds:.1f}"
         cells = (self.mutant.name, self.mutant.title, self.ends, self.by, self.bounds)
         return "| " + " | ".join((*cells, self.steps, self.states, seconds)) + " |"
 
 
 def run(mutant: Mutant, workers: int) -> Row:
-    """Explore one mutant, if there is a rule of ``spec`` that it can break."""
+    """Explore one mutant, unless it has no rule of ``spec`` to patch."""
     if mutant.not_in_spec:
         ends = f"not expressible here: {mutant.not_in_spec}"
         return Row(mutant=mutant, as_expected=True, ends=ends)
@@ -77,7 +77,7 @@ def run(mutant: Mutant, workers: int) -> Row:
 
 
 def in_short(setup: Setup) -> str:
-    """The bounds, as the table has them."""
+    """Format the bounds for the table."""
     disks = setup.parallel_write
     return (
         f"{setup.servers} / {setup.terms} / {setup.log_length}"
@@ -92,7 +92,7 @@ def in_short(setup: Setup) -> str:
 
 
 def run_all(workers: int, *, quiet: bool) -> int:
-    """Explore all mutants and print the table; 1 if a row does not end as expected."""
+    """Explore all mutants and print the table. Return 1 if any result is unexpected."""
     if not quiet:
         print(HEADER)
     failed = []
@@ -110,7 +110,7 @@ def run_all(workers: int, *, quiet: bool) -> int:
 
 
 def catalogue() -> str:
-    """All mutants, with where each bug was seen."""
+    """List all mutants, with where each bug was seen."""
     lines = []
     for mutant in every():
         lines.append(f"{mutant.name:5} {mutant.title}")

@@ -1,4 +1,4 @@
-"""Flags that several commands have, and the types of their values."""
+"""Flags that several commands share, and the parsers for their values."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from model_check.raft.flags import UsageError, several, switch, whole
 
 
 def seconds(text: str) -> float:
-    """A time above 0."""
+    """Parse a positive number of seconds."""
     try:
         number = float(text)
     except ValueError:
@@ -22,7 +22,7 @@ def seconds(text: str) -> float:
 
 
 def memory(text: str) -> int:
-    """A size in bytes, or with K, M or G."""
+    """Parse a size in bytes, with an optional suffix K, M or G."""
     units = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
     number, unit = (text[:-1], units[text[-1].upper()]) if text[-1:].upper() in units else (text, 1)
     try:
@@ -47,7 +47,7 @@ def reductions(text: str) -> Reductions:
 
 
 def add_subject(parser: argparse.ArgumentParser) -> None:
-    """Add the flags that name another model than Raft as specified."""
+    """Add the flags that select a mutant or a user's model instead of Raft."""
     what = parser.add_argument_group("another model, or a mutant of Raft")
     what.add_argument("--mutant", metavar="NAME", help="a mutant: Raft with a bug in one rule")
     what.add_argument(
@@ -66,14 +66,14 @@ def add_subject(parser: argparse.ArgumentParser) -> None:
 
 
 def add_judged(group: Any, what: str) -> None:
-    """Add the flags that say what is judged."""
+    """Add the flag that selects the properties to check."""
     tiers = "safety, supporting, conformance or progress"
     text = f"check only this {what}, or for Raft a tier: {tiers} (repeatable)"
     several(group, "--property", "NAME", text)
 
 
 def add_refinement(group: Any) -> None:
-    """Add the flag that also judges the refinement of the abstract protocol."""
+    """Add the flag that also checks refinement of the abstract protocol."""
     switch(
         group,
         "--refinement",
@@ -82,7 +82,7 @@ def add_refinement(group: Any) -> None:
 
 
 def refuse_unwritable(path: str | None) -> None:
-    """Find out before the work, not after it."""
+    """Raise ``UsageError`` if an output file is not writable, before any work is done."""
     if path is None:
         return
     try:

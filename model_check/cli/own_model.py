@@ -1,4 +1,4 @@
-"""A model of the user's own: found by file and name, and made with the settings that are given."""
+"""Load a user's model by file and name, and instantiate it with the given settings."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from model_check.raft.flags import OF_RAFT, UsageError
 
 
 def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
-    """Load NAME from FILE.py: a model, or a class or function that makes one.
+    """Load NAME from FILE.py: a model, or a class or function that returns one.
 
     The name may be left out if the file has one model.
     """
@@ -32,7 +32,7 @@ def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
 
 
 def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
-    """The model that a file and perhaps a name stand for."""
+    """Load the model at ``FILE.py`` or ``FILE.py:NAME``, with these settings."""
     path, colon, name = place.rpartition(":")
     if place.endswith(".py"):
         path, name = place, ""
@@ -47,7 +47,7 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
         model = _made(module, getattr(module, name, None), values)
     except UsageError:
         raise
-    except FAULTS as error:  # whatever is wrong with somebody else's file
+    except FAULTS as error:  # the user's file may raise anything
         raise UsageError(f"--model {place}: {in_one_line(error)}") from None
     if model is None:
         there = f"there is {', '.join(models)}" if models else "there is no model"
@@ -60,7 +60,7 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
 
 
 def _made(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
-    """The model with its settings: arguments of what makes it, or names of its class or file."""
+    """Instantiate a model. Each setting is an argument, a class attribute or a module constant."""
     is_maker = callable(found) and not isinstance(found, Model)
     known = inspect.signature(found).parameters if is_maker else {}
     parsed = {}
@@ -85,6 +85,6 @@ def _made(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
 
 
 def _is_own_model(value: object, module: ModuleType) -> bool:
-    """Is this a model, or a class of models, that the file itself defines?"""
+    """Return whether a value is a model or a model class that the module itself defines."""
     kind = value if isinstance(value, type) else type(value)
     return issubclass(kind, Model) and kind.__module__ == module.__name__

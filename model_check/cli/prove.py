@@ -44,13 +44,13 @@ OF_ANYTHING: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets share a server", quorums.obligations),
     "reductions": ("dropping and merging messages loses nothing", reductions.obligations),
 }
-"""What is proved of no particular protocol: no theory, but chosen like one."""
+"""Proofs that are independent of any protocol. They are selected like theories."""
 
 SOLVERS: dict[str, Callable[[int, float], Solver]] = {"z3": with_z3, "cvc5": with_cvc5}
 
 
 def selected(theory: str, only: Sequence[str]) -> list[Obligation]:
-    """The obligations of a theory whose name, theory/lemma/action, contains all of these."""
+    """Return the obligations of a theory whose name (theory/lemma/action) has all these parts."""
     all_ = OF_ANYTHING[theory][1]() if theory in OF_ANYTHING else obligations(THEORIES[theory])
     return [o for o in all_ if all(part in o.name for part in only)]
 
@@ -114,7 +114,7 @@ def flags() -> argparse.ArgumentParser:
 
 
 def main(options: argparse.Namespace) -> int:
-    """Carry out what the flags ask for; returns the exit code."""
+    """Run what the flags request, and return the exit code."""
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
         raise UsageError("--solver cvc5: it is not installed; run: pip install cvc5")
     refuse_unwritable(options.json)
@@ -163,7 +163,7 @@ def prove_code(options: argparse.Namespace) -> int:
 
 
 Chosen = dict[str, list[Obligation]]
-"""By their theory."""
+"""The selected obligations, by theory."""
 Answered = list[tuple[Obligation, Answer]]
 
 
@@ -197,13 +197,13 @@ def run(options: argparse.Namespace, chosen: Chosen) -> int:
 
 
 def in_one_line(theory: str, found: Answered) -> str:
-    """What a theory is about, and how much of it is proved."""
+    """Summarise a theory: how many obligations are proved, and its title."""
     proved = sum(answer.status == "proved" for _, answer in found)
     return f"{theory:<12} {proved:>4} of {len(found):<4} {title(theory)}"
 
 
 def answer(obligation: Obligation, ask: Solver, limit_s: float) -> Answer:
-    """What the solver says; if it gives up, whether a small state refutes the obligation."""
+    """Run the solver. If it gives up, search for a small state that refutes the obligation."""
     said = ask(obligation)
     if said.status != "unknown" or obligation.theory not in THEORIES:
         return said
@@ -212,12 +212,12 @@ def answer(obligation: Obligation, ask: Solver, limit_s: float) -> Answer:
 
 
 def title(theory: str) -> str:
-    """What is proved, in words."""
+    """Return the title of a theory."""
     return OF_ANYTHING[theory][0] if theory in OF_ANYTHING else THEORIES[theory].title
 
 
 def exit_code(answered: Answered) -> int:
-    """0 if all are proved, 12 if one is refuted, 3 if one stays open."""
+    """Return 12 if an obligation is refuted, else 3 if one stays open, else 0."""
     statuses = {answer.status for _, answer in answered}
     if "refuted" in statuses:
         return EXIT_VIOLATED
@@ -225,7 +225,7 @@ def exit_code(answered: Answered) -> int:
 
 
 def table(answered: Answered) -> str:
-    """Lemmas down, actions across, milliseconds in the cells."""
+    """Format a table of milliseconds, with a row per lemma and a column per action."""
     columns = list(dict.fromkeys(obligation.action for obligation, _ in answered))
     rows = list(dict.fromkeys(obligation.lemma for obligation, _ in answered))
     cells = {(o.lemma, o.action): _cell(a) for o, a in answered}
@@ -245,7 +245,7 @@ def _cell(answer: Answer) -> str:
 
 
 def verdict(options: argparse.Namespace, answered: Answered, seconds: float) -> str:
-    """One line; before it, every obligation that is not proved."""
+    """List every obligation that is not proved, followed by a summary line."""
     open_ = [(o, a) for o, a in answered if a.status != "proved"]
     lines = ["\n    ".join([f"{a.status}: {o.name}", *a.counterexample]) for o, a in open_]
     proved = len(answered) - len(open_)
@@ -261,7 +261,7 @@ def verdict(options: argparse.Namespace, answered: Answered, seconds: float) -> 
 
 
 def to_json(options: argparse.Namespace, answered: Answered, seconds: float) -> str:
-    """Every obligation with its status and time."""
+    """Format every obligation with its status and time as JSON."""
     asked = [
         {name: getattr(o, name) for name in ("theory", "lemma", "action")}
         | {"status": a.status, "seconds": round(a.seconds, 4)}
@@ -272,7 +272,7 @@ def to_json(options: argparse.Namespace, answered: Answered, seconds: float) -> 
 
 
 def export(chosen: Chosen, directory: str) -> int:
-    """Write each query as an SMT-LIB script; returns how many."""
+    """Write each query as an SMT-LIB script, and return their number."""
     queries = [obligation for theory in chosen.values() for obligation in theory]
     for obligation in queries:
         path = Path(directory) / f"{obligation.name}.smt2"
@@ -295,7 +295,7 @@ GROUPS: dict[str, Sequence[Lemma]] = {
 
 
 def list_lemmas() -> str:
-    """Every lemma with its sentence and source, group by group."""
+    """Format a table of every lemma with its statement and source, by group."""
     rows = ["| of | lemma | says | paper |", "|---|---|---|---|"]
     rows += [
         f"| {group} | `{lemma.name}` | {lemma.sentence} | {lemma.paper} |"
@@ -309,7 +309,7 @@ def list_lemmas() -> str:
 
 
 def first_lost(theory: Theory, action: str | None, solve: Solver) -> str | None:
-    """The first obligation, of one action or at all, that is not proved."""
+    """Return the first obligation that is not proved, of one action or of all."""
     lost = (f"{o.lemma}, {o.action}" for o in obligations(theory, action) if not proved(o, solve))
     return next(lost, None)
 
@@ -319,9 +319,10 @@ def proved(obligation: Obligation, solve: Solver) -> bool:
 
 
 def run_mutants(options: argparse.Namespace) -> int:
-    """Delete each guard and each lemma in turn; each must lose an obligation. Prints the table.
+    """Delete each guard and lemma in turn, and print the obligation that then fails.
 
-    Each query has ample time, so that a busy machine loses none.
+    Every deletion must break one. Each query has ample time, so that none fails merely because the
+    machine is busy.
     """
     solve = SOLVERS[options.solver](options.seed, options.limit)
     print("| proof | deleted | no longer proved, among others |\n|---|---|---|")

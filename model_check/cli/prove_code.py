@@ -1,4 +1,4 @@
-"""``python -m model_check prove --code``: the rules that run are steps of the abstract protocol."""
+"""``python -m model_check prove --code``: prove that ``spec`` refines the abstract protocol."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
 
 SHOWN = 2
-"""So many open paths of an event are shown."""
+"""The number of unproved paths that are shown for each event."""
 EVIDENCE = {
     "counterexample": "are refuted by a real step",
     "unproved": "leave a proof obligation open, without such a step",
@@ -36,7 +36,7 @@ EVIDENCE = {
 def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: bool) -> int:
     """Prove the steps of all events, or of those that use some rule; return the exit code.
 
-    Of a mutant these are the events that use what it changes, and one that is refuted is enough.
+    For a mutant, prove only the events that use the patched code, and stop at the first refutation.
     """
     events, found = chosen(only), []
     if subject.mutant and not only:
@@ -85,13 +85,13 @@ def run_mutants(subject: Subject) -> int:
 
 
 def refused(subject: Subject, events: list[str]) -> Found | None:
-    """What refuses a bug, with these options or with those of the paper: it may need either."""
+    """Return the event at which a mutant's proof fails, in this profile or the paper's."""
     paper = replace(subject, profile="paper")
     return first_refused(subject, events) or first_refused(paper, events)
 
 
 def chosen(only: Sequence[str]) -> list[str]:
-    """The events that are named, or whose steps use a function that is named."""
+    """Return the events that are named, or whose steps use a named function."""
     if not only:
         return list(ALL)
     found = []
@@ -108,13 +108,13 @@ def chosen(only: Sequence[str]) -> list[str]:
 
 
 def in_one_line(event: Found) -> str:
-    """What was needed to prove an event, or that it is not proved."""
+    """Format an event's row: its paths, queries, time and status."""
     status = event.status.replace("unknown", "open")
     return f"{event.event:<24}{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}  {status}"
 
 
 def verdict(subject: Subject, found: Sequence[Found]) -> str:
-    """By what it is proved, and at what price."""
+    """Summarise the paths, the solver and the CPU time."""
     paths, seconds = sum(e.paths for e in found), sum(e.seconds for e in found)
     return (
         f"{paths:,} paths, by {solver_version('z3')}, seed {subject.seed}, "
@@ -123,7 +123,7 @@ def verdict(subject: Subject, found: Sequence[Found]) -> str:
 
 
 def to_json(subject: Subject, found: Sequence[Found]) -> str:
-    """Every event with its figures, and why it is not proved."""
+    """Format every event with its figures and open obligations as JSON."""
     events = [
         {
             "event": event.event,

@@ -1,4 +1,4 @@
-"""``python -m model_check prove --states``: the lemmas, evaluated in states of ``spec``."""
+"""``python -m model_check prove --states``: evaluate the lemmas in states of ``spec``."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ WALKS, WALK_LENGTH = 20, 300
 
 
 def run_states(seed: int) -> int:
-    """Evaluate every lemma in plain states of small clusters. Prints the table."""
+    """Evaluate every lemma in unreduced states of small clusters, and print the table."""
     of = "servers / terms / log / changes / snapshots / rounds"
     print(f"| {of} | which | states | steps | lemma evaluations | s |")
     print("|---|---|---|---|---|---|")

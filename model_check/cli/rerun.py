@@ -31,7 +31,7 @@ def test_{name}():
 
 
 def as_test(trace: Trace, flags: str) -> str:
-    """The file of a test that fails as long as the model allows this violation."""
+    """Return the source of a test that fails as long as the model allows this violation."""
     assert trace.clash is not None, "only a violated property can be tested along one run"
     claim = trace.clash.property.name
     return TEST.format(
@@ -44,15 +44,15 @@ def as_test(trace: Trace, flags: str) -> str:
 
 
 def _quoted(text: str) -> str:
-    """A text as Python's source has it, in double quotes."""
+    """Return a double-quoted Python string literal."""
     return json.dumps(text, ensure_ascii=False)
 
 
 def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
-    """Take these steps, and return the names of the claims that the run violates.
+    """Take these steps, and return the names of the properties that the run violates.
 
-    ``flags`` describe the model as on the command line. The run begins in each initial state, and
-    ends before a step that is not possible any more.
+    ``flags`` describe the model as on the command line. The run is tried from each initial state,
+    and ends before the first step that is no longer enabled.
     """
     parser = Parser(prog="rerun", allow_abbrev=False, add_help=False)
     add_bounds(parser)

@@ -22,7 +22,7 @@ OF_ONE_SEARCH = ("after", "checkpoint", "resume", "cluster", "shards", "trace", 
 def run_scenarios(
     models: Sequence[LostDiskModel], options: argparse.Namespace, workers: int
 ) -> int:
-    """Explore each model up to the first that fails, and return the exit code of the last."""
+    """Explore the models until one fails, and return the exit code of the last."""
     for flag in OF_ONE_SEARCH:
         if getattr(options, flag) not in (None, []):
             raise UsageError(f"--{flag} with lost-disk needs a --scenario")

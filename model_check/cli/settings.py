@@ -68,12 +68,12 @@ def _converted(value: Any, default: Any) -> Any:
     if kind is dict and not isinstance(value, dict | None):
         raise TypeError
     if isinstance(default, int | float) and isinstance(value, str):
-        raise TypeError  # Python would take any string for true
+        raise TypeError  # any non-empty string would count as true
     return value
 
 
 def default_in(node: ast.expr) -> object:
-    """Return the value of an expression, or else one of its type if the syntax shows that."""
+    """Return the value of a literal, or else an empty value of the type that the syntax shows."""
     try:
         return ast.literal_eval(node)
     except (ValueError, TypeError):

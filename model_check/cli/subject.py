@@ -1,4 +1,4 @@
-"""The model that the flags name: Raft, Raft with a known bug, or a model of the user's own."""
+"""Build the model that the flags select: Raft, a mutant of it, or a user's model."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def subject_of(given: Sequence[str]) -> list[str]:
-    """Those of the given arguments that describe the model: bounds, features and a mutant."""
+    """Return the arguments that describe the model: bounds, features and a mutant."""
     parser = Parser(allow_abbrev=False, add_help=False)
     add_bounds(parser)
     parser.add_argument("--mutant")
@@ -41,10 +41,10 @@ def subject_of(given: Sequence[str]) -> list[str]:
 
 
 def mutant_of(options: argparse.Namespace) -> Mutant | None:
-    """The known bug that is put into Raft, if one is named."""
+    """Return the mutant that ``--mutant`` names, if any."""
     if options.mutant is None:
         return None
-    from model_check.raft.mutants import UnknownMutant, find  # they are loaded only here
+    from model_check.raft.mutants import UnknownMutant, find  # loaded only when needed
 
     try:
         mutant = find(options.mutant)
@@ -56,7 +56,7 @@ def mutant_of(options: argparse.Namespace) -> Mutant | None:
 
 
 def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bool) -> RaftModel:
-    """Raft as the flags describe it; a mutant brings the smallest bounds that show it."""
+    """Build Raft from the flags. A mutant defaults to the smallest bounds that show it."""
     if options.set:
         raise UsageError("--set is about a --model of your own; Raft has flags")
     mutant = mutant_of(options)
@@ -103,7 +103,7 @@ def selected(options: argparse.Namespace, model: Model[Any, Any, Any, Any]) -> l
 
 
 def changed_rules() -> str:
-    """The functions of ``spec`` that differ from the last commit, if git knows."""
+    """Name the functions of ``spec`` that differ from the last commit, if git is available."""
     command = ["git", "diff", "--unified=0", "HEAD", "--", "."]
     try:
         found = subprocess.run(
@@ -116,7 +116,7 @@ def changed_rules() -> str:
 
 
 def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
-    """What the flags describe, as it is: for runs that are taken step by step."""
+    """Build the model without reductions, for runs that are taken step by step."""
     if options.model:
         return foreign_model(options)
     if models := lost_disk_models(options):
@@ -127,7 +127,7 @@ def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
 
 
 def _refinement(setup: Setup) -> tuple[Property, ...]:
-    """Every step of a server is one of the abstract protocol; loaded only here, with z3."""
+    """Return the property that each server step refines the abstract protocol. Imports z3."""
     if setup.leases:
         raise UsageError("--refinement is to a protocol without clocks, not to leases")
     if setup.membership and setup.membership.one_server:

@@ -1,4 +1,4 @@
-"""The parts of a report on Raft that rank its properties: Figure 3 first, then a line of tiers."""
+"""Report the properties of Raft by tier: those of Figure 3 first, then a count for each tier."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def overview(result: Result, model: RaftModel) -> list[str]:
 
 
 def advice(result: Result, subject: Sequence[str]) -> str:
-    """Return how to check safety alone after another violation; ``subject`` are the run's flags."""
+    """Suggest how to check safety alone after another violation; ``subject`` has the flags."""
     violated = [tally.property.name for tally in result.properties if not tally.holds]
     tiers = [TIERS.get(name, Tier.SAFETY) for name in violated]
     if not isinstance(result.model, RaftModel) or not tiers or Tier.SAFETY in tiers:

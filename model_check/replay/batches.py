@@ -1,4 +1,4 @@
-"""Steps that other processes judge, a batch each, while this one goes on."""
+"""Check batches of steps in forked processes while the replay continues."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from model_check.replay.cluster import Taken
 from model_check.replay.judging import Judge
 
 BATCH = 8000
-"""Steps that a process judges."""
+"""The number of steps that one process checks."""
 
 
 class WrongAfter(Exception):
-    """A batch has a step that violates a claim; all ``steps`` before the batch are right."""
+    """A batch contains a violation; the first ``steps`` steps, before that batch, are correct."""
 
     def __init__(self, steps: int) -> None:
         super().__init__()
@@ -29,21 +29,21 @@ class WrongAfter(Exception):
 
 
 class Batches:
-    """Hands the steps of a run over to processes, which begin with all that this one knows.
+    """Distributes the steps of a run to forked processes, which inherit the checker's state.
 
-    A quarter of the first batch is judged here: the others find that most steps repeat others.
+    The first quarter of a batch is checked here, so that the forks can skip most steps as repeats.
     """
 
     def __init__(self, judge: Judge) -> None:
         self._judge = judge
         self._steps: list[Taken] = []
         self._given = 0
-        """Steps that were judged, or given to a process."""
+        """The number of steps that were checked here or passed to a process."""
         self._running: deque[tuple[int, BaseProcess]] = deque()
-        """The processes, each with how many steps there were before its own."""
+        """The running processes, each with the number of steps before its batch."""
 
     def __enter__(self) -> Batches:
-        gc.disable()  # steps form no cycles, and to look for some copies the memory that is shared
+        gc.disable()  # steps form no cycles, and a collection would copy the shared pages
         return self
 
     def __exit__(
@@ -58,9 +58,9 @@ class Batches:
             process.join()
 
     def clashes(self, taken: Taken) -> Sequence[Violation]:
-        """Have one more step judged; tells at once only of the first ones.
+        """Submit a step. Violations are returned only for the first steps, which are checked here.
 
-        Raises ``WrongAfter``.
+        Raises ``WrongAfter`` if a batch has failed.
         """
         if self._given < BATCH // 4:
             self._given += 1
@@ -71,7 +71,7 @@ class Batches:
         return ()
 
     def end(self) -> None:
-        """Have the last steps judged, and wait for all. Raises ``WrongAfter``."""
+        """Submit the last batch, and wait for all of them. Raises ``WrongAfter``."""
         if self._steps:
             self._hand_over()
         while self._running:
@@ -96,6 +96,6 @@ class Batches:
 
 
 def _judge(judge: Judge, steps: Sequence[Taken]) -> None:
-    """Ends with an exit code other than 0 if a step violates a claim."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the first process ends this one
+    """Check a batch, and exit with a non-zero code if a step violates a property."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent kills this process
     sys.exit(any(judge.clashes(taken) for taken in steps))

@@ -1,4 +1,4 @@
-"""The records of several nodes as one run: every step is taken again by the rules of ``spec``."""
+"""Merge the records of several nodes into one run, and replay it with the rules of ``spec``."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ from spec.records import maker, replace
 from spec.state import Server, ServerId, Snapshot, Term
 
 IN_FLIGHT_NS = 2 * 10**9
-"""How long a message may be on its way."""
+"""How long a message may be in flight."""
 REMEMBERED = 20_000
-"""Messages from one node to another that may still arrive."""
+"""How many messages from one node to another are remembered as deliverable."""
 
 
 class Unexplained(Exception):
-    """The first event that no rule explains: which, where and when."""
+    """A recorded event that no rule explains; the message gives the event, node and time."""
 
 
 @dataclass(slots=True)
 class Taken:
-    """One step that was taken again."""
+    """One replayed step."""
 
     at_ns: int
     before: Server
@@ -45,23 +45,25 @@ class Taken:
     after: Server
     effects: Effects
     is_repeated: bool
-    """Has the same server taken the same step before, without a change? There is nothing new."""
+    """Whether the server already took this step in this state, without a change."""
     then: Server
-    """The same as ``after``, unless a crash followed whose last events are not recorded: what the
-    server had on its disk when it started again."""
+    """The server's next state: ``after``, unless a crash followed that lost the last records.
+
+    In that case it is the state that the server recovered from its disk.
+    """
     facts: tuple[Fact, ...]
-    """What has happened in this step and stays true."""
+    """The elections and commits of this step."""
 
 
 def joined(steps: Iterable[Taken]) -> Iterable[Taken]:
-    """All steps of each server as if they were one."""
+    """Merge all steps of each server into one."""
     found: dict[ServerId, Taken] = {}
     for taken in steps:
         first = found.get(taken.after.server_id)
         if first is None:
             found[taken.after.server_id] = copy(taken)
             continue
-        if first.then is first.after:  # otherwise it has crashed, and that must still be seen
+        if first.then is first.after:  # otherwise it has crashed, which must stay visible
             first.after = taken.after
         first.then = taken.then
         if taken.facts:
@@ -71,38 +73,42 @@ def joined(steps: Iterable[Taken]) -> Iterable[Taken]:
 
 @dataclass(slots=True)
 class Member:
-    """One node's records, read as they are needed."""
+    """One node's records, read on demand."""
 
     directory: Path
     server: Server
     records: Iterator[Beginning | Happened | Ended]
     began_ns: int
-    """Wall-clock time at the beginning of the file that is read."""
+    """The wall-clock time at the beginning of the current file."""
     gaps: int
-    """How often so far it may have sent what no record has: before its oldest file, before a crash,
-    or in a life that ended before it could write a file."""
-    is_former: bool
-    """Did the node follow other rules? Its steps may have had other effects, and its files tell
-    anew what it was."""
-    is_gone: bool = False
-    """Has it crashed and not returned, or was it heard after its record ended?
+    """The number of gaps so far, in which the node may have sent messages without recording them.
 
-    Then its last steps are not recorded. The survivor of a pair also takes steps in the name of its
+    A gap lies before its oldest file, before a crash, or in a process that ended before it could
+    write a file.
+    """
+    is_former: bool
+    """Whether the node followed other rules.
+
+    Its steps may then have had other effects, so its state is reloaded from each file.
+    """
+    is_gone: bool = False
+    """Whether it crashed and did not return, or was heard from after its record ended.
+
+    Its last steps are then not recorded. The survivor of a pair also takes steps on behalf of its
     lost partner (``spec.replacement``).
     """
     waiting: Happened | None = None
     at_ns: int = 0
-    """When the next event happened."""
+    """The time of the next event."""
     idle: dict[Event, Effects] = field(default_factory=dict)
-    """The events that did not change the server as it is now, with their effects."""
+    """The events that are known not to change the current state, with their effects."""
     sent: dict[ServerId, dict[Any, tuple[Any, int]]] = field(default_factory=dict)
-    """What it has sent to each other node, and after how many gaps; every message may arrive, late
-    or again."""
+    """Its messages to each node, with the gap count then. Any of them may arrive late or again."""
     heard: dict[ServerId, tuple[int, int]] = field(default_factory=dict)
-    """After how many gaps of each other node it has heard from it, and when for the first time."""
+    """For each sender, the highest gap count of a message received, and when it first arrived."""
 
     def advance(self) -> None:
-        """Read up to the next event. Raises ``Unexplained`` if a file does not go on."""
+        """Read up to the next event. Raises ``Unexplained`` if a file is missing."""
         self.waiting, has_ended = None, False
         for record in self.records:
             if isinstance(record, Happened):
@@ -125,16 +131,16 @@ class Member:
 
     @property
     def awaited(self) -> ServerId:
-        """Who has sent the message that is its next event."""
+        """The sender of the message that is its next event."""
         assert self.waiting is not None
         assert isinstance(self.waiting.event, Receive)
         return self.waiting.event.source
 
     def may_hear_a_gap_of(self, source: Member) -> bool:
-        """May its next message be one of which the sender has no record?
+        """Return whether its next message may have been sent in a gap of the sender's records.
 
-        Not if what was sent after the last gap has been arriving for a while. No two clocks are
-        compared: each may be years off.
+        That is ruled out once messages sent after the last gap have been arriving for a while.
+        Clocks of different nodes are never compared: each may be years off.
         """
         gaps, since_ns = self.heard.get(source.server.server_id, (0, -inf))
         return gaps < source.gaps or 0 <= self.at_ns - since_ns < IN_FLIGHT_NS
@@ -157,30 +163,33 @@ class Cluster:
             begins.append((member.gaps > 0, member.began_ns))
             member.advance()
         self._offered: set[tuple[ServerId, Term | Snapshot]] = set()
-        """The snapshots that leaders sent to each node, and their terms. Who has fetched one
-        takes it as if the last leader had sent it (``impl.node.snapshot_receiver``)."""
+        """The snapshots that leaders sent to each node, and their terms.
+
+        A node that has fetched one installs it as if the last leader had sent it
+        (``impl.node.snapshot_receiver``).
+        """
         for member in self.members.values():
             member.server = self._sharing(member.server)
         late = [at_ns for has_gap, at_ns in begins if has_gap]
         self.began_ns = max(late, default=min(at_ns for _, at_ns in begins))
-        """When the oldest record of each node is there: states before that do not fit together."""
-        with suppress(Unexplained):  # who goes on is told again
+        """The time from which every node has a record. Earlier states are not consistent."""
+        with suppress(Unexplained):  # the replay proper raises it again
             deque(self.steps(self.began_ns), maxlen=0)
         if all(member.waiting is None for member in self.members.values()):
             raise NoRecords("the records of the nodes have no time in common")
 
     @property
     def servers(self) -> dict[ServerId, Server]:
-        """The servers as they are now."""
+        """The current state of each server."""
         return {i: member.server for i, member in self.members.items()}
 
     @property
     def gone(self) -> set[ServerId]:
-        """Those that crashed and did not return: their last moments are not recorded."""
+        """The servers that crashed and did not return, whose last steps are not recorded."""
         return {i for i, m in self.members.items() if m.is_gone}
 
     def steps(self, until_ns: float = inf) -> Iterator[Taken]:
-        """Take every step again, in an order in which each message is sent before it arrives.
+        """Replay every step, in an order in which each message is sent before it arrives.
 
         Raises ``Unexplained`` at the first event that no rule explains.
         """
@@ -201,10 +210,10 @@ class Cluster:
                 going_on.remove(member)
 
     def _possible(self, member: Member) -> Event | None:
-        """The next event of a node, unless it is a message that was not sent.
+        """Return the next event of a node, or ``None`` if it is a message that was not sent yet.
 
-        What an unrecorded node sends is believed. Otherwise the message is the very one that was
-        sent, so that logs share their entries and are quickly compared.
+        Messages of an unrecorded node are trusted. Otherwise the sender's own message object is
+        used, so that logs share their entries and compare quickly.
         """
         assert member.waiting is not None
         event = member.waiting.event
@@ -224,10 +233,11 @@ class Cluster:
         return None
 
     def _before_a_gap(self, member: Member) -> Member:
-        """All wait for messages: find one that was sent in a gap. Raises ``Unexplained``.
+        """Return a node whose message was sent in a gap, when all nodes wait for a message.
 
-        Who waits for a node that waits may yet get its message, unless they wait in a circle.
-        Terms only grow, so there the message that leads to the lowest term was sent first.
+        A node that waits for another waiting node may still get its message, unless they wait in a
+        cycle. Terms only grow, so in a cycle the message that leads to the lowest term was sent
+        first. Raises ``Unexplained`` if there is no such node.
         """
         chain: dict[ServerId, Member] = {}
         while member.server.server_id not in chain:
@@ -244,9 +254,7 @@ class Cluster:
         raise Unexplained(f"{_place(circle[0])}: nobody has sent this message")
 
     def _sharing(self, server: Server) -> Server:
-        """The server as it is; its log has the very entries of the others, as far as they are the
-        same, so that they are quickly compared.
-        """
+        """Return an equal server whose log shares entry objects with the others, for speed."""
         log = server.log
         for other in self.servers.values():
             covered = base_index(log) - base_index(other.log)
@@ -288,7 +296,7 @@ class Cluster:
             if isinstance(effect, Send):
                 sent = member.sent.setdefault(effect.to, {})
                 sent.setdefault(effect.message, (effect.message, member.gaps))
-                if isinstance(effect.message, AppendEntriesMismatch):  # as former versions get it
+                if isinstance(effect.message, AppendEntriesMismatch):  # as old releases decode it
                     brief = replace(effect.message, retry_term=Term(0))
                     sent.setdefault(brief, (brief, member.gaps))
                 if isinstance(effect.message, InstallSnapshot):
@@ -316,7 +324,7 @@ def _opened(recording: Recording) -> Member:
 
 
 def _place(member: Member) -> str:
-    """Which event of which node, and when."""
+    """Describe a member's next event: the node, the time and the kind of event."""
     assert member.waiting is not None
     event = member.waiting.event
     source = f" from {name_of(event.source)}" if isinstance(event, Receive) else ""
@@ -326,5 +334,5 @@ def _place(member: Member) -> str:
 
 
 def clock(at_ns: int) -> str:
-    """A time as logs write it."""
+    """Format a time as the server's logs do."""
     return datetime.fromtimestamp(at_ns / 1e9, UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3]

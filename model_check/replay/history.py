@@ -1,6 +1,6 @@
-"""Claims about what once happened: elections, and entries that were committed.
+"""Check the properties about history: past elections and committed entries.
 
-A step concerns the commits at those places of the log that it has changed.
+A step is checked only against the commits at the log indices that it changed.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ from spec.state import Index, Server, ServerId
 
 
 class History:
-    """All that has happened and can still clash with anything."""
+    """The elections and commits that can still be part of a violation."""
 
     def __init__(self, claims: Sequence[Property], servers: Mapping[ServerId, Server]) -> None:
-        """``servers`` may change."""
+        """Start without history. ``servers`` is a live mapping that the caller updates."""
         self._servers = servers
         self._shapes: defaultdict[tuple[Any, ...], list[Property]] = defaultdict(list)
-        """The claims by what they are about: facts of a kind, and quantifiers."""
+        """The properties, grouped by their quantifiers and kinds of facts."""
         for claim in claims:
             shape = tuple(q.kind if isinstance(q, AnyFact) else type(q) for q in claim.over)
             self._shapes[shape].append(claim)
         self._elections: list[Elected] = []
         self._commits: defaultdict[Index, list[Committed]] = defaultdict(list)
         self._lacking: dict[ServerId, dict[int, Committed]] = {i: {} for i in servers}
-        """The commits that a server does not have in its log, by their identity."""
+        """The commits that each server lacks in its log, keyed by object identity."""
 
     def remember(self, new: Iterable[Fact]) -> None:
-        """Take what has happened for right."""
+        """Record facts without checking them."""
         for fact in new:
             if isinstance(fact, Elected):
                 self._elections.append(fact)
@@ -43,8 +43,10 @@ class History:
                 self._commits[fact.index].append(fact)
 
     def go_on(self) -> None:
-        """Judge from now on: each server has what it knows to be committed, and no leader of a term
-        that is over everywhere clashes with anything.
+        """Resume checking after unchecked steps.
+
+        This assumes that each server has the entries that it knows to be committed, and that
+        elections of terms that all servers have left cannot cause a violation.
         """
         oldest = min(server.current_term for server in self._servers.values())
         self._elections = [e for e in self._elections if e.term >= oldest]
@@ -57,7 +59,7 @@ class History:
             }
 
     def clashes(self, before: Server, after: Server, new: Iterable[Fact]) -> Iterator[Violation]:
-        """The claims about history that a step violates by what it changed or added."""
+        """Yield the violations of history properties that a step causes."""
         has_other_log, is_longer = after.log is not before.log, False
         if has_other_log or after.commit_index != before.commit_index:
             for commit in self._concerned(before, after):
@@ -70,7 +72,7 @@ class History:
                 yield from self._clashes_of_candidate(server)
 
     def _add(self, fact: Fact) -> Iterator[Violation]:
-        """A new fact clashes with another one. Commits at different places never do."""
+        """Record a fact, and yield its conflicts. Commits at different indices never conflict."""
         if isinstance(fact, Elected):
             if fact in self._elections:
                 return
@@ -92,9 +94,9 @@ class History:
         yield from self._clashes_of(fact, self._servers.values())
 
     def _concerned(self, before: Server, after: Server) -> Iterator[Committed]:
-        """The commits of entries that a step has changed, or that a server knows of since then."""
+        """Yield the commits at indices that a step changed, or that its commit index crossed."""
         same = agreement(before.log, after.log)
-        if base_index(after.log) < base_index(before.log):  # no rule uncovers entries again
+        if base_index(after.log) < base_index(before.log):  # no rule shrinks a snapshot
             same = base_index(after.log)
         end = max(last_index(before.log), last_index(after.log))
         known = sorted((before.commit_index, after.commit_index))
@@ -102,7 +104,7 @@ class History:
             yield from self._commits.get(Index(index), ())
 
     def _clashes_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
-        """The claims about a commit and these servers, or all that have the entry."""
+        """Check a commit against the changed servers, and against the set of its holders."""
         for server in changed:
             yield from self._false_of((Committed, AnyState), commit, server)
             if has_committed_entry(commit, server):
@@ -113,9 +115,9 @@ class History:
             yield from false_of([claim], commit, self._related(claim, commit))
 
     def _clashes_of_candidate(self, server: Server) -> Iterator[Violation]:
-        """The claims about a server and what others think of it.
+        """Check the properties that relate a server to the set of those that would vote for it.
 
-        They ask it to have each commit, so one that it lacks stands for all.
+        They require it to have every commit, so one commit that it lacks represents all.
         """
         for commit in self._lacking[server.server_id].values():
             for claim in self._shapes[Committed, AnyState, AllWhere]:
@@ -132,7 +134,7 @@ class History:
 
 
 def false_of(claims: Iterable[Property], *values: object) -> Iterator[Violation]:
-    """The claims that are false of these values."""
+    """Yield a violation for each property that is false for these values."""
     for claim in claims:
         if claim.verdict(*values) is False:
             yield violation_of(claim, values)

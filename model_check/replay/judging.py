@@ -1,7 +1,7 @@
-"""Every claim of ``spec``, judged along a recorded run.
+"""Check every property of ``spec`` along a recorded run.
 
-``Steps`` has the claims about steps, ``States`` those about the states between them. A judge knows
-that all before was right, so that it can begin anywhere in a run, and leave out what repeats.
+``Steps`` checks the action properties, and ``States`` the invariants. A ``Judge`` assumes that all
+earlier steps were correct, so it can start anywhere in a run and skip repeated steps.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ Predicate = Callable[..., bool | None]
 
 
 class Judge:
-    """Judges one step after the other."""
+    """Checks the steps of a run in order."""
 
     def __init__(self, servers: Mapping[ServerId, Server], right: int = 0) -> None:
-        """Begin with the states in which the records begin; the first ``right`` steps are right."""
+        """Start from the first recorded states, and skip the first ``right`` steps as correct."""
         self._steps, self._states, self._repeats = Steps(), States(servers), Repeats(servers)
         self._right = right
 
     def clashes(self, taken: Taken) -> list[Violation]:
-        """The claims that a step violates, or the state after it."""
+        """Return the violations in a step, or in the state after it."""
         if self._right:
             self._right -= 1
             self.skip([taken])
@@ -49,14 +49,14 @@ class Judge:
         return found
 
     def skip(self, steps: Iterable[Taken]) -> None:
-        """Take these steps for right, whatever they are."""
+        """Advance over these steps without checking them."""
         for taken in joined(steps):
             self._repeats.skip(taken)
             self._states.skip(taken)
 
 
 class Steps:
-    """Judges each step by itself."""
+    """Checks the action properties of each step."""
 
     def __init__(self) -> None:
         self._claims = [claim for claim in CLAIMS if claim.over == (AnyStep(),)]
@@ -71,7 +71,7 @@ class Steps:
 
 
 class States:
-    """Judges the state after each step, knowing that the one before was right."""
+    """Checks the state after each step, assuming that the state before it was correct."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
         """Begin with the states in which the records begin."""
@@ -83,7 +83,7 @@ class States:
         self._is_new, self._goes_on = True, False
 
     def skip(self, taken: Taken) -> None:
-        """Take a step for right."""
+        """Advance over a step without checking it."""
         self._history.remember(taken.facts)
         self._servers[taken.then.server_id] = taken.then
         self._is_new = self._goes_on = False
@@ -106,9 +106,9 @@ class States:
         return found
 
     def _clashes_after(self, before: Server, after: Server, new: Iterable[Fact]) -> list[Violation]:
-        """The claims that are false since one server has changed, and history with it.
+        """Return the violations caused by the change of one server and by its new facts.
 
-        A server that is the same as before was not judged yet.
+        If ``before`` is ``after``, this is the first check of that server.
         """
         self._servers[after.server_id] = after
         if after.commit_index < before.commit_index:
@@ -120,7 +120,7 @@ class States:
         return found
 
     def _clashes_of(self, server_id: ServerId) -> Iterator[Violation]:
-        """The claims that are false of a server, alone or beside another one."""
+        """Yield the violations of a server, alone and paired with each other server."""
         view = self._views.of
         yield from clashes_of(self._alone, view(server_id, server_id))
         for other in self._servers:
@@ -137,7 +137,7 @@ def clashes_of(claims: Sequence[Property], *values: Any) -> Iterable[Violation]:
 
 
 def all_hold(predicates: Iterable[Predicate], *values: Any) -> bool:
-    """Is none of them false? One that fails is."""
+    """Return whether no predicate is false. One that raises counts as false."""
     try:
         for predicate in predicates:
             if predicate(*values) is False:

@@ -36,7 +36,7 @@ STEP_KEYS = "step", "event", "action", "msg", "message"
 SOURCE_KEYS = "source", "from"
 CODE_LOCATION = re.compile(r"\.\w+:\d+")
 MOST_RUNS = 1000
-"""How many runs are followed at once."""
+"""The maximum number of runs that are followed at once."""
 WALKS, WALK_LENGTH = 20, 100
 """The random walks that collect the names of the model's steps."""
 

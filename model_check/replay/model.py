@@ -1,4 +1,4 @@
-"""A recorded cluster as a model: what nodes did can be drawn, and gone on with by hand."""
+"""A recorded cluster as a model, so that its run can be drawn and continued in the explorer."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ from spec.raft import SERVER, step
 from spec.state import Command, Leader, Server, ServerId
 
 CLAIMS = properties(Setup(servers=1, terms=1, log_length=1, profile="server"), plain=True)
-"""What is claimed of servers that run by the rules of the server profile."""
+"""The properties of the server profile."""
 
 
 class RecordedCluster(Notation):
-    """The members from a moment of their record on; no bounds."""
+    """The recorded servers from some moment on, without bounds."""
 
     def __init__(self, cluster: str, servers: Mapping[ServerId, Server]) -> None:
-        """``servers`` are as they were at that moment."""
+        """Use ``servers`` as the initial state."""
         self.name = f"recorded cluster {cluster}"
         self.processes = tuple(sorted(servers))
         self._first = tuple(servers[i] for i in sorted(servers))
@@ -59,7 +59,7 @@ class RecordedCluster(Notation):
         )
 
     def actions(self, process: int, state: Server) -> Sequence[Event]:
-        """Timeouts, a crash, and what the driver of a leader does."""
+        """Offer timeouts, a crash, and the events of a leader's driver."""
         offered: list[Event] = [ElectionTimeout(), Restart()]
         if isinstance(state.role, Leader):
             offered += [HeartbeatTimeout(), RetryTimeout()]
@@ -82,7 +82,7 @@ class RecordedCluster(Notation):
 
 
 def trace_step(model: RecordedCluster, before: Server, event: Event) -> TraceStep:
-    """The step of a server as traces have it."""
+    """Convert a server's step to a ``TraceStep``."""
     received = isinstance(event, Receive)
     return TraceStep(
         process=before.server_id,

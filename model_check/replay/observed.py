@@ -1,6 +1,6 @@
-"""Check the safety properties that records show directly, without taking any step again.
+"""Check the safety properties that records show directly, without replaying any step.
 
-This is what can be checked of nodes that followed other rules. It uses the messages that they
+This is all that can be checked for nodes that followed other rules. It uses the messages that they
 received, and the term, commit index and log length that they recorded after each event.
 """
 
@@ -23,7 +23,7 @@ Assertion = tuple[str, str, object]
 
 
 def first_violation(recordings: Sequence[Recording]) -> str:
-    """Return the first violation in words; empty if there is none."""
+    """Describe the first violation, or return an empty string if there is none."""
     values: dict[tuple[str, str], object] = {}
     for recording in recordings:
         for name, subject, value in _assertions(recording):
@@ -54,7 +54,7 @@ def _assertions(recording: Recording) -> Iterator[Assertion]:
 def _of_entries(
     index: int, term: int, entries: Iterable[Entry], commit_index: int
 ) -> Iterator[Assertion]:
-    """Yield what the entries after this index and term say."""
+    """Yield the assertions that follow from the entries after this index and term."""
     if index <= commit_index:
         yield "State Machine Safety", f"committed entry {index}", term
     for at, entry in enumerate(entries, index + 1):

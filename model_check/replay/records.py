@@ -32,7 +32,7 @@ class File:
     cluster: str
     rules: int
     is_first: bool
-    """Does the server start in it, after a process start or a change of identity?"""
+    """Whether the server starts in this file, after a process start or a change of identity."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,17 +1,17 @@
-"""Steps that repeat one that was right, further on in the log.
+"""Recognise steps that repeat an already checked step at a later log index.
 
-A cluster that works does the same again and again: its leader appends commands, sends them, and
-counts the answers. Only the numbers grow, and clients ask for something else. Claims compare an
-index with other indices, a round with other rounds, and an entry with those of the same index. So
-they hold again.
+A healthy cluster repeats the same steps: its leader appends commands, sends them, and counts the
+responses. Only the numbers grow, and the commands differ. Properties compare an index only with
+other indices, a round with other rounds, and an entry with those at the same index, so they hold
+for the repeated step too.
 
-A *form* is what such steps have in common: the step and all servers, with distances in the place of
-numbers. An index that is ``NEAR`` or more below the highest committed one stays as it is: what is
-there never changes, and no comparison depends on how many committed entries come after it.
+A *form* is what such steps have in common: the step and all servers, with numbers replaced by
+offsets. An index that is ``NEAR`` or more below the highest committed one stays absolute: the entry
+there never changes, and no comparison depends on how many committed entries follow it.
 
-There are forms only where the log is *even*: servers append to it, commands of one term that one
-leader counts, and nothing else changes in them but their indices and their roles. What was before,
-such as an election, a snapshot or a change of members, is soon far below.
+Steps have forms only where the log is *even*: servers only append commands of one term, one leader
+commits them, and nothing else changes except their indices and role state. Anything earlier, such
+as an election, a snapshot or a membership change, soon lies far below.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from spec.state import (
 )
 
 NEAR = 32
-"""How many committed entries are seen at a distance."""
+"""The number of most recent committed indices that are expressed as offsets."""
 
 INNER = ("role", "reads", "message")
 """The fields whose values are records with numbers of their own."""
@@ -51,7 +51,7 @@ lasting = attrgetter(
     *("first_configuration", "configuration", "configuration_index"),
     *("current_term", "voted_for", "log.snapshot"),
 )
-"""What no step changes where the log is even."""
+"""The fields that no step changes while the log is even."""
 
 
 class Formless(Exception):
@@ -59,35 +59,35 @@ class Formless(Exception):
 
 
 class Repeats:
-    """The forms of the steps that were right."""
+    """Computes the form of each step, and remembers the forms that were checked."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
         """Begin with the states in which the records begin."""
         self._servers = dict(servers)
         self._forms: dict[ServerId, object] = {}
-        """Those of the servers, as far as they are known."""
+        """The cached forms of the servers."""
         self.right: set[object] = set()
-        """The forms of the steps that were right."""
+        """The forms of the steps that passed the check."""
         self._committed = max(server.commit_index for server in servers.values())
-        """The highest entry that any server has known to be committed."""
+        """The highest commit index that any server has had."""
         self._counted = Index(0)
-        """The highest one that a recorded leader has counted."""
+        """The highest index that a recorded leader has committed."""
         self._counted_by: ServerId | None = None
         self._serials: dict[ClientId, int] = {}
-        """The last request for reads of each node."""
+        """The serial number of each node's last read request."""
         self.round = NO_ROUND
         """The last round of heartbeats for reads."""
         self._begin_again()
 
     def _begin_again(self) -> None:
-        """The log can be even only after the last entry that any server has."""
+        """Forget all forms: the log can be even only after the last entry of any server."""
         self._log = max((server.log for server in self._servers.values()), key=last_index)
-        """The longest one."""
+        """The longest log of any server."""
         self._even_after = last_index(self._log)
         self.right.clear()
 
     def form(self, taken: Taken) -> object:
-        """Take the next step; its form, or ``None`` if it has none."""
+        """Advance over a step, and return its form, or ``None`` if it has none."""
         before, event, after, forms = taken.before, taken.event, taken.after, self._forms
         if type(event) is ReadRequest:
             self._serials[event.read_id.client_id] = event.read_id.serial_number
@@ -101,7 +101,7 @@ class Repeats:
         if type(event) is ClientRequest:
             new = entries_from(after.log, Index(last_index(before.log) + 1))
             if tuple([entry.payload for entry in new]) != event.commands:
-                return None  # they were refused
+                return None  # the commands were rejected
         try:
             if not forms or former is None:
                 former = self._form_of(before, low)
@@ -119,7 +119,7 @@ class Repeats:
             return None
 
     def skip(self, taken: Taken) -> None:
-        """Take the next step, whatever its form is."""
+        """Advance over a step without computing its form."""
         self._goes_on(taken)
         self._put(taken.then)
 
@@ -135,7 +135,7 @@ class Repeats:
                 self._forms.clear()
 
     def _goes_on(self, taken: Taken) -> bool:
-        """Does the log stay even in a step? Otherwise it begins again."""
+        """Return whether the log stays even in a step, and reset the forms if it does not."""
         before, after = taken.before, taken.after
         if taken.then is before:
             return True
@@ -170,22 +170,22 @@ class Repeats:
         return True
 
     def _form_of(self, server: Server, low: int) -> object:
-        """The form of a server; ``low`` is the highest index that is no distance."""
+        """Return the form of a server; ``low`` is the highest index that stays absolute."""
         role, end = server.role, last_index(server.log)
         indices = end, server.commit_index, server.durable_index
         return form_of(type(role))(role, low, self), *[i - low if i > low else -i for i in indices]
 
     def request(self, request: RequestId) -> object:
-        """The distance from the last request of the same node."""
+        """Return the form of a request ID: its offset from the same node's last request."""
         last = self._serials.get(request.client_id, 0)
         return request.client_id, request.serial_number - last
 
     def reads(self, reads: frozenset[Read]) -> object:
-        """Which reads these are."""
+        """Return the form of a set of pending reads."""
         return frozenset([(self.request(read.read_id), read.asked_by) for read in reads])
 
     def entries(self, first: Index, entries: tuple[Entry, ...]) -> object:
-        """How many entries these are. Raises ``Formless`` if the log has others there."""
+        """Return the number of entries. Raises ``Formless`` if they differ from the log's."""
         log = self._log
         if entries and (
             first <= base_index(log) or entries_from(log, first, len(entries)) != entries
@@ -198,9 +198,9 @@ Form = Callable[[Any, int, Repeats], object]
 
 
 def _form_of_kind(kind: type) -> Form:
-    """A function that makes the form of a record of this class; it is generated, to be fast.
+    """Return a function that computes the form of a record class. It is generated, for speed.
 
-    It gets the record, the highest index that is no distance, and what is known of the cluster.
+    Its arguments are the record, the highest index that stays absolute, and the ``Repeats``.
     """
     hints = get_type_hints(kind)
     if Snapshot in hints.values():
@@ -216,7 +216,7 @@ form_of: Callable[[Any], Form] = cache(_form_of_kind)
 
 
 def _source(name: str, hint: object, hints: Mapping[str, object]) -> str:
-    """The source of the form of a field."""
+    """Return the Python expression for the form of a field."""
     value = f"record.{name}"
     if hint is Index:
         return f"i - low if (i := {value}) > low else -i"

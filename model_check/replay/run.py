@@ -1,4 +1,4 @@
-"""Replay records to the end and say what was found; or keep the last steps, to look at them."""
+"""Replay records and return the result, or keep the last steps for a diagram."""
 
 from __future__ import annotations
 
@@ -25,42 +25,42 @@ from spec.snapshot import compacted, snapshot_up_to
 from spec.state import Server, ServerId
 
 SHOWN = 200
-"""The last steps that a picture shows."""
+"""The number of final steps that a diagram shows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Replayed:
-    """What a replay has found."""
+    """The result of a replay."""
 
     members: tuple[ServerId, ...]
     events: int
     states: int
-    """How many states of the cluster were judged."""
+    """The number of cluster states that were checked."""
     first: str
     last: str
     unexplained: str = ""
     """The first event that no rule explains."""
     clash: Violation | None = None
-    """The first claim that is violated, and by what."""
+    """The first violation."""
     path: Path | None = None
-    """The last steps, if something is wrong."""
+    """The last steps, if there is a violation or an unexplained event."""
     other_rules: tuple[int, ...] = ()
     """The versions of the rules, other than the current one, under which records were made."""
     diverges: str = ""
-    """Where the replay of such records had to stop. This is no finding."""
+    """Where the replay of such records had to stop. This is not a violation."""
     observed: str = ""
     """A violation that such records show without a replay."""
     is_since_upgrade: bool = False
-    """Were only the files replayed that follow the last one with other rules?"""
+    """Whether only the files after the last one with other rules were replayed."""
 
 
 def replay(
     directories: Sequence[File], report: Callable[[int], None] = lambda events: None
 ) -> Replayed:
-    """Replay the records in these directories, up to the first finding.
+    """Replay the records in these directories, up to the first violation or unexplained event.
 
-    If a node follows other rules, a step that the current ones do not explain is no finding. Then
-    the records are checked as they are, and those after an upgrade are replayed separately.
+    If a node follows other rules, a step that the current rules do not explain is not an error. The
+    records are then checked without a replay, and those after an upgrade are replayed separately.
     """
     recordings = find_recordings(directories)
     found, has_other_rules = _replay_all(recordings, report)
@@ -100,7 +100,7 @@ def _replay(
     clashes: Callable[[Taken], Sequence[Violation]],
     report: Callable[[int], None] = lambda events: None,
 ) -> Replayed:
-    """Take all steps, until one is found to violate a claim."""
+    """Replay the steps until one violates a property or is unexplained."""
     servers = cluster.servers
     window = Window(cluster.name, servers)
     first = last = cluster.began_ns
@@ -130,7 +130,7 @@ def _replay(
 
 
 def _is_about(clash: Violation, gone: Set[ServerId]) -> bool:
-    """Does it blame a server for what it lacks, though it may have had it in the end?"""
+    """Return whether the unrecorded last steps of a ``gone`` server may explain a violation."""
     values = [*clash.values.values()]
     if any(isinstance(value, Server) and value.server_id in gone for value in values):
         return True
@@ -142,9 +142,9 @@ def _is_about(clash: Violation, gone: Set[ServerId]) -> bool:
 
 
 def last_steps(directories: Sequence[File]) -> Path:
-    """The last recorded steps as a run that can be gone on with.
+    """Return the last recorded steps as a run that can be continued.
 
-    They end where something happened last: heartbeats may have followed for hours.
+    The run ends at the last visible change, since heartbeats may have followed for hours.
     """
     cluster = Cluster(find_recordings(directories))
     window = shown = Window(cluster.name, cluster.servers)
@@ -159,12 +159,12 @@ def last_steps(directories: Sequence[File]) -> Path:
 
 
 def _seen(server: Server) -> tuple[object, ...]:
-    """What a user would notice of a server."""
+    """Return the parts of a server whose changes are visible to a user."""
     return type(server.role), server.current_term, server.commit_index, server.log
 
 
 class Window:
-    """The last steps, and the cluster before them."""
+    """A sliding window of the last steps, with the state of the cluster before them."""
 
     def __init__(self, name: str, servers: dict[ServerId, Server]) -> None:
         self._name = name
@@ -172,9 +172,9 @@ class Window:
         self._steps: deque[Taken] = deque()
 
     def add(self, step: Taken) -> None:
-        """Keep a step, and forget one if there are too many.
+        """Add a step, and drop the oldest if the window is full.
 
-        A message that changes nothing is kept, too: it has arrived.
+        A delivery is kept even if it changes nothing, to show that the message arrived.
         """
         if not (step.effects or isinstance(step.event, Receive)) and step.after == step.before:
             return
@@ -184,13 +184,13 @@ class Window:
             self._before[old.after.server_id] = old.after
 
     def copy(self) -> Window:
-        """The same steps, whatever follows."""
+        """Return an independent copy."""
         twin = Window(self._name, self._before)
         twin._steps = deque(self._steps)
         return twin
 
     def path(self) -> Path:
-        """The steps, taken again with every claim judged; committed entries are left out."""
+        """Replay the window with every property checked, and committed entries compacted."""
         servers = shortened(self._before)
         path = Path(model := RecordedCluster(self._name, servers))
         for step in self._steps:
@@ -199,7 +199,7 @@ class Window:
 
 
 def shortened(servers: Mapping[ServerId, Server]) -> dict[ServerId, Server]:
-    """The servers with one snapshot in the place of all entries that each knows to be committed."""
+    """Return the servers with the entries that all know to be committed in one snapshot."""
     least = min(servers.values(), key=lambda server: server.commit_index)
     floor = least.commit_index
     real = {base_index(server.log): server.log.snapshot for server in servers.values()}

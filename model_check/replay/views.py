@@ -1,8 +1,8 @@
-"""Servers with short logs, so that claims about logs read only what is new.
+"""Views of servers with shortened logs, so that log properties read only the new entries.
 
-What two servers both know to be committed has been compared, and no later step changes it: a claim
-says so. It is seen as covered by a snapshot. For a server alone that is all that it knows to be
-committed.
+A prefix that two servers both know to be committed has already been compared, and another property
+checks that no later step changes it. So their views replace it with a snapshot. The view of a
+single server hides all that it knows to be committed.
 """
 
 from __future__ import annotations
@@ -15,37 +15,36 @@ from spec.snapshot import snapshot_up_to
 from spec.state import Index, Log, Server, ServerId, Snapshot
 
 STRIDE = 16
-"""Entries that are read again and again before they are covered."""
+"""How many entries are committed between two updates of a view's snapshot."""
 
 
 class Views:
-    """The servers of a cluster, each as it is seen beside another one, or alone."""
+    """The view of each server for comparison with each other server, or with itself."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
-        """``servers`` may change; the caller says so where it matters."""
+        """Keep ``servers`` as a live mapping; the caller reports commits and crashes."""
         self._servers = servers
         self._floors: dict[tuple[ServerId, ServerId], tuple[Snapshot, Index]] = {}
-        """What takes the place of the first entries of a server, beside another one; and which
-        entry had its configuration then.
+        """For each pair, the snapshot that hides the prefix, and the configuration index then.
         """
         self._seen: dict[tuple[ServerId, ServerId], tuple[Server, Server]] = {}
         self._logs: dict[tuple[ServerId, ServerId], tuple[Log, Log]] = {}
 
     def of(self, one: ServerId, beside: ServerId) -> Server:
-        """A server as it is seen beside another one; the same twice: alone."""
+        """Return the view of ``one`` for comparison with ``beside``, which may be itself."""
         place, server = (one, beside), self._servers[one]
         if place not in self._floors:
             return server
         floor, configuration_index = self._floors[place]
         upto = floor.last_included_index
         if upto <= max(base_index(server.log), base_index(self._servers[beside].log)):
-            return server  # a log is compared only from the last entry of a real snapshot on
+            return server  # a real snapshot already limits the comparison
         seen = self._seen.get(place)
         if seen is None or seen[0] is not server:
             since = server.configuration_index
             is_same = since > upto or since == configuration_index
             if not is_same or term_at(server.log, upto) != floor.last_included_term:
-                return server  # what it knew to be committed has changed
+                return server  # its committed prefix has changed
             log = self._logs.get(place)
             if log is None or log[0] is not server.log:
                 log = self._logs[place] = server.log, compact(server.log, floor)
@@ -54,7 +53,7 @@ class Views:
         return seen[1]
 
     def raise_floors(self, one: ServerId) -> None:
-        """The present state was judged, and this server has committed more."""
+        """Hide more entries, after the state was checked and this server has committed more."""
         for other, server in self._servers.items():
             upto = min(self._servers[one].commit_index, server.commit_index)
             floor = self._floors.get((one, other))
@@ -69,7 +68,7 @@ class Views:
             self._floors[place] = snapshot_up_to(server, upto, b""), server.configuration_index
 
     def forget(self, one: ServerId) -> None:
-        """A server has crashed, and knows no longer what is committed."""
+        """Drop the views of a server that has crashed and lost its commit index."""
         for other in self._servers:
             for place in ((one, other), (other, one)):
                 self._drop(place)

@@ -1,17 +1,17 @@
 /*
- * Every state one by one, without a reduction: where the reductions do not hold.
+ * Breadth-first search of every state, for models to which the reductions do not apply.
  *
- * A process with all that is under way from it is its *leaf*. A state has a leaf for each process,
- * and a set of facts. A step reads the leaf of its process and at most one line to it; it changes
- * that leaf, what is left on the line, and the facts. So all steps of a leaf for one line are a row,
- * which Python writes when it is asked for it.
+ * A *leaf* is the state of a process with the messages in flight from it, and a *line* is the
+ * contents of one channel. A state has a leaf for each process, and a set of facts. A step reads
+ * the leaf of its process and at most one incoming line; it changes that leaf, that line and the
+ * facts. So the steps of a leaf for one line can be cached as a *row*, computed by Python.
  *
- * Threads have no lines. The last leaf is their memory, which each reads and changes in their place.
+ * Threads have no lines. The last leaf is their memory, which a step uses instead of a line.
  */
 
 struct step {
-    uint32_t leaf, line; /* after it */
-    uint32_t facts;      /* that it records */
+    uint32_t leaf, line; /* after the step */
+    uint32_t facts;      /* the facts that it records */
     uint32_t cause;
 };
 
@@ -31,7 +31,7 @@ static word ask_for(struct graph *g, word what, word left, word right)
     return MISS;
 }
 
-/* Write so many numbers of the row that was asked for; false if there is no room. */
+/* Store the row that was requested from Python. Return false if there is no room. */
 API bool write_row(struct graph *g, const uint32_t *row, word count)
 {
     if (g->written_count + count >= g->written_room || 2 * g->steps->count > g->steps->mask)
@@ -45,7 +45,7 @@ API bool write_row(struct graph *g, const uint32_t *row, word count)
 
 /* --- The successors of one state -------------------------------------------------------------- */
 
-/* Write what a step of `p` that reads from `q` leads to, and its cause; MISS if Python is asked. */
+/* Write the successor and cause of a step of `p` that reads from `q`; MISS if Python is needed. */
 static word step_to(struct graph *g, const uint32_t *from, word p, word q, word line,
                     const struct step *step, uint32_t *to)
 {
@@ -64,7 +64,7 @@ static word step_to(struct graph *g, const uint32_t *from, word p, word q, word 
     return 0;
 }
 
-/* Set `next` to all successors of a state; how many there are, or MISS if Python is asked. */
+/* Set `next` to all successors of a state. Return their number, or MISS if Python is needed. */
 static word successors(struct graph *g, const uint32_t *from)
 {
     word n = g->processes, count = 0;
@@ -89,7 +89,7 @@ static word successors(struct graph *g, const uint32_t *from)
 
 /* --- Breadth first ---------------------------------------------------------------------------- */
 
-/* The number of the state that a step leads to. One that moves nothing leads to the same level. */
+/* Return the number of a successor. A step that changes no process stays on the same level. */
 static uint32_t meet(struct graph *g, uint32_t from, const uint32_t *to, uint32_t cause)
 {
     uint32_t state = number_row(g->states, to, g->states->width), depth = g->depths[from] + (cause & MOVES_ONE);
@@ -105,7 +105,7 @@ static uint32_t meet(struct graph *g, uint32_t from, const uint32_t *to, uint32_
     return state;
 }
 
-/* A run can begin with these leaves. */
+/* Add an initial state with these leaves. */
 API void begin(struct graph *g, const uint32_t *leaves)
 {
     uint32_t state = number_row(g->states, leaves, g->states->width);
@@ -115,7 +115,7 @@ API void begin(struct graph *g, const uint32_t *leaves)
     }
 }
 
-/* Go on to the states that steps of the last level lead to. */
+/* Advance to the next level of the search. */
 static void next_level(struct graph *g)
 {
     g->level++;
@@ -125,11 +125,11 @@ static void next_level(struct graph *g)
     g->put_off = 0;
 }
 
-/* Meet so many states of `next`. One more edge leads from the state to itself: nothing happens. */
+/* Visit the successors in `next`, and add a stuttering edge from the state to itself. */
 static void meet_all(struct graph *g, uint32_t state, word count)
 {
     word width = g->processes + 2, edge = g->first ? g->first[g->expanded] : 0, goes_on = 0;
-    for (word i = 0; i < count; i++) { /* so that the processor waits for all of them at once */
+    for (word i = 0; i < count; i++) { /* prefetch, so that the cache misses overlap */
         word known = max(*home_slot(g->states, g->next + i * width, g->states->width), 1) - 1;
         __builtin_prefetch(leaves_of(g, known));
         __builtin_prefetch(&g->depths[known]);
@@ -153,7 +153,7 @@ static void meet_all(struct graph *g, uint32_t state, word count)
         g->ends[g->ended++] = state;
 }
 
-/* Let the last edge of one more state lead to where all is lost that may be. */
+/* Redirect the last edge of one more state to the state after every possible loss. */
 static void lose_all(struct graph *g)
 {
     uint32_t state = g->queue[g->lost];

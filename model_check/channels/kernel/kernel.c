@@ -1,8 +1,8 @@
 /*
  * The inner loop of the search without reductions.
  *
- * Read `kernel.h` first, then the parts in the order in which they stand here. They are compiled as
- * one, so that small functions cost no call.
+ * Read `kernel.h` first, then the parts in the order of their inclusion. They are compiled as one
+ * unit, so that small functions are inlined.
  */
 
 #include "../../core/kernel/arrays.c"

@@ -1,6 +1,6 @@
 /*
  * What the compiled search and Python share: the memory that Python owns, and the functions that it
- * calls. Python reads these declarations as they stand here.
+ * calls. Python parses these declarations verbatim.
  *
  * The search never allocates. `MISS` says that something is not in a table.
  */
@@ -11,12 +11,12 @@ enum { MISS = -1 };
 
 /* --- Tables ----------------------------------------------------------------------------------- */
 
-/* From words that are not negative to words. */
+/* A hash map from non-negative words to words. */
 struct map {
-    word mask; /* the number of places, a power of two, less one */
+    word mask; /* the number of slots, a power of two, minus one */
     word count;
     struct place {
-        word key; /* plus one: zero is an empty place */
+        word key; /* plus one: zero marks an empty slot */
         word value;
     } places[];
 };
@@ -33,10 +33,10 @@ void map_copy(struct map *from, struct map *to);
 
 /* --- Every state one by one ------------------------------------------------------------------- */
 
-/* What a step does besides: of a cause, its lowest bits. */
+/* The flags of a step, in the lowest bits of its cause. */
 enum {
     MOVES_ONE = 1, /* it changes its process */
-    GOES_ON = 2,   /* a run that can take it does not end, though all is lost that may be */
+    GOES_ON = 2,   /* it keeps a run from ending, even after every possible loss */
     MUST = 4,      /* the same, if it records a new fact */
     FLAGS = 3
 };
@@ -46,9 +46,9 @@ enum {
 enum { ASK_ROW, ASK_LEAF, ASK_FACTS, ASK_ROOM };
 
 enum { STATE, WITHOUT, LINES }; /* of a leaf: itself without what is lost, and a line to each */
-enum { NEVER = 0x7FFFFFFF };    /* the depth of a state that was not met */
+enum { NEVER = 0x7FFFFFFF };    /* the depth of a state that was not visited */
 
-/* All states that were met, and how. */
+/* The visited states, and the paths to them. */
 struct graph {
     word processes;
     word has_memory;                /* 1 if the last of them is the memory of the others */
@@ -75,7 +75,7 @@ struct graph {
     uint32_t *first;         /* [place in the queue] -> its first edge; NULL if none is noted */
     uint32_t *after, *cause; /* [edge] */
     word edge_room;
-    word lost; /* so many states lead to where all is lost that may be; MISS if none shall */
+    word lost; /* the number of states whose last edge was redirected; MISS if not wanted */
 };
 
 void begin(struct graph *g, const uint32_t *leaves);

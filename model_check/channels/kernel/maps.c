@@ -1,4 +1,4 @@
-/* Hash maps from words to words. Python makes them larger. */
+/* Hash maps from words to words. Python grows them. */
 
 /* Two halves of a word. With MISS above it is no key of any table. */
 static word join(word high, word low)
@@ -18,7 +18,7 @@ static word low(word pair)
 
 /* --- Maps ------------------------------------------------------------------------------------- */
 
-/* The place of a key, or the empty one where it belongs. */
+/* Return the slot of a key, or the empty slot where it belongs. */
 static struct place *place_in(struct map *map, word key)
 {
     word i = mix(mix(key)) & map->mask;
@@ -27,14 +27,14 @@ static struct place *place_in(struct map *map, word key)
     return &map->places[i];
 }
 
-/* The value of a key, or MISS. */
+/* Return the value of a key, or MISS. */
 API word map_find(struct map *map, word key)
 {
     struct place *place = place_in(map, key);
     return place->key ? place->value : MISS;
 }
 
-/* Set a value; there must be room. Is more than half of the map full now? */
+/* Set a value; there must be room. Return whether the map is now more than half full. */
 API bool map_put(struct map *map, word key, word value)
 {
     struct place *place = place_in(map, key);
@@ -44,7 +44,7 @@ API bool map_put(struct map *map, word key, word value)
     return map->count * 2 > map->mask;
 }
 
-/* Put everything of one map into another, larger one. */
+/* Copy all entries of a map into a larger one. */
 API void map_copy(struct map *from, struct map *to)
 {
     for (word i = 0; i <= from->mask; i++)
