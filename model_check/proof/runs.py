@@ -226,6 +226,8 @@ class Runs:
 
         A step that changes nothing and sends no new message is a stutter, and returns ``node``.
         """
+        if not outcome.step:
+            return node  # the bounds exclude the event
         before, event, after, effects = outcome.step
         process = self.model.processes[position]
         packets = {(process, target, message) for target, message in outcome.sends}
