@@ -20,7 +20,7 @@ from pathlib import Path
 
 from benchmarks.checker import machine, replace_between
 from benchmarks.checkers import MOST_STATES
-from benchmarks.dumb import Dumb
+from benchmarks.naive_search import Dumb
 from benchmarks.peers import SPIN_BUILD, Failed, run_process
 from examples.alternating_bit import AlternatingBit
 from examples.filter_lock import Filter

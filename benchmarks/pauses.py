@@ -38,7 +38,6 @@ from impl.node.writes import command_of
 from impl.server.server import serve
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
-from spec.entries import Entries
 from spec.events import (
     ClientRequest,
     DurableUpTo,
@@ -48,6 +47,7 @@ from spec.events import (
     Receive,
 )
 from spec.messages import AppendEntriesSuccess
+from spec.persistent_sequence import Entries
 from spec.raft import SERVER, recover, step
 from spec.state import (
     NO_ROUND,

@@ -27,7 +27,7 @@ from pathlib import Path
 
 import hiredis
 
-from benchmarks import loading, outages, pauses
+from benchmarks import bulk_load, outages, pauses
 from benchmarks.checker import machine, replace_between
 from benchmarks.peers import NotInstalled
 from impl.cli.local_cluster import LocalCluster, choose_ports
@@ -320,7 +320,7 @@ def main() -> None:
     if redis:
         say("", *heading("redis-benchmark, this server"), *redis)
     if options.only in (None, "ours"):
-        for table in (outages.table, pauses.table, loading.table):
+        for table in (outages.table, pauses.table, bulk_load.table):
             with tempfile.TemporaryDirectory(dir=ROOT) as name:
                 say("", *table(Path(name)))
     if options.write:

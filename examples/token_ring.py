@@ -36,7 +36,7 @@ class TokenRing(Model[State, str, str, None]):
         return Outcome(state=(True, state[1]))
 
     def properties(self) -> list[Property]:
-        def one_token(states: tuple[State, ...], under_way: tuple[Sent, ...]) -> bool:
-            return sum(has_token for has_token, _ in states) + len(under_way) == 1
+        def one_token(states: tuple[State, ...], in_flight: tuple[Sent, ...]) -> bool:
+            return sum(has_token for has_token, _ in states) + len(in_flight) == 1
 
         return [Property(name="one_token", over=(AllStates(), AllMessages()), predicate=one_token)]

@@ -59,9 +59,9 @@ class TwoPhaseCommit(Model[State, str, str, None]):
 
     def properties(self) -> Sequence[Property]:
         """Nobody aborts what another one commits."""
-        clash = {"committed", "aborted"}
+        conflict = {"committed", "aborted"}
         both = (AnyState(), AnyState())
-        return [Property(name="consistent", over=both, predicate=lambda a, b: {a, b} != clash)]
+        return [Property(name="consistent", over=both, predicate=lambda a, b: {a, b} != conflict)]
 
     def witnesses(self) -> Sequence[Witness]:
         """Sometimes it works."""

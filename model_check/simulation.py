@@ -14,7 +14,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from model_check.channels.shrinking import minimised
-from model_check.channels.stepper import Path, claims_of
+from model_check.channels.stepper import Path, properties_to_check
 from model_check.core.calls import actions_of
 from model_check.core.trace import Trace, TraceStep
 from model_check.diagnostics.validation import refuse_unknown
@@ -83,7 +83,7 @@ def simulate(
     """Walk ``runs`` times ``depth`` steps, or until a property is violated."""
     named = set(only)
     refuse_unknown(named, model.properties())
-    claims, witnesses = claims_of(model, named), model.witnesses()
+    properties, witnesses = properties_to_check(model, named), model.witnesses()
     steps = moves = walks = 0
     lengths: Counter[int] = Counter()
     reached: Counter[str] = Counter({w.name: 0 for w in witnesses})
@@ -91,9 +91,9 @@ def simulate(
     initial = [tuple(states) for states in model.initial_states()]
     while walks < runs and trace is None:
         rng = random.Random(f"{seed}/{walks}")
-        walk = Path(model, initial[0] if len(initial) == 1 else rng.choice(initial), claims)
+        walk = Path(model, initial[0] if len(initial) == 1 else rng.choice(initial), properties)
         seen: set[str] = set()
-        while len(walk.steps) < depth and not walk.clash:
+        while len(walk.steps) < depth and not walk.violation:
             step = choose(walk, rng)
             if step is None:
                 break
@@ -104,7 +104,7 @@ def simulate(
         moves += sum(step.moves for step in walk.steps)
         lengths[len(walk.steps)] += 1
         reached.update(seen)
-        if walk.clash:
+        if walk.violation:
             trace = minimised(walk)
     return Simulation(
         seed=seed,
@@ -114,7 +114,7 @@ def simulate(
         lengths=tuple(sorted(lengths.items())),
         witnesses=tuple(reached.items()),
         trace=trace,
-        warning="" if trace else _warning(claims[1:], moves),
+        warning="" if trace else _warning(properties[1:], moves),
     )
 
 

@@ -42,10 +42,10 @@ The protocol, and the rules for its drivers:
 
 What is checked:
 
-26. ``relevance``: which messages can still matter: hints for the checker's reductions
+26. ``reduction_hints``: which messages can still matter: hints for the checker's reductions
 27. ``invariants``: **Figure 3**; the folder ``properties`` has all other properties
 28. ``progress``: what must stay possible: elections and commits
 
-Two files are not about Raft: ``entries`` is a long sequence that is cheap to append to, and
-``records`` copies records in which some fields differ.
+Two files are not about Raft: ``persistent_sequence`` is a long sequence that is cheap to append to,
+and ``fast_replace`` copies records in which some fields differ.
 """

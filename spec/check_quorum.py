@@ -9,11 +9,11 @@ from __future__ import annotations
 from typing import assert_never
 
 from spec.events import Effects, ResetElectionTimer, SteppedDown
+from spec.fast_replace import replace
 from spec.messages import Message, RequestVote, StaleTerm
 from spec.options import Options
 from spec.quorum import is_member, is_quorum, members
 from spec.reads import refuse_reads
-from spec.records import replace
 from spec.state import Candidate, Configuration, Follower, Leader, Server, ServerId
 from spec.transfer import abort_transfer
 

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 
 from spec.cluster import remembered
 from spec.events import ReadReady
+from spec.fast_replace import replace
 from spec.log import base_index, entries_from, entry_at, term_at
-from spec.records import replace
 from spec.sessions import (
     ClientCommand,
     StateMachine,

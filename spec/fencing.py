@@ -19,11 +19,11 @@ from dataclasses import dataclass
 from enum import Enum
 from itertools import groupby
 
+from spec.fast_replace import replace
 from spec.identity import Identity, member_of
 from spec.log import base_index, first_of_term, last_index, term_at
 from spec.messages import AppendEntries, Message
 from spec.quorum import is_member
-from spec.records import replace
 from spec.state import Index, Leader, Server, ServerId, Term
 
 Position = tuple[Index, Term]

@@ -9,11 +9,11 @@ from __future__ import annotations
 from typing import assert_never
 
 from spec.events import Effects, Replicate
+from spec.fast_replace import replace
 from spec.leader import send_from
 from spec.log import first_of_term, last_index, term_at
 from spec.messages import AppendEntries, AppendEntriesMismatch
 from spec.options import Options
-from spec.records import replace
 from spec.state import Candidate, Follower, Index, Leader, Server, Term
 
 

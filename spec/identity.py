@@ -20,11 +20,11 @@ from __future__ import annotations
 from collections.abc import Collection, Set
 from dataclasses import dataclass
 
+from spec.fast_replace import replace
 from spec.log import last_index
 from spec.membership import peers
 from spec.quorum import is_majority, is_quorum, members
 from spec.raft import recover
-from spec.records import replace
 from spec.state import Configuration, Leader, Server, ServerId
 
 # --- Incarnations -------------------------------------------------------------------------------

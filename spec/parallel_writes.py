@@ -10,9 +10,9 @@ from collections.abc import Callable
 from typing import assert_never
 
 from spec.events import DurableUpTo, Effects
+from spec.fast_replace import replace
 from spec.log import last_index, term_at
 from spec.options import Options, Rule
-from spec.records import replace
 from spec.state import Candidate, Follower, Index, Leader, Server
 
 

@@ -10,12 +10,12 @@ from typing import assert_never
 
 from spec.check_quorum import forget_leader, hears_leader
 from spec.events import Effects, ResetElectionTimer, Send
+from spec.fast_replace import replace
 from spec.log import is_up_to_date, last_index, last_term
 from spec.membership import peers
 from spec.messages import PreVote, PreVoteResponse
 from spec.options import Options, Rule
 from spec.quorum import is_quorum
-from spec.records import replace
 from spec.state import Candidate, Follower, Leader, Server, ServerId
 
 

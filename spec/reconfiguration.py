@@ -20,13 +20,13 @@ from spec.events import (
     Send,
     SteppedDown,
 )
+from spec.fast_replace import replace
 from spec.leader import append_to_log, heartbeats, knows_what_is_committed
 from spec.log import last_index, term_at
 from spec.membership import is_outside
 from spec.messages import TimeoutNow
 from spec.options import Options, Rule
 from spec.reads import answer_reads, refuse_reads
-from spec.records import replace
 from spec.state import Candidate, Configuration, Entry, Follower, Index, Leader, Server, ServerId
 from spec.transfer import successors
 

@@ -12,12 +12,12 @@ from spec.events import (
     TransferRefused,
     TransferStarted,
 )
+from spec.fast_replace import replace
 from spec.leases import without_lease
 from spec.log import last_index
 from spec.messages import TimeoutNow
 from spec.options import Options
 from spec.quorum import members
-from spec.records import replace
 from spec.state import Leader, Server, ServerId
 
 

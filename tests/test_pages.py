@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from impl.__main__ import main as impl
-from tests.support.guide import ROOT, Command, blocks, commands, fits, shell
+from tests.support.doc_runner import ROOT, Command, blocks, commands, fits, shell
 from tests.support.processes import eventually, free_port
 
 pytestmark = pytest.mark.slow

@@ -16,9 +16,9 @@ import msgspec
 from impl.storage.files import StorageError
 from impl.storage.storage import SqliteStorage
 from impl.storage.threads import SnapshotThread
+from spec.fast_replace import replace
 from spec.fencing import Cause, Evidence, Fence, HighWaterMark
 from spec.identity import NONCE_BITS, Identity, incarnation_of
-from spec.records import replace
 from spec.state import ServerId
 
 

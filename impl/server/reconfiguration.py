@@ -21,9 +21,9 @@ from impl.health.checks import unreachable
 from impl.member import Member
 from impl.membership.address_book import Place, WithAddresses, note
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
+from spec.fast_replace import replace
 from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
-from spec.records import replace
 from spec.state import Configuration, Leader, ServerId
 
 log = logging.getLogger("impl.admin.changes")

@@ -27,8 +27,8 @@ from impl.transport.connections import Incoming, Outgoing
 from impl.transport.handshake import Handshake, Offer, Why
 from impl.transport.resolver import Resolver
 from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
+from spec.fast_replace import replace
 from spec.messages import AppendEntriesMismatch
-from spec.records import replace
 from spec.state import ServerId, Term
 
 log = logging.getLogger("impl.peers.transport")

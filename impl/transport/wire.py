@@ -17,8 +17,8 @@ from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
+from spec.fast_replace import maker
 from spec.messages import Message
-from spec.records import maker
 from spec.state import Index, ServerId
 
 VERSION = 3

@@ -149,7 +149,7 @@ class Graph:
             edges.append((before, int(self.arrays["by"][state])))
             state = before
         steps = self.steps_along(edges[::-1])
-        return Trace(model=self.model, initial=self.at(state), steps=steps, clash=None)
+        return Trace(model=self.model, initial=self.at(state), steps=steps, violation=None)
 
     def steps_along(self, edges: Iterable[tuple[int, int]]) -> tuple[TraceStep, ...]:
         """Return the steps that lead from these states by these causes."""

@@ -25,7 +25,7 @@ def taken_again(
         if not again or not same(again, step):
             raise CheckerFault("a step of the trace does not replay")
         walk.take(again)
-    if prop and not walk.clash:
+    if prop and not walk.violation:
         raise CheckerFault(f"the violation of {prop.name} does not replay")
     return walk
 
@@ -41,8 +41,8 @@ def minimised(walk: Path) -> Trace:
 
     The result is minimal: no single step can be left out.
     """
-    assert walk.clash is not None, "only a violation is minimised"
-    prop = walk.clash.property
+    assert walk.violation is not None, "only a violation is minimised"
+    prop = walk.violation.property
     best = walk
     size = max(len(best.steps) // 2, 1)
     while True:
@@ -62,6 +62,6 @@ def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
         for step in (*walk.steps[:first], *walk.steps[first + size :]):
             if again := shorter.again(step):
                 shorter.take(again)
-            if shorter.clash and len(shorter.steps) < len(walk.steps):
+            if shorter.violation and len(shorter.steps) < len(walk.steps):
                 return shorter
     return None

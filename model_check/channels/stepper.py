@@ -46,7 +46,7 @@ class Path:
         self,
         model: AnyModel,
         initial: Sequence[Any] = (),
-        claims: Sequence[Property] | None = None,
+        properties: Sequence[Property] | None = None,
     ) -> None:
         """Begin in this initial state of the model, or in the first, and check it.
 
@@ -60,9 +60,9 @@ class Path:
             self.network.send(source, [(target, message)])
         self.facts: dict[Content, Any] = {}
         self.steps: list[TraceStep] = []
-        self.clashes: dict[str, tuple[int, Violation]] = {}
+        self.violations: dict[str, tuple[int, Violation]] = {}
         """The violated properties by name, each with the number of steps up to the violation."""
-        self.claims = claims_of(model) if claims is None else claims
+        self.properties = properties_to_check(model) if properties is None else properties
         self._known: list[dict[Content | None, list[TraceStep]]] = [{} for _ in self.states]
         """The steps of each process in its present state, by message; ``None`` for its actions."""
         self._images: dict[str, tuple[Any, ...]] = {}
@@ -72,15 +72,15 @@ class Path:
     def copy(self) -> Self:
         """Return a copy, to be continued differently."""
         twin = copy(self)
-        for name in ("states", "facts", "steps", "clashes", "_known", "_images"):
+        for name in ("states", "facts", "steps", "violations", "_known", "_images"):
             setattr(twin, name, copy(getattr(self, name)))
         twin.network = self.network.copy()
         return twin
 
     @property
-    def clash(self) -> Violation | None:
+    def violation(self) -> Violation | None:
         """The first violation."""
-        return next((clash for _, clash in self.clashes.values()), None)
+        return next((violation for _, violation in self.violations.values()), None)
 
     # --- What is possible -------------------------------------------------------------------------
 
@@ -168,12 +168,12 @@ class Path:
 
     def trace(self) -> Trace:
         """Return the run so far, with the property that was violated last, if one was."""
-        last = max(self.clashes.values(), key=lambda found: found[0], default=None)
+        last = max(self.violations.values(), key=lambda found: found[0], default=None)
         return Trace(
             model=self.model,
             initial=self.initial,
             steps=tuple(self.steps),
-            clash=last[1] if last else None,
+            violation=last[1] if last else None,
         )
 
     def moments(self, prop: Property) -> Iterator[Now]:
@@ -184,32 +184,36 @@ class Path:
         now = Now(dict(zip(self.model.processes, self.states, strict=True)), [*self.facts.values()])
         if not prop.speaks_of(AnyMessage, AllMessages):
             return iter([now])
-        return (now._replace(messages=messages) for messages in self.network.under_way())
+        return (now._replace(messages=messages) for messages in self.network.in_flight())
 
     def _check(self, step: TraceStep | None) -> None:
         """Check the properties after a step, or in the initial state."""
         is_new = step is None or bool(step.outcome and (step.moves or step.outcome.facts))
-        for prop in self.claims:
-            if prop.name in self.clashes:
+        for prop in self.properties:
+            if prop.name in self.violations:
                 continue
-            clash = None
+            violation = None
             if prop is NO_DEADLOCK:
-                clash = self.deadlock()
+                violation = self.deadlock()
             elif isinstance(prop.over[0], AnyStep):
-                clash = violation_in_step(prop, step) if step else None
+                violation = violation_in_step(prop, step) if step else None
             elif isinstance(prop, Refines):
                 before = self._images.get(prop.name)
                 (values,) = next(self.moments(prop)).combinations(prop.over)
                 after = self._images[prop.name] = prop.image(values)
-                clash = None if prop.verdict(before, after) else violation_of(prop, (before, after))
+                violation = (
+                    None if prop.verdict(before, after) else violation_of(prop, (before, after))
+                )
             elif is_new or prop.speaks_of(AnyMessage, AllMessages):
-                clashes = (violation_in_state(self.model, prop, now) for now in self.moments(prop))
-                clash = next(filter(None, clashes), None)
-            if clash:
-                self.clashes[prop.name] = len(self.steps), clash
+                violations = (
+                    violation_in_state(self.model, prop, now) for now in self.moments(prop)
+                )
+                violation = next(filter(None, violations), None)
+            if violation:
+                self.violations[prop.name] = len(self.steps), violation
 
 
-def claims_of(model: AnyModel, only: Collection[str] = ()) -> list[Property]:
+def properties_to_check(model: AnyModel, only: Collection[str] = ()) -> list[Property]:
     """Return the properties that are checked in each run, or only those that are named."""
     properties = [p for p in model.properties() if not only or p.name in only]
     return [NO_EXCEPTION, *properties, *[NO_DEADLOCK] * (must_go_on(model) and not only)]

@@ -187,9 +187,9 @@ class UnreducedSearch:
         self.tallies[prop.name].holds = False
         way = graph.way_to(state)
         if prop is NO_DEADLOCK:
-            return replace(way, clash=deadlock_in(self.model, way.final))
+            return replace(way, violation=deadlock_in(self.model, way.final))
         if prop.speaks_of(AnyMessage, AllMessages):
-            return replace(way, clash=self._violation_in_messages(prop, state, way))
+            return replace(way, violation=self._violation_in_messages(prop, state, way))
         steps = way.steps + graph.steps_along([(state, cause)])
         return minimised(taken_again(self.model, prop, way.initial, steps))
 
@@ -198,10 +198,14 @@ class UnreducedSearch:
         graph, (*_, facts, messages) = self.graph, self._rows_of(np.array([state]))[0].tolist()
         sets = (graph.values_of(graph.tokens_of(number)) for number in (facts, messages))
         now = Now(dict(zip(graph.processes, way.final, strict=True)), *sets)
-        clash = violation_in_state(self.model, prop, now)
-        assert clash, "a violation that was found is reproducible"
+        violation = violation_in_state(self.model, prop, now)
+        assert violation, "a violation that was found is reproducible"
         lost = tuple(one for one in not_arrived(way) if not among(one, now.messages))
-        return replace(clash, values={**clash.values, "lost on the way": lost}) if lost else clash
+        return (
+            replace(violation, values={**violation.values, "lost on the way": lost})
+            if lost
+            else violation
+        )
 
     def result(self, **found: Any) -> Result:
         """Return the counts of this search, together with the fields of a verdict."""

@@ -2,10 +2,10 @@
 
 ``command_line`` dispatches to a command. ``check`` explores a model exhaustively. ``explore``,
 ``simulate``, ``replay`` and ``prove`` (with ``prove_code`` and ``prove_states``) are the commands
-of these names, and ``mutants`` prints the table of mutants. ``subject`` builds the model that the
-flags select, and ``own_model`` loads a user's model; ``settings`` parses ``--set``, ``modules``
-imports the model's files, and ``imports`` keeps them from shadowing the standard library.
-``options`` has the shared flags, ``report`` formats results, and ``rerun`` turns a counterexample
-into a test. ``scenarios`` explores all scenarios of ``--with lost-disk``. ``tier_report`` ranks the
-properties of Raft.
+of these names, and ``mutants`` prints the table of mutants. ``select_model`` builds the model that
+the flags select, and ``load_model`` loads a user's model; ``settings`` parses ``--set``,
+``modules`` imports the model's files, and ``imports`` keeps them from shadowing the standard
+library. ``options`` has the shared flags, ``report`` formats results, and ``rerun`` turns a
+counterexample into a test. ``lost_disk`` explores all scenarios of ``--with lost-disk``.
+``tier_report`` ranks the properties of Raft.
 """

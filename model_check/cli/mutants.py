@@ -7,7 +7,7 @@ import textwrap
 from dataclasses import dataclass
 
 from model_check.core.result import EXIT_MUTANTS, EXIT_OK
-from model_check.explorer.onwards import explored
+from model_check.explorer.search_from_scenario import explored
 from model_check.model import AnyModel
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
@@ -54,8 +54,8 @@ def run(mutant: Mutant, workers: int) -> Row:
     result = explored(model, mutant.schedule, workers=workers, only=mutant.only)
     found = ", ".join(result.missing_witnesses)
     ends = "killed: the witness is not reached"
-    if result.trace and result.trace.clash:
-        found, ends = result.trace.clash.property.name, "killed"
+    if result.trace and result.trace.violation:
+        found, ends = result.trace.violation.property.name, "killed"
     elif result.dead_end:
         found, ends = result.dead_end.goal.name, "killed: a dead end"
     if mutant.harmless:

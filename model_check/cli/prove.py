@@ -14,7 +14,7 @@ from string import ascii_lowercase
 from model_check.cli.options import refuse_unwritable, seconds
 from model_check.cli.prove_states import run_states
 from model_check.cli.report import Line
-from model_check.cli.subject import mutant_of
+from model_check.cli.select_model import mutant_of
 from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof import (
     counterexample,
@@ -148,7 +148,7 @@ def main(options: argparse.Namespace) -> int:
 
 def prove_code(options: argparse.Namespace) -> int:
     from model_check.cli import prove_code as code
-    from model_check.proof.code.check import Subject
+    from model_check.proof.symbolic.check import Subject
 
     for flag in ("theory", "list", "states", "export", "details"):
         if getattr(options, flag):

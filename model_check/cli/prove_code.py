@@ -11,15 +11,15 @@ from dataclasses import replace
 from pathlib import Path
 
 from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
-from model_check.proof.code.check import Found, Subject, first_refused, prove
-from model_check.proof.code.scope import (
+from model_check.proof.prover import solver_version
+from model_check.proof.symbolic.check import Found, Subject, first_refused, prove
+from model_check.proof.symbolic.scope import (
     ALL,
     NOT_COVERED,
     events_that_use,
     events_touched_by,
     must_be_refused,
 )
-from model_check.proof.prover import solver_version
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
 

@@ -6,7 +6,7 @@ import time
 
 from model_check.core.result import EXIT_OK, EXIT_VIOLATED
 from model_check.proof.abstraction import NotRefined
-from model_check.proof.runs import Counts, LemmaBroken, Runs
+from model_check.proof.concrete_check import Counts, LemmaBroken, Runs
 from model_check.raft.flags import parse_setup
 from model_check.raft.setup import Setup
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from model_check.channels.stepper import Path
 from model_check.cli.options import add_refinement, add_subject
-from model_check.cli.subject import plain_model
+from model_check.cli.select_model import plain_model
 from model_check.core.trace import Trace
 from model_check.core.trace_text import title_of
 from model_check.explorer.traces import BadTrace, follow
@@ -26,20 +26,20 @@ RUN = [{steps}]
 
 
 def test_{name}():
-    assert {claim} not in rerun(MODEL, RUN)
+    assert {prop} not in rerun(MODEL, RUN)
 '''
 
 
 def as_test(trace: Trace, flags: str) -> str:
     """Return the source of a test that fails as long as the model allows this violation."""
-    assert trace.clash is not None, "only a violated property can be tested along one run"
-    claim = trace.clash.property.name
+    assert trace.violation is not None, "only a violated property can be tested along one run"
+    prop = trace.violation.property.name
     return TEST.format(
         model=_quoted(flags),
         steps="".join(f"\n    {_quoted(title_of(trace.model, step))}," for step in trace.steps)
         + "\n" * bool(trace.steps),
-        name=re.sub(r"\W+", "_", str(claim)),
-        claim=_quoted(claim),
+        name=re.sub(r"\W+", "_", str(prop)),
+        prop=_quoted(prop),
     )
 
 
@@ -64,4 +64,4 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     for path in paths:
         with suppress(BadTrace):
             follow(path, steps)
-    return frozenset(name for path in paths for name in path.clashes)
+    return frozenset(name for path in paths for name in path.violations)

@@ -139,7 +139,7 @@ def _trimmed(run: Run) -> Trace:
         replayed = replayed.after(step)
     if run.prop and not replayed.violation:
         raise CheckerFault(f"the violation of {run.prop.name} does not replay")
-    return Trace(model=run.model, initial=first.states, steps=steps, clash=replayed.violation)
+    return Trace(model=run.model, initial=first.states, steps=steps, violation=replayed.violation)
 
 
 def _needed(steps: Sequence[TraceStep], run: Run) -> tuple[TraceStep, ...]:

@@ -175,9 +175,11 @@ class Result:
                 return "holds: every property, in every behaviour within these bounds (exhausted)"
             case "violated":
                 assert self.trace, "a violation has a trace"
-                assert self.trace.clash, "and says what is violated"
-                failure = f": {self.trace.clash.failure}" if self.trace.clash.failure else ""
-                return f"violated: {self.trace.clash.property.full_name}{failure}{remark}"
+                assert self.trace.violation, "and says what is violated"
+                failure = (
+                    f": {self.trace.violation.failure}" if self.trace.violation.failure else ""
+                )
+                return f"violated: {self.trace.violation.property.full_name}{failure}{remark}"
             case "dead end":
                 assert self.dead_end, "which is shown"
                 goal = self.dead_end.goal
@@ -228,11 +230,11 @@ class Result:
             return ""
         if not self.moves:
             return "no step changes any process, so only initial states were explored"
-        claims = [t for t in self.properties if t.property is not NO_EXCEPTION]
+        properties = [t for t in self.properties if t.property is not NO_EXCEPTION]
         is_asked = any(goal.applicable for goal in self.goals)
-        if not claims and not self.goals:
+        if not properties and not self.goals:
             return "no property was checked, only that no step raises an exception"
-        if not any(t.applies() for t in claims) and (claims or not is_asked):
+        if not any(t.applies() for t in properties) and (properties or not is_asked):
             return (
                 "no property ever applied: there was nothing to check, or predicates returned None"
             )

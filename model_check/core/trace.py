@@ -60,12 +60,12 @@ class Violation:
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class Trace:
-    """Steps from the initial state to a violation, or just to a state (no ``clash``)."""
+    """Steps from the initial state to a violation, or just to a state (no ``violation``)."""
 
     model: AnyModel
     initial: tuple[object, ...]
     steps: tuple[TraceStep, ...]
-    clash: Violation | None
+    violation: Violation | None
     ending: tuple[str, ...] = ()
     """For a dead end or a lasso, the lines that explain it."""
     loop: int = 0
@@ -80,6 +80,11 @@ class Trace:
     def __str__(self) -> str:
         """List each step with its changes."""
         return as_text(self)
+
+    @property
+    def clash(self) -> Violation | None:
+        """The released name of ``violation``."""
+        return self.violation
 
     @property
     def length(self) -> int:
@@ -138,12 +143,12 @@ def violation_in_state(model: AnyModel, prop: Property, now: Now) -> Violation |
     """Return the violation of a property at this moment, if any."""
     for values in now.combinations(prop.over):
         if prop.verdict(*values) is False:
-            clash = violation_of(prop, values)
+            violation = violation_of(prop, values)
             named: dict[str, object] = {}
-            for over, (name, value) in zip_longest(prop.over, clash.values.items()):
+            for over, (name, value) in zip_longest(prop.over, violation.values.items()):
                 by_name = {model.name_of(p): state for p, state in now.states.items()}
                 named |= by_name if isinstance(over, AllStates) else {name: value}
-            return replace(clash, values=named)
+            return replace(violation, values=named)
     return None
 
 

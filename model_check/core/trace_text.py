@@ -104,12 +104,12 @@ def as_text(trace: Trace) -> str:
                     f"       sends to {show(model.name_of(target))}: {model.show(message)}"
                 )
     lines += [ASKED] * (len(trace.steps) == trace.asked_after)
-    if trace.clash:
-        prop = trace.clash.property
+    if trace.violation:
+        prop = trace.violation.property
         lines += ["", f"{prop.full_name} is violated."]
         if prop.sentence:
             lines.append(f"  {prop.sentence}")
-        lines += [f"  {name} = {model.show(v)}" for name, v in trace.clash.values.items()]
+        lines += [f"  {name} = {model.show(v)}" for name, v in trace.violation.values.items()]
     if trace.ending:
         lines += ["", f"{trace.ending[0]}.", *(f"  {line}" for line in trace.ending[1:])]
     return "\n".join(lines)

@@ -39,7 +39,7 @@ def json_of(trace: Trace, setup: str) -> str:
     run = {
         "model": trace.model.description(),
         "setup": setup,
-        "violated": trace.clash.property.name if trace.clash else None,
+        "violated": trace.violation.property.name if trace.violation else None,
         "verdict": verdict_of(trace),
         "steps": steps,
         "loop": trace.loop,

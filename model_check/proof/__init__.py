@@ -10,12 +10,13 @@ Reading order:
 6. ``prover``      the proof obligations: one query per lemma and action
 7. ``quorums``     the proof that quorums intersect, for any finite sets of servers
 8. ``refinement``  the check that a concrete step of ``spec.raft`` refines the protocol
-9. ``runs``        evaluation of the lemmas on states that ``spec.raft`` reaches
-10. ``code``       refinement for every server, by symbolic execution of ``spec``
+9. ``concrete_check``        evaluation of the lemmas on states that ``spec.raft`` reaches
+10. ``symbolic``       refinement for every server, by symbolic execution of ``spec``
 
 ``snapshots``, ``membership`` and ``reads`` extend 2, 3 and 4 with §7, §6 and §8 of the paper.
-``witness``, ``abstraction`` and ``rounds`` are the refinement mapping for actions, logs and reads.
-``counterexample`` explains a failed obligation. ``reductions`` proves a reduction of the checker.
+``refinement_mapping``, ``abstraction`` and ``read_refinement`` are the refinement mapping for
+actions, logs and reads. ``counterexample`` explains a failed obligation. ``reductions`` proves a
+reduction of the checker.
 
 Actions and lemmas are ordinary Python functions. Called with z3 terms they give the formulas that
 are proved; called with numbers and sets they are predicates on concrete states of ``spec``.

@@ -19,8 +19,8 @@ from typing import Any, NoReturn, TypeAlias, assert_never
 from model_check.proof import abstraction as seen
 from model_check.proof import actions as act
 from model_check.proof import membership as joint
+from model_check.proof import read_refinement
 from model_check.proof import reads as reading
-from model_check.proof import rounds
 from model_check.proof.abstraction import (
     STATIC,
     Abstraction,
@@ -33,8 +33,8 @@ from model_check.proof.abstraction import (
 )
 from model_check.proof.membership import JointState
 from model_check.proof.reads import ReadState
+from model_check.proof.refinement_mapping import Call, Seen, witness
 from model_check.proof.state import State
-from model_check.proof.witness import Call, Seen, witness
 from spec.events import Effects, Event, PersistEntries, Receive, Send, TakeSnapshot
 from spec.log import base_index, last_index
 from spec.messages import (
@@ -191,7 +191,7 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
     if abstraction.joint:
         known |= seen.functions()
     if abstraction.reads:
-        known |= rounds.functions(server, event)
+        known |= read_refinement.functions(server, event)
     return abstraction.state(**{name: known[name] for name in names})
 
 
@@ -212,13 +212,13 @@ def seen_by(step: Step, received: Wrap, abstraction: Abstraction) -> Seen:
             yield _append(n, entry, Index(index), before, abstraction)
 
     def heard(heartbeat: AppendEntries) -> Iterator[Call]:
-        r = rounds.named(heartbeat)
+        r = read_refinement.named(heartbeat)
         if r is not None and abstraction.reads:
             yield reading.confirm_read, (n, r)
 
     def confirmed(reads: Reads) -> frozenset[ServerId]:
         answer = event.message if isinstance(event, Receive) else None
-        is_counted = rounds.named(answer) == (after.current_term, reads.round)
+        is_counted = read_refinement.named(answer) == (after.current_term, reads.round)
         more = {event.source} if isinstance(event, Receive) and is_counted else set()
         return frozenset({n, *reads.confirmed_by, *more})
 
@@ -377,12 +377,12 @@ def covered(state: State, server: Server, effects: Effects) -> None:
                 was_sent = not granted or state.vote_sent(n, term, effect.to)
             case AppendEntries() as entries:
                 was_sent = entries.leader_id == n and state.append_sent(sent_by(state, n, entries))
-                was_sent = was_sent and rounds.has_begun(state, entries)
+                was_sent = was_sent and read_refinement.has_begun(state, entries)
             case AppendEntriesSuccess(term=term, match_index=match_index) as answer:
                 was_sent = match_index <= state.acknowledged(n, term)
-                was_sent = was_sent and rounds.has_answered(state, n, answer)
+                was_sent = was_sent and read_refinement.has_answered(state, n, answer)
             case AppendEntriesMismatch() as answer:
-                was_sent = rounds.has_answered(state, n, answer)
+                was_sent = read_refinement.has_answered(state, n, answer)
             case StaleTerm() | ReadIndexRequest():
                 was_sent = True
             case ReadIndexResponse():
@@ -408,7 +408,7 @@ def follow(
     same_server(state, after, abstraction)
     same_snapshot(state, before, event, after)
     if isinstance(state, ReadState):
-        rounds.same_reads(state, before, event, after, effects)
+        read_refinement.same_reads(state, before, event, after, effects)
     sends = list(sending(state, before.server_id, effects))
     state = run(state, sends)
     covered(state, after, effects)

@@ -1,6 +1,6 @@
 """Mutants: bugs of real Raft implementations, each patched into one rule of ``spec``.
 
-Each mutant is a file in ``model_check/known_bugs``, named after it, with these keys:
+Each mutant is a file in ``model_check/mutants``, named after it, with these keys:
 
 * ``title``, and ``seen_in``: where the bug was found;
 * ``noticed_by``: the property, goal or witness that must detect it, or else the reason why none
@@ -9,7 +9,7 @@ Each mutant is a file in ``model_check/known_bugs``, named after it, with these 
   ``alone = true`` only that property is checked, or only the goals, because others would fail
   earlier;
 * ``schedule``: if a full search takes too long, the scenario after which the search begins
-  (``model_check.explorer.stories``);
+  (``model_check.explorer.scenarios``);
 * any number of ``[[patch]]``: in the source of ``module`` (by default ``spec.raft``), ``new``
   replaces ``old``, which must occur exactly once; without ``new``, it is deleted.
 
@@ -43,7 +43,7 @@ from model_check.raft.servers import Rules
 from model_check.raft.setup import Setup
 from spec.progress import GOALS
 
-FILES = Path(__file__).parent.parent / "known_bugs"
+FILES = Path(__file__).parent.parent / "mutants"
 PATCHED = (
     *("spec.log", "spec.quorum", "spec.membership", "spec.parallel_writes", "spec.leader"),
     *("spec.flow_control", "spec.snapshot", "spec.leases", "spec.reads", "spec.transfer"),
@@ -62,7 +62,7 @@ class BadMutant(ModelError):
     def __init__(self, name: str, what: str) -> None:
         """Name the file, and the command that tests it again."""
         super().__init__(
-            f"model_check/known_bugs/{name}.toml: {what} "
+            f"model_check/mutants/{name}.toml: {what} "
             f"(to test it again: python -m model_check --mutant {name})"
         )
 

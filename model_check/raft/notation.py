@@ -8,8 +8,8 @@ from typing import Any
 
 from model_check.core.values import show
 from model_check.model import Look, Model
-from model_check.raft import looks
-from model_check.raft.claims import server_in
+from model_check.raft import diagram_style
+from model_check.raft.properties import server_in
 from spec.log import last_index, latest_configuration
 from spec.sessions import ClientCommand
 from spec.state import (
@@ -40,17 +40,17 @@ class Notation(Model[State, Any, Any, Any]):
     def look(self, process: int, state: State) -> Look:
         """Draw a server as in the paper's figures, and any other process as text."""
         server = server_in(state)
-        return looks.look(server) if server else Look(title=self.show(state))
+        return diagram_style.look(server) if server else Look(title=self.show(state))
 
     def changes(self, before: State, after: State) -> Sequence[str]:
         old, new = server_in(before), server_in(after)
-        return looks.changes(old, new, self.show) if old and new else ()
+        return diagram_style.changes(old, new, self.show) if old and new else ()
 
     def label(self, value: Any) -> str:
-        return looks.label(value, self.show)
+        return diagram_style.label(value, self.show)
 
     def is_crash(self, action: Any) -> bool:
-        return looks.is_crash(action)
+        return diagram_style.is_crash(action)
 
     def show(self, value: object) -> str:
         """Format a value, with logs and tables compact: ``[t1:1.1 t2:no-op]``, ``{2: 1, 3: 0}``."""

@@ -37,12 +37,12 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
+from spec.fast_replace import maker, replace
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, AppendEntriesSuccess, TimeoutNow
 from spec.quorum import members
 from spec.raft import Options
-from spec.records import maker, replace
-from spec.relevance import after_timeout, is_obsolete, is_past, representative
+from spec.reduction_hints import after_timeout, is_obsolete, is_past, representative
 from spec.state import Command, Follower, Index, Leader, Log, Server, ServerId, Term
 
 Action = Event | DiskEvent

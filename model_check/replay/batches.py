@@ -13,8 +13,8 @@ from multiprocessing.process import BaseProcess
 from types import TracebackType
 
 from model_check.core.trace import Violation
-from model_check.replay.cluster import Taken
-from model_check.replay.judging import Judge
+from model_check.replay.checking import Judge
+from model_check.replay.merge import Taken
 
 BATCH = 8000
 """The number of steps that one process checks."""
@@ -57,14 +57,14 @@ class Batches:
             process.kill()
             process.join()
 
-    def clashes(self, taken: Taken) -> Sequence[Violation]:
+    def violations(self, taken: Taken) -> Sequence[Violation]:
         """Submit a step. Violations are returned only for the first steps, which are checked here.
 
         Raises ``WrongAfter`` if a batch has failed.
         """
         if self._given < BATCH // 4:
             self._given += 1
-            return self._judge.clashes(taken)
+            return self._judge.violations(taken)
         self._steps.append(taken)
         if len(self._steps) == BATCH:
             self._hand_over()
@@ -98,4 +98,4 @@ class Batches:
 def _judge(judge: Judge, steps: Sequence[Taken]) -> None:
     """Check a batch, and exit with a non-zero code if a step violates a property."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent kills this process
-    sys.exit(any(judge.clashes(taken) for taken in steps))
+    sys.exit(any(judge.violations(taken) for taken in steps))

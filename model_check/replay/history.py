@@ -21,14 +21,14 @@ from spec.state import Index, Server, ServerId
 class History:
     """The elections and commits that can still be part of a violation."""
 
-    def __init__(self, claims: Sequence[Property], servers: Mapping[ServerId, Server]) -> None:
+    def __init__(self, properties: Sequence[Property], servers: Mapping[ServerId, Server]) -> None:
         """Start without history. ``servers`` is a live mapping that the caller updates."""
         self._servers = servers
         self._shapes: defaultdict[tuple[Any, ...], list[Property]] = defaultdict(list)
         """The properties, grouped by their quantifiers and kinds of facts."""
-        for claim in claims:
-            shape = tuple(q.kind if isinstance(q, AnyFact) else type(q) for q in claim.over)
-            self._shapes[shape].append(claim)
+        for prop in properties:
+            shape = tuple(q.kind if isinstance(q, AnyFact) else type(q) for q in prop.over)
+            self._shapes[shape].append(prop)
         self._elections: list[Elected] = []
         self._commits: defaultdict[Index, list[Committed]] = defaultdict(list)
         self._lacking: dict[ServerId, dict[int, Committed]] = {i: {} for i in servers}
@@ -58,18 +58,18 @@ class History:
                 id(commit): commit for commit in commits if not has_committed_entry(commit, server)
             }
 
-    def clashes(self, before: Server, after: Server, new: Iterable[Fact]) -> Iterator[Violation]:
+    def violations(self, before: Server, after: Server, new: Iterable[Fact]) -> Iterator[Violation]:
         """Yield the violations of history properties that a step causes."""
         has_other_log, is_longer = after.log is not before.log, False
         if has_other_log or after.commit_index != before.commit_index:
             for commit in self._concerned(before, after):
-                yield from self._clashes_of(commit, [after])
+                yield from self._violations_of(commit, [after])
         for fact in new:
             is_longer = True
             yield from self._add(fact)
         if is_longer or has_other_log or after.configuration != before.configuration:
             for server in self._servers.values():
-                yield from self._clashes_of_candidate(server)
+                yield from self._violations_of_candidate(server)
 
     def _add(self, fact: Fact) -> Iterator[Violation]:
         """Record a fact, and yield its conflicts. Commits at different indices never conflict."""
@@ -91,7 +91,7 @@ class History:
         for election in self._elections:
             yield from self._false_of((Committed, Elected), fact, election)
         self._commits[fact.index].append(fact)
-        yield from self._clashes_of(fact, self._servers.values())
+        yield from self._violations_of(fact, self._servers.values())
 
     def _concerned(self, before: Server, after: Server) -> Iterator[Committed]:
         """Yield the commits at indices that a step changed, or that its commit index crossed."""
@@ -103,7 +103,7 @@ class History:
         for index in {*range(same + 1, end + 1), *range(known[0] + 1, known[1] + 1)}:
             yield from self._commits.get(Index(index), ())
 
-    def _clashes_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
+    def _violations_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
         """Check a commit against the changed servers, and against the set of its holders."""
         for server in changed:
             yield from self._false_of((Committed, AnyState), commit, server)
@@ -111,21 +111,21 @@ class History:
                 self._lacking[server.server_id].pop(id(commit), None)
             else:
                 self._lacking[server.server_id][id(commit)] = commit
-        for claim in self._shapes[Committed, AllWhere]:
-            yield from false_of([claim], commit, self._related(claim, commit))
+        for prop in self._shapes[Committed, AllWhere]:
+            yield from false_of([prop], commit, self._related(prop, commit))
 
-    def _clashes_of_candidate(self, server: Server) -> Iterator[Violation]:
+    def _violations_of_candidate(self, server: Server) -> Iterator[Violation]:
         """Check the properties that relate a server to the set of those that would vote for it.
 
         They require it to have every commit, so one commit that it lacks represents all.
         """
         for commit in self._lacking[server.server_id].values():
-            for claim in self._shapes[Committed, AnyState, AllWhere]:
-                yield from false_of([claim], commit, server, self._related(claim, server))
+            for prop in self._shapes[Committed, AnyState, AllWhere]:
+                yield from false_of([prop], commit, server, self._related(prop, server))
             break
 
-    def _related(self, claim: Property, value: object) -> frozenset[ServerId]:
-        where = claim.over[-1]
+    def _related(self, prop: Property, value: object) -> frozenset[ServerId]:
+        where = prop.over[-1]
         assert isinstance(where, AllWhere)
         return frozenset(i for i, s in self._servers.items() if where.relation(value, s))
 
@@ -133,8 +133,8 @@ class History:
         return false_of(self._shapes[shape], *values)
 
 
-def false_of(claims: Iterable[Property], *values: object) -> Iterator[Violation]:
+def false_of(properties: Iterable[Property], *values: object) -> Iterator[Violation]:
     """Yield a violation for each property that is false for these values."""
-    for claim in claims:
-        if claim.verdict(*values) is False:
-            yield violation_of(claim, values)
+    for prop in properties:
+        if prop.verdict(*values) is False:
+            yield violation_of(prop, values)

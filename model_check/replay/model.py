@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from model_check.core.trace import TraceStep
 from model_check.model import Outcome, Property
-from model_check.raft.claims import properties
 from model_check.raft.notation import Notation
+from model_check.raft.properties import properties
 from model_check.raft.setup import Setup
 from model_check.replay.records import name_of
 from spec.cluster import Fact, facts
@@ -28,7 +28,7 @@ from spec.messages import Message
 from spec.raft import SERVER, step
 from spec.state import Command, Leader, Server, ServerId
 
-CLAIMS = properties(Setup(servers=1, terms=1, log_length=1, profile="server"), plain=True)
+ALL_PROPERTIES = properties(Setup(servers=1, terms=1, log_length=1, profile="server"), plain=True)
 """The properties of the server profile."""
 
 
@@ -75,7 +75,7 @@ class RecordedCluster(Notation):
         return offered
 
     def properties(self) -> Sequence[Property]:
-        return CLAIMS
+        return ALL_PROPERTIES
 
     def name_of(self, process: int) -> str:
         return name_of(process)

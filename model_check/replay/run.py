@@ -14,8 +14,8 @@ from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
 from model_check.core.trace import Violation
 from model_check.replay.batches import Batches, WrongAfter
-from model_check.replay.cluster import Cluster, Taken, Unexplained, clock
-from model_check.replay.judging import Judge
+from model_check.replay.checking import Judge
+from model_check.replay.merge import Cluster, Taken, Unexplained, clock
 from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.observed import first_violation
 from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
@@ -40,7 +40,7 @@ class Replayed:
     last: str
     unexplained: str = ""
     """The first event that no rule explains."""
-    clash: Violation | None = None
+    violation: Violation | None = None
     """The first violation."""
     path: Path | None = None
     """The last steps, if there is a violation or an unexplained event."""
@@ -65,9 +65,13 @@ def replay(
     recordings = find_recordings(directories)
     found, has_other_rules = _replay_all(recordings, report)
     versions = {file.rules for recording in recordings for file in recording.files} - {RULES}
-    if has_other_rules and (found.unexplained or found.clash):
-        where = f"{found.clash.property.name} at {found.last}" if found.clash else found.unexplained
-        found = replace(found, unexplained="", clash=None)
+    if has_other_rules and (found.unexplained or found.violation):
+        where = (
+            f"{found.violation.property.name} at {found.last}"
+            if found.violation
+            else found.unexplained
+        )
+        found = replace(found, unexplained="", violation=None)
         if later := since_upgrade(recordings):
             with suppress(NoRecords):  # they may have no time in common
                 rest, _ = _replay_all(later, report)
@@ -87,17 +91,17 @@ def _replay_all(
     cluster = Cluster(recordings)
     with Batches(Judge(cluster.servers)) as batches:
         try:
-            found = _replay(cluster, batches.clashes, report)
+            found = _replay(cluster, batches.violations, report)
             batches.end()
         except WrongAfter as wrong:
             cluster = Cluster(recordings)
-            found = _replay(cluster, Judge(cluster.servers, wrong.steps).clashes)
+            found = _replay(cluster, Judge(cluster.servers, wrong.steps).violations)
     return found, any(member.is_former for member in cluster.members.values())
 
 
 def _replay(
     cluster: Cluster,
-    clashes: Callable[[Taken], Sequence[Violation]],
+    violations: Callable[[Taken], Sequence[Violation]],
     report: Callable[[int], None] = lambda events: None,
 ) -> Replayed:
     """Replay the steps until one violates a property or is unexplained."""
@@ -111,7 +115,7 @@ def _replay(
             events, last = events + 1, step.at_ns
             states += step.after is not step.before
             window.add(step)
-            found = clashes(step)
+            found = violations(step)
             if found and (found := [c for c in found if not _is_about(c, cluster.gone)]):
                 break
             report(events)
@@ -124,21 +128,21 @@ def _replay(
         first=clock(first),
         last=clock(last),
         unexplained=unexplained,
-        clash=found[0] if found else None,
+        violation=found[0] if found else None,
         path=window.path() if found or unexplained else None,
     )
 
 
-def _is_about(clash: Violation, gone: Set[ServerId]) -> bool:
+def _is_about(violation: Violation, gone: Set[ServerId]) -> bool:
     """Return whether the unrecorded last steps of a ``gone`` server may explain a violation."""
-    values = [*clash.values.values()]
+    values = [*violation.values.values()]
     if any(isinstance(value, Server) and value.server_id in gone for value in values):
         return True
     others = (
         [change(value, gone) if isinstance(value, frozenset) else value for value in values]
         for change in (or_, sub)  # it may be among the holders, or not among the voters
     )
-    return bool(gone) and any(clash.property.verdict(*one) is not False for one in others)
+    return bool(gone) and any(violation.property.verdict(*one) is not False for one in others)
 
 
 def last_steps(directories: Sequence[File]) -> Path:

@@ -62,7 +62,7 @@ class RelevanceCheck:
         asked = [row for row in transitions.asked if transitions.state(row[0]) is not STOPPED]
         self._asked = np.array(asked, np.int64).reshape(-1, 3)
         claims = [*properties]
-        self.properties = [claim for claim in claims if claim.speaks_of(AnyFact)]
+        self.properties = [prop for prop in claims if prop.speaks_of(AnyFact)]
         self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
         self.stride = 1 if checked <= MOST_VERDICTS else 64
@@ -172,14 +172,14 @@ class RelevanceCheck:
                 self._poll()
                 for kept in set(cells.tolist()) - {message}:
                     places = np.flatnonzero(cells == kept)
-                    claims = alike.answers(places, self._claim, message, kept, alike)
-                    if any(claims):
-                        there = zip(places.tolist(), claims, strict=True)
-                        wrong += [(states[i], message, claim) for i, claim in there if claim]
-        for state, message, claim in sorted(wrong):
-            yield SideConditionFailure("obsolete", claim, state, message)
+                    properties = alike.answers(places, self._property, message, kept, alike)
+                    if any(properties):
+                        there = zip(places.tolist(), properties, strict=True)
+                        wrong += [(states[i], message, prop) for i, prop in there if prop]
+        for state, message, prop in sorted(wrong):
+            yield SideConditionFailure("obsolete", prop, state, message)
 
-    def _claim(self, state: int, message: int, kept: int, alike: ReadSetCache) -> str:
+    def _property(self, state: int, message: int, kept: int, alike: ReadSetCache) -> str:
         """Return the condition violated if ``kept`` replaces a message, or an empty string."""
         effects = self._effects(state, message)
         if kept == OBSOLETE:
@@ -228,12 +228,12 @@ class RelevanceCheck:
             merged = (old != OBSOLETE) & (old != identity)
             there = column[np.where(merged, old, identity)]
             parted = merged & (new != np.take_along_axis(new, there, axis=1))
-            for wrong, claim in (
+            for wrong, prop in (
                 (lost, "an obsolete message stays obsolete"),
                 (parted, "messages that were merged stay merged"),
             ):
                 for i, j in np.argwhere(wrong)[:1].tolist():
-                    yield SideConditionFailure("obsolete", claim, states[after[i]], messages[j])
+                    yield SideConditionFailure("obsolete", prop, states[after[i]], messages[j])
 
     # --- Facts ------------------------------------------------------------------------------------
 
@@ -247,9 +247,9 @@ class RelevanceCheck:
         past = self._past(facts, column)
         self.pairs += past.size
 
-        def failures(claim: str, wrong: Words) -> Iterator[SideConditionFailure]:
+        def failures(prop: str, wrong: Words) -> Iterator[SideConditionFailure]:
             for state, j in np.argwhere(wrong)[:1].tolist():
-                yield SideConditionFailure("obsolete", claim, state, facts[j])
+                yield SideConditionFailure("obsolete", prop, state, facts[j])
 
         used = np.zeros_like(past)
         for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
@@ -257,7 +257,7 @@ class RelevanceCheck:
         yield from failures("a fact that is past is so after renaming", used)
         if not past.any():
             return
-        clashes = self._conflicts(facts)
+        violations = self._conflicts(facts)
         before, after, recorded = self._taken.T
         wrong = np.zeros_like(past)
         lost = np.zeros_like(past)
@@ -265,7 +265,7 @@ class RelevanceCheck:
         for there in unique(recorded).tolist():
             states = before[recorded == there]
             for fact in self._sets.all[there]:
-                wrong[states] |= past[states] & clashes[:, column[fact]]
+                wrong[states] |= past[states] & violations[:, column[fact]]
         yield from failures("a fact that is past stays past", lost)
         yield from failures("no recorded fact violates a property with a past one", wrong)
         wrong = self._false_of(facts, past)
@@ -292,33 +292,33 @@ class RelevanceCheck:
 
     def _conflicts(self, facts: list[int]) -> Words:
         """Return [fact, other fact] -> whether the pair violates a property, in either order."""
-        clashes, values = (
+        violations, values = (
             np.zeros((len(facts), len(facts)), bool),
             self.transitions.values_of(facts),
         )
-        for claim in self.properties:
-            match claim.over:
+        for prop in self.properties:
+            match prop.over:
                 case AnyFact() as first, AnyFact() as second:
                     for (i, f), (j, g) in permutations(enumerate(values), 2):
                         self._poll()
                         if first.takes(f) and second.takes(g):
                             self.pairs += 1
-                            clashes[i, j] |= claim.verdict(f, g) is False
-        return clashes | clashes.T
+                            violations[i, j] |= prop.verdict(f, g) is False
+        return violations | violations.T
 
     def _false_of(self, facts: list[int], past: Words) -> Words:
         """Return [state, fact] -> whether the fact is past, yet the pair may violate a property."""
         wrong, values = np.zeros_like(past), self.transitions.values_of(facts)
-        for claim in self.properties:
-            kinds = tuple(q.kind for q in claim.over if isinstance(q, AnyFact))
+        for prop in self.properties:
+            kinds = tuple(q.kind for q in prop.over if isinstance(q, AnyFact))
             about = past & [isinstance(value, kinds) for value in values]
-            match claim.over:
+            match prop.over:
                 case [AnyFact()] | [AnyFact(), AnyFact()]:
                     pass
                 case AnyFact(), AnyState():
                     for state, j in np.argwhere(about).tolist():
                         self.pairs += 1
-                        says = claim.verdict(values[j], self.transitions.state(state))
+                        says = prop.verdict(values[j], self.transitions.state(state))
                         wrong[state, j] |= says is False
                 case _:
                     wrong |= about

@@ -32,7 +32,7 @@ from model_check import (
 from model_check.channels.stepper import Path
 from model_check.core.values import Numbering
 from tests.support.checker import UNREDUCED, main, simulate
-from tests.support.guide import ROOT
+from tests.support.doc_runner import ROOT
 
 FIFO = Channel(in_order=True, loses=False, repeats=False)
 
@@ -156,7 +156,7 @@ def test_compiled_search_agrees_on_a_channel_without_guarantees(model):
 
 
 @pytest.mark.parametrize(
-    ("model", "result", "claim"),
+    ("model", "result", "prop"),
     [
         (Paxos, "exhausted", None),
         (AlternatingBit, "exhausted", None),
@@ -171,21 +171,21 @@ def test_compiled_search_agrees_on_a_channel_without_guarantees(model):
         (Exchanged, "violated", "one_inside"),
     ],
 )
-def test_examples_give_their_documented_verdicts(model, result, claim):
+def test_examples_give_their_documented_verdicts(model, result, prop):
     found = check(model())
     assert (found.result, found.warning) == (result, "")
-    assert claim == (found.trace and found.trace.clash.property.name)
+    assert prop == (found.trace and found.trace.violation.property.name)
 
 
 @pytest.mark.parametrize(
-    ("channel", "claim"),
+    ("channel", "prop"),
     [
         (Channel(loses=False, repeats=False), "one"),
         (Channel(in_order=True, repeats=False), "no_deadlock"),
     ],
     ids=["reordered", "lost"],
 )
-def test_mutual_exclusion_needs_its_channel_guarantees(channel, claim):
+def test_mutual_exclusion_needs_its_channel_guarantees(channel, prop):
     class Worse(MutualExclusion):
         def channel(self, source, target):
             return channel
@@ -193,7 +193,7 @@ def test_mutual_exclusion_needs_its_channel_guarantees(channel, claim):
         def may_end(self, states):
             return {state.phase for state in states} == {"done"}
 
-    assert check(Worse()).trace.clash.property.name == claim
+    assert check(Worse()).trace.violation.property.name == prop
 
 
 class Talk(Model):
@@ -294,7 +294,7 @@ def test_a_manual_run_deadlocks_where_the_search_does(end, promises):
     in_order, loses, repeats = promises
     model = Talk(Channel(in_order=in_order, loses=loses, repeats=repeats), end=end)
     found = check(model)
-    ended = [path for path in by_hand(model) if "no_deadlock" in path.clashes]
+    ended = [path for path in by_hand(model) if "no_deadlock" in path.violations]
     assert bool(ended) == (found.exit_code == 12)
     assert not ended or ended[0].trace().length == found.trace.length
     walks = simulate(model, runs=50, depth=20, seed=1)
@@ -323,7 +323,7 @@ def test_a_full_channel_loses_or_lets_the_sender_wait():
 def test_a_deadlock_is_a_violation(capsys):
     assert check(Talk(FIFO, end=(1, 2, 3))).exit_code == 0
     found = check(Talk(Channel(in_order=True, repeats=False), end=(1, 2, 3)))
-    assert (found.exit_code, found.trace.clash.property.name) == (12, "no_deadlock")
+    assert (found.exit_code, found.trace.violation.property.name) == (12, "no_deadlock")
     assert found.trace.final == (("sent",), ())  # everything was lost
 
 

@@ -14,7 +14,7 @@ from model_check.raft.setup import Membership, Setup
 from spec.events import Effects, Event, Receive
 from spec.messages import AppendEntries
 from spec.raft import Options, step
-from spec.relevance import after_timeout, possible_before_timeout
+from spec.reduction_hints import after_timeout, possible_before_timeout
 from spec.state import Follower, Server
 from tests.support.reduction_evidence import searched
 

@@ -81,7 +81,7 @@ def small(mutant: Mutant) -> bool:
     """Is the plain graph small, and a property (not a missing witness) what kills the mutant?"""
     setup = mutant.setup
     return (
-        mutant.noticed_by in {claim.name for claim in PROPERTIES}
+        mutant.noticed_by in {prop.name for prop in PROPERTIES}
         and setup.servers * setup.terms + setup.log_length <= 3
         and not is_extended(setup)
     )
@@ -154,7 +154,7 @@ def test_a_malformed_file_is_named_with_the_command_that_tests_it_again(
     monkeypatch.setattr(mutants, "FILES", tmp_path)
     assert main(["--mutant", "Z99"]) == 2
     error = capsys.readouterr().err
-    assert error.startswith("model_check: model_check/known_bugs/Z99.toml: ")
+    assert error.startswith("model_check: model_check/mutants/Z99.toml: ")
     assert MALFORMED[text] in error
     assert error.endswith("(to test it again: python -m model_check --mutant Z99)\n")
     assert error.count("\n") == 1
@@ -203,7 +203,7 @@ def test_every_mutant_says_what_it_is() -> None:
 
 
 def test_every_killer_is_a_known_property() -> None:
-    known = {claim.name for claim in PROPERTIES + WITNESSES} | {goal.name for goal in GOALS}
+    known = {prop.name for prop in PROPERTIES + WITNESSES} | {goal.name for goal in GOALS}
     known |= {NO_EXCEPTION.name, "within_bounds", "snapshots_remember"}
     known.add("only_leaders_take_requests")
     assert {mutant.noticed_by for mutant in MADE if not mutant.harmless} <= known

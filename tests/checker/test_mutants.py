@@ -8,8 +8,8 @@ import pytest
 
 from model_check import Reductions, check
 from model_check.cli.mutants import run
-from model_check.explorer.onwards import explored
-from model_check.explorer.stories import BadStory
+from model_check.explorer.scenarios import BadScenario
+from model_check.explorer.search_from_scenario import explored
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import (
@@ -59,19 +59,19 @@ KILLED_ALONE = {
 }
 
 
-def check_alone(claim: str, mutant: str, flags: str) -> int:
+def check_alone(prop: str, mutant: str, flags: str) -> int:
     """The number of steps in which one claim, judged alone, kills a mutant; 0 if it does not."""
     model = RaftModel(parse_setup(flags), load(find(mutant)))
-    result = check(model, only=[claim], workers=2)
-    if result.trace is None or result.trace.clash is None:
+    result = check(model, only=[prop], workers=2)
+    if result.trace is None or result.trace.violation is None:
         return 0
-    assert result.trace.clash.property.name == claim
+    assert result.trace.violation.property.name == prop
     return result.trace.length
 
 
-@pytest.mark.parametrize("claim", KILLED_ALONE)
-def test_masked_properties_kill_when_checked_alone(claim: str) -> None:
-    assert check_alone(claim, *KILLED_ALONE[claim])
+@pytest.mark.parametrize("prop", KILLED_ALONE)
+def test_masked_properties_kill_when_checked_alone(prop: str) -> None:
+    assert check_alone(prop, *KILLED_ALONE[prop])
 
 
 def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
@@ -84,7 +84,7 @@ def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
 def test_every_property_kills_a_mutant() -> None:
     killers = {mutant.noticed_by for mutant in KILLED.values()}
     killers |= {*KILLED_ALONE, "disk_follows_server"}
-    assert {*(claim.name for claim in PROPERTIES), *(goal.name for goal in GOALS)} <= killers
+    assert {*(prop.name for prop in PROPERTIES), *(goal.name for goal in GOALS)} <= killers
 
 
 def test_figure_8_breaks_leader_completeness_only_with_a_fourth_term() -> None:
@@ -109,10 +109,10 @@ SMALL = [name for name, mutant in KILLED.items() if is_small(mutant)]
 
 SLOW = {"B45", "B59", "E17", "L08", "X14", "X26", "X34", "X35", "X64"}
 """Those whose plain search takes many seconds."""
-ONE_FOR_EACH_CLAIM = {KILLED[n].noticed_by: n for n in reversed(SMALL) if n not in SLOW}.values()
+ONE_FOR_EACH_PROPERTY = {KILLED[n].noticed_by: n for n in reversed(SMALL) if n not in SLOW}.values()
 
 
-@pytest.mark.parametrize("name", ONE_FOR_EACH_CLAIM)
+@pytest.mark.parametrize("name", ONE_FOR_EACH_PROPERTY)
 def test_mutants_are_found_at_the_same_length_without_reductions(name: str) -> None:
     found_at_the_same_length(name, [Reductions(), PLAIN])
 
@@ -149,8 +149,8 @@ def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
     assert right.exit_code == 0
     assert min(state.current_term for state in next(iter(right.model.initial_states()))) == 2
     assert wrong.trace is not None
-    assert wrong.trace.clash is not None
-    assert wrong.trace.clash.property.name == mutant.noticed_by
+    assert wrong.trace.violation is not None
+    assert wrong.trace.violation.property.name == mutant.noticed_by
     assert wrong.depth == 22, "the story and one step"
     assert "S1: ElectionTimeout" in str(wrong.trace).splitlines()[0]
 
@@ -158,5 +158,5 @@ def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
 def test_a_scenario_that_violates_a_property_is_rejected() -> None:
     mutant = find("B28")
     whole = mutant.schedule + "S1: heartbeat\nS1 -> S2: AppendEntries t3\n"
-    with pytest.raises(BadStory, match="the story itself violates match_index_truthful"):
+    with pytest.raises(BadScenario, match="the story itself violates match_index_truthful"):
         explored(RaftModel(mutant.setup, load(mutant)), whole)

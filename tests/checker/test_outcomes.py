@@ -145,7 +145,7 @@ def test_a_message_without_an_outcome_waits(in_order):
     path = Path(Picky())
     path.take(path.choices()[0].step)
     assert [step.message for step, _ in path.choices()] == ([] if in_order else [2])
-    assert ("no_deadlock" in path.clashes) == in_order
+    assert ("no_deadlock" in path.violations) == in_order
 
 
 def test_a_run_that_sends_again_and_again_does_not_end():

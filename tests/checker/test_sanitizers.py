@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from tests.support.guide import ROOT
+from tests.support.doc_runner import ROOT
 
 FLAGS = "-g -fsanitize=undefined,address -fno-sanitize-recover=all"
 RUNS = (

@@ -39,7 +39,7 @@ def test_counterexamples_are_minimised(name: str) -> None:
     bounds = Setup(servers=3, terms=4, log_length=3)
     found = simulate(RaftModel(bounds, rules=load(find(name))), runs=2000, depth=200, seed=2)
     assert found.trace is not None
-    assert found.trace.clash is not None
+    assert found.trace.violation is not None
     # The shortest counterexamples to these have 3 to 9 state-changing steps.
     assert found.trace.length <= 25
 

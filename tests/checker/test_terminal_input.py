@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests.support.checker import main
-from tests.support.guide import ROOT
+from tests.support.doc_runner import ROOT
 
 BODY = """
     processes = (0,)

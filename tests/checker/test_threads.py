@@ -73,5 +73,5 @@ def test_threads_that_wait_for_each_other_deadlock():
             return False
 
     found = check(Hungry())
-    assert found.trace.clash.property.name == "no_deadlock"
+    assert found.trace.violation.property.name == "no_deadlock"
     assert found.trace.final == (Shared((1, 1), (0, 1)),)

@@ -22,7 +22,7 @@ from checked_raft import Blocking, LockLost, Replica, Replicated, Stopped, Stora
 from examples.replicated_counter import Counter
 from impl.__main__ import main as raftctl
 from tests.embedding.objects import OutOfStock, RandomShop, Shop
-from tests.support.guide import ROOT, blocks
+from tests.support.doc_runner import ROOT, blocks
 from tests.support.processes import PATIENCE_S, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 import z3
 
-from model_check.proof.code import events, unknown
-from model_check.proof.code.check import Subject, first_refused, proof_of
+from model_check.proof.symbolic import events
+from model_check.proof.symbolic import server as symbolic_server
+from model_check.proof.symbolic.check import Subject, first_refused, proof_of
 
 pytestmark = pytest.mark.long
 
@@ -55,8 +56,8 @@ def fresh():
 
     def forget() -> None:
         proof_of.cache_clear()
-        unknown.KNOWN.clear()
-        del unknown.ROUNDS[1:]
+        symbolic_server.KNOWN.clear()
+        del symbolic_server.ROUNDS[1:]
 
     forget()
     yield
@@ -69,9 +70,9 @@ def test_every_hypothesis_about_a_server_is_needed(monkeypatch, name, event) -> 
         return lambda *of: [(n, z3.BoolVal(True) if n == name else fact) for n, fact in known(*of)]
 
     for known in ("in_force", "counts_on", "reads_count_on", "hypotheses"):
-        monkeypatch.setattr(unknown, known, weaker(getattr(unknown, known)))
-    left = tuple(lemma for lemma in unknown.OF_A_SERVER if lemma.__name__ != name)
-    monkeypatch.setattr(unknown, "OF_A_SERVER", left)
+        monkeypatch.setattr(symbolic_server, known, weaker(getattr(symbolic_server, known)))
+    left = tuple(lemma for lemma in symbolic_server.OF_A_SERVER if lemma.__name__ != name)
+    monkeypatch.setattr(symbolic_server, "OF_A_SERVER", left)
     assert first_refused(Subject("server"), [event])
 
 

@@ -9,10 +9,10 @@ from types import CodeType
 
 import pytest
 
-from model_check.proof.code.check import PROFILES, Subject, proof_of
-from model_check.proof.code.example import executed, on, values
-from model_check.proof.code.lift import production
-from model_check.proof.code.scope import ALL, functions_of
+from model_check.proof.symbolic.check import PROFILES, Subject, proof_of
+from model_check.proof.symbolic.concretize import executed, on, values
+from model_check.proof.symbolic.lift import production
+from model_check.proof.symbolic.scope import ALL, functions_of
 
 Line = tuple[str, int]
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from impl.cli.local_cluster import is_free
-from tests.support.guide import ROOT, Command, commands, shell
+from tests.support.doc_runner import ROOT, Command, commands, shell
 from tests.support.processes import PORTS
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from impl.storage.files import sync
-from tests.support.guide import ROOT
+from tests.support.doc_runner import ROOT
 
 
 @pytest.mark.parametrize(

@@ -63,5 +63,5 @@ def test_a_replaced_disk_and_a_new_member_are_replayed(tmp_path, size, how, keep
     finally:
         nodes.stop()
     found = replay([tmp_path / "records"])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
     assert [*map(is_incarnation, found.members)] == [False] * size + [True] * 2

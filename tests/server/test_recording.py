@@ -18,8 +18,8 @@ from impl.storage.files import DirectoryInUse
 from model_check.cli.command_line import main
 from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
-from model_check.replay.cluster import Cluster as Replaying
-from model_check.replay.model import CLAIMS
+from model_check.replay.merge import Cluster as Replaying
+from model_check.replay.model import ALL_PROPERTIES
 from model_check.replay.records import find_recordings
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart, Send
@@ -65,7 +65,7 @@ def live(
         return after, effects
 
     cluster = Cluster(3, options=SERVER, step=recorded)
-    cluster.claims = []
+    cluster.properties = []
     for server in (S1, S2, S3):
         cluster.restart(server)
     story(cluster)
@@ -161,7 +161,7 @@ def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
     events = live(tmp_path)
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash, found.events) == ("", None, events)
+    assert (found.unexplained, found.violation, found.events) == ("", None, events)
     assert found.states > 20
     assert main(["replay", str(tmp_path)]) == 0
     assert capsys.readouterr().out.splitlines()[-1].startswith("replayed: ")
@@ -224,20 +224,24 @@ def commits_at_once(options, server, event):
 @pytest.mark.parametrize(
     ("rules", "among", "broken"),
     [
-        (votes_for_all, CLAIMS, "one_vote_per_term"),
-        (commits_at_once, CLAIMS, "state_machine_can_follow"),
-        (commits_at_once, [c for c in CLAIMS if c.over != (AnyStep(),)], "committed_on_a_quorum"),
+        (votes_for_all, ALL_PROPERTIES, "one_vote_per_term"),
+        (commits_at_once, ALL_PROPERTIES, "state_machine_can_follow"),
+        (
+            commits_at_once,
+            [c for c in ALL_PROPERTIES if c.over != (AnyStep(),)],
+            "committed_on_a_quorum",
+        ),
     ],
 )
 def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broken, batch):
     """Every node and the replay follow the same wrong rules, so only the claims can tell."""
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
     live(tmp_path, rules=rules)
-    monkeypatch.setattr("model_check.replay.cluster.step", rules)
+    monkeypatch.setattr("model_check.replay.merge.step", rules)
     monkeypatch.setattr("model_check.replay.model.step", rules)
-    monkeypatch.setattr("model_check.replay.judging.CLAIMS", among)
+    monkeypatch.setattr("model_check.replay.checking.CLAIMS", among)
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash.property.name) == ("", broken)
+    assert (found.unexplained, found.violation.property.name) == ("", broken)
 
 
 def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypatch):
@@ -247,13 +251,13 @@ def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypat
         return (commits_at_once if last_index(server.log) == 50 else step)(options, server, event)
 
     live(tmp_path, partial(lose_a_leader, commands=60), rules=breaks)
-    monkeypatch.setattr("model_check.replay.cluster.step", breaks)
+    monkeypatch.setattr("model_check.replay.merge.step", breaks)
     monkeypatch.setattr("model_check.replay.model.step", breaks)
     found = replay([tmp_path])
-    monkeypatch.setattr("model_check.replay.repeats.NEAR", 1000)  # nothing is left out
+    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 1000)  # nothing is left out
     slowly = replay([tmp_path])
-    assert (found.events, found.clash) == (slowly.events, slowly.clash)
-    assert found.clash.property.name == "state_machine_can_follow"
+    assert (found.events, found.violation) == (slowly.events, slowly.violation)
+    assert found.violation.property.name == "state_machine_can_follow"
 
 
 def test_the_last_moments_before_a_crash_may_be_missing(tmp_path):
@@ -313,7 +317,7 @@ def test_a_leader_may_return_from_a_crash_with_any_clock(tmp_path, lost, clock_s
     live(tmp_path)
     rewrite(tmp_path / "n1", lives(lost, clock_s))
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
 
 
 @pytest.mark.parametrize("clock_s", [-3600, 3600])
@@ -334,7 +338,7 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
     for name in ("n1", "n2", "n3"):
         rewrite(tmp_path / name, lives(lost * (name == "n2")))
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
     sent = set()
     for taken in Replaying(find_recordings([tmp_path])).steps():
         sent |= {effect.message for effect in taken.effects if isinstance(effect, Send)}
@@ -343,7 +347,7 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
 
 
 def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeypatch):
-    monkeypatch.setattr("model_check.replay.cluster.IN_FLIGHT_NS", 1)
+    monkeypatch.setattr("model_check.replay.merge.IN_FLIGHT_NS", 1)
 
     def go_on(cluster):
         lose_a_leader(cluster)
@@ -390,7 +394,7 @@ def test_an_unrecorded_acknowledgement_raises_no_false_alarm(tmp_path):
     live(tmp_path, commit_by_two)
     rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
 
 
 def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
@@ -407,7 +411,7 @@ def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
     monkeypatch.setattr("impl.recording.AT_ONCE", 8)
     events = live(tmp_path, pause_s=0.5)
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash, found.events, room) == ("", None, events, [])
+    assert (found.unexplained, found.violation, found.events, room) == ("", None, events, [])
 
 
 def fetch_from_a_former_leader(cluster):
@@ -433,7 +437,7 @@ def fetch_from_a_former_leader(cluster):
 def test_a_snapshot_may_come_from_a_former_leader(tmp_path):
     live(tmp_path, fetch_from_a_former_leader)
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
 
 
 def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
@@ -445,7 +449,7 @@ def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
     file.write_bytes(b"".join(map(RECORD.frame, [beginning, *events[:4]])))
     file.with_name("00000002.events").write_bytes(RECORD.frame(again))
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
 
 
 def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
@@ -457,7 +461,7 @@ def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
     again = begun_after(beginning, events[: restart + 1])
     file.write_bytes(b"".join(map(RECORD.frame, [again, *events[restart:]])))
     found = replay([tmp_path])
-    assert (found.unexplained, found.clash) == ("", None)
+    assert (found.unexplained, found.violation) == ("", None)
 
 
 def test_commands_are_hidden_unless_requested(tmp_path):
@@ -480,7 +484,7 @@ def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
     live(tmp_path)
     path = last_steps([tmp_path])
     assert timeline_of(path.trace()).lanes == ("n1", "n2", "n3")
-    assert not path.clashes
+    assert not path.violations
     path.take(path.choices()[0].step)
 
 

@@ -38,8 +38,8 @@ from impl.storage.snapshots import Chunked
 from impl.storage.storage import open_storage
 from impl.storage.threads import SnapshotThread
 from impl.store.store import KeyValueStore
-from spec.entries import Entries
 from spec.events import PersistEntries, PersistTermAndVote
+from spec.persistent_sequence import Entries
 from spec.raft import recover
 from spec.state import Command, Configuration, Entry, Index, Log, ServerId, Snapshot, Term
 

@@ -11,10 +11,10 @@ from impl.client import Client
 from impl.testing.clients import History, LibraryClient, PlainClient, use
 from impl.testing.linearizability import broken_keys
 from tests.soak.clients import Follower
-from tests.soak.lives import Lives
 from tests.soak.locks import Lock
 from tests.soak.pipelines import Pipelines
 from tests.soak.sessions import Sessions
+from tests.soak.ttl_workload import Lives
 
 PREFIX = b"r:"
 PAUSE_S, REST_S = 0.15, 1.0

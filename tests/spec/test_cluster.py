@@ -10,7 +10,7 @@ from spec.cluster import Committed, Elected
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import Holders
 from spec.state import Index, Server
-from tests.support.cluster import KINDS, S1, S2, S3, SHAPES, ClaimBroken, Cluster, Shape, cases
+from tests.support.cluster import KINDS, S1, S2, S3, SHAPES, Cluster, PropertyViolated, Shape, cases
 
 
 def committed_by_two() -> Cluster:
@@ -48,7 +48,7 @@ def test_violated_state_property_is_detected(shape: Shape, title: str) -> None:
     cluster = committed_by_two()
     cluster.check(shape)
     cluster.servers[S3] = replace(cluster.servers[S3], commit_index=Index(1))
-    with pytest.raises(ClaimBroken, match=title):
+    with pytest.raises(PropertyViolated, match=title):
         cluster.check(shape)
 
 
@@ -57,14 +57,14 @@ def test_violated_history_property_is_detected() -> None:
     cluster.check(Shape.HISTORY)
     (election,) = (fact for fact in cluster.history if isinstance(fact, Elected))
     cluster.history[replace(election, leader_id=S3)] = None
-    with pytest.raises(ClaimBroken, match="Election Safety"):
+    with pytest.raises(PropertyViolated, match="Election Safety"):
         cluster.check(Shape.HISTORY)
 
 
 def test_properties_count_majorities_independently_of_the_rules(monkeypatch) -> None:
     """Half of the servers are no majority, even if spec/quorum.py says so."""
     monkeypatch.setattr("spec.quorum.is_majority", lambda a, b: 2 * len(a & b) >= len(b))
-    with pytest.raises(ClaimBroken, match="Elected by a quorum"):
+    with pytest.raises(PropertyViolated, match="Elected by a quorum"):
         Cluster(size=2).time_out(S1)
 
 

@@ -34,14 +34,14 @@ def test_figures_apply_every_property_and_show_every_witness() -> None:
     assert {c.name for c in PROPERTIES + WITNESSES if of_servers_alone(c)} <= set(applied)
 
 
-def of_servers_alone(claim: SpecProperty) -> bool:
+def of_servers_alone(prop: SpecProperty) -> bool:
     """Does it show in a profile, without clients, disks and learners, as transcripts do?"""
-    if claim.feature or claim.rule in ("leases", "single_server_changes"):
+    if prop.feature or prop.rule in ("leases", "single_server_changes"):
         return False
-    needs = claim.needs
+    needs = prop.needs
     is_more = needs is not None and (needs.parallel_write or needs.learners)
-    is_more |= claim.name == "learners_wait_for_a_commit"
-    return not is_more and ServerOnDisk not in KINDS[claim.name]
+    is_more |= prop.name == "learners_wait_for_a_commit"
+    return not is_more and ServerOnDisk not in KINDS[prop.name]
 
 
 def test_altered_transcript_is_detected() -> None:

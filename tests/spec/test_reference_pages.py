@@ -15,7 +15,7 @@ import pytest
 
 import spec.raft
 from model_check.cli.command_line import main
-from model_check.proof.code.scope import IMPLIED
+from model_check.proof.symbolic.scope import IMPLIED
 from model_check.raft.mutants import every, find
 from spec.progress import GOALS
 from spec.properties.base import Tier

@@ -65,7 +65,7 @@ Rules = Callable[[Options, Server, Event], tuple[Server, Effects]]
 S1, S2, S3, S4, S5, S6, S7 = (ServerId(i) for i in range(1, 8))
 
 
-class ClaimBroken(AssertionError):
+class PropertyViolated(AssertionError):
     """A property is false; the message begins with its title."""
 
 
@@ -98,7 +98,7 @@ class Cluster:
         """``size`` members, and servers ``outside`` that wait to be added (§6)."""
         ids = [ServerId(i) for i in range(1, size + 1)]
         self.options = options
-        self.claims = [claim for claim in PROPERTIES + WITNESSES if claim.in_force(options)]
+        self.properties = [prop for prop in PROPERTIES + WITNESSES if prop.in_force(options)]
         self.step = step
         self.servers = {i: initial_server(i, ids) for i in ids}
         for i in map(ServerId, range(size + 1, size + outside + 1)):
@@ -131,9 +131,9 @@ class Cluster:
             self.in_flight.pop(arrived, None)
         self.post(server_id, effects)
         self.history |= dict.fromkeys(facts(before, after, effects))
-        for claim in self.claims:
-            if SHAPES[claim.name] is Shape.STEP:
-                self.judge(claim, Step(before, event, after, effects))
+        for prop in self.properties:
+            if SHAPES[prop.name] is Shape.STEP:
+                self.judge(prop, Step(before, event, after, effects))
         if is_about_the_log(effects):
             effects += self.take_step(server_id, durable_up_to(after.log))
         if self.options.streaming and after != before:
@@ -158,17 +158,17 @@ class Cluster:
 
     def check(self, shape: Shape) -> None:
         """Hold all claims of this shape against the present and the history."""
-        for claim in self.claims:
-            if SHAPES[claim.name] is shape:
-                for case in cases(KINDS[claim.name], self.servers.values(), self.history):
-                    self.judge(claim, *case)
+        for prop in self.properties:
+            if SHAPES[prop.name] is shape:
+                for case in cases(KINDS[prop.name], self.servers.values(), self.history):
+                    self.judge(prop, *case)
 
-    def judge(self, claim: SpecProperty, *case: Any) -> None:
+    def judge(self, prop: SpecProperty, *case: Any) -> None:
         """Count a claim where it applies and is true; a property must never be false."""
-        verdict = claim.predicate(*case)
-        if verdict is False and claim.needs is None:
-            raise ClaimBroken(f"{claim.title}: {case}")
-        self.applied[claim.name] += bool(verdict)
+        verdict = prop.predicate(*case)
+        if verdict is False and prop.needs is None:
+            raise PropertyViolated(f"{prop.title}: {case}")
+        self.applied[prop.name] += bool(verdict)
 
     def happen(self, server_id: ServerId, event: Event) -> Effects:
         """Let ``event`` happen and check everything."""

@@ -21,13 +21,13 @@ class Path:
     decisions: list[bool]
     condition: list[Any] = field(default_factory=list)
 
-    def decide(self, claim: Any) -> bool:
+    def decide(self, prop: Any) -> bool:
         """The truth of the claim on this path."""
         position = len(self.condition)
         if position == len(self.decisions):
-            self.decisions.append(_possible([*self.condition, claim]))
+            self.decisions.append(_possible([*self.condition, prop]))
         truth = self.decisions[position]
-        self.condition.append(claim if truth else z3.Not(claim))
+        self.condition.append(prop if truth else z3.Not(prop))
         return truth
 
 
@@ -41,9 +41,9 @@ class Number:
         """Stand for a z3 term."""
         self.term = term
 
-    def _compare(self, other: object, claim: Callable[[Any, Any], Any]) -> bool:
+    def _compare(self, other: object, prop: Callable[[Any, Any], Any]) -> bool:
         term = other.term if isinstance(other, Number) else other
-        return _path[-1].decide(claim(self.term, term))
+        return _path[-1].decide(prop(self.term, term))
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, int | Number) and self._compare(other, lambda a, b: a == b)
@@ -106,6 +106,6 @@ def as_term(value: Any) -> Any:
     return value.term if isinstance(value, Number) else value
 
 
-def is_valid(claim: Any) -> bool:
+def is_valid(prop: Any) -> bool:
     """Is the claim true of all numbers?"""
-    return not _possible([z3.Not(claim)])
+    return not _possible([z3.Not(prop)])

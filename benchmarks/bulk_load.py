@@ -1,0 +1,163 @@
+"""``python -m benchmarks.bulk_load``: load a million values of 1 kB into three nodes.
+
+The values go to the leader in pipelines of 500. Then one node is killed and restarted, a new
+member is added while a client keeps writing, and all keys are deleted. The bytes that a node writes
+to disk are as reported by the operating system.
+"""
+
+from __future__ import annotations
+
+import argparse
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from benchmarks.pauses import ROOT, Connection, soon, until
+from impl.cli.local_cluster import HOST, LocalCluster
+
+VALUES = 1_000_000
+PIPELINE = 500
+VALUE = b"x" * 1000
+KEY = b"key:%012d"
+PATIENCE_S = 300.0
+RESTS_S = 60.0
+"""The delay between removing all keys and measuring memory."""
+
+
+def megabytes(pid: int, name: str) -> float:
+    """Return a memory field of ``/proc/PID/status``, in megabytes."""
+    lines = Path(f"/proc/{pid}/status").read_text(encoding="ascii").splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith(name)) / 1000
+
+
+def written(pid: int) -> float:
+    """Return the megabytes that a process has written to disk."""
+    fields = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+    return int(fields["write_bytes"]) / 1e6
+
+
+def on_disk(folder: Path) -> float:
+    """Return the disk usage of a directory, in megabytes."""
+    return int(subprocess.check_output(["du", "-sk", folder]).split()[0]) / 1000
+
+
+def load(connection: Connection, first: int, count: int) -> int:
+    """Write ``count`` values, and return the number of error replies."""
+    errors = 0
+    for start in range(first, first + count, PIPELINE):
+        keys = range(start, min(start + PIPELINE, first + count))
+        replies = connection.pipeline([(b"SET", KEY % number, VALUE) for number in keys])
+        errors += sum(reply != b"OK" for reply in replies)
+    return errors
+
+
+@contextmanager
+def writing(port: int) -> Iterator[list[float]]:
+    """Write 5 MB a second in the background; yield a list of each pipeline's duration."""
+    ended, took = threading.Event(), list[float]()
+
+    def go_on() -> None:
+        connection = Connection(port)
+        while not ended.wait(0.1):
+            began = time.monotonic()
+            assert not load(connection, 0, PIPELINE), "it is refused"
+            took.append(time.monotonic() - began)
+
+    thread = threading.Thread(target=go_on)
+    thread.start()
+    try:
+        yield took
+    finally:
+        ended.set()
+        thread.join()
+
+
+def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
+    """Yield each table row as soon as it is measured."""
+    ports = {i: ports.clients for i, ports in nodes.ports.items()}
+    pids = {i: process.pid for i, process in nodes.processes.items()}
+    address = soon(lambda: Connection(ports[1]).call(b"RAFT", b"LEADER") or int("none yet"))
+    assert isinstance(address, bytes)
+    port = int(address.rpartition(b":")[2])
+    connection = Connection(port)
+    tenth, seconds, errors = values // 10, [], 0
+    for first in range(0, values, tenth):
+        began = time.monotonic()
+        errors += load(connection, first, tenth)
+        seconds.append(time.monotonic() - began)
+        print(f"{seconds[-1]:.1f} s", file=sys.stderr)
+    sent = values * (len(VALUE) + len(KEY % 0)) / 1e6
+    wrote = max(map(written, pids.values())) / sent
+    yield f"| to load it takes | {sum(seconds):.0f} s, {errors} errors |"
+    yield f"| the last tenth takes, the second one being 1 | {seconds[-1] / seconds[1]:.2f} |"
+    yield f"| a node writes, of what clients have sent | {wrote:.1f} times |"
+    yield f"| a node's memory | {max(megabytes(i, 'VmHWM') for i in pids.values()):,.0f} MB |"
+    yield f"| a node's disk | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
+
+    away = next(i for i in ports if ports[i] != port)
+    nodes.halt(away)
+    nodes.processes[away].wait()
+    began = time.monotonic()
+    nodes.bring_back(away)
+    last = KEY % (values - 1)
+    until(lambda: soon(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
+    yield f"| a node is back after | {time.monotonic() - began:.1f} s |"
+
+    new, free = 4, 30104
+    flags = ["--member", f"{new}", "--join", "true", "--cluster", nodes.cluster_id]
+    flags += ["--members", f"1={HOST}:{nodes.ports[1].peers},{new}={HOST}:{free + 1000}"]
+    flags += ["--data-dir", str(nodes.directory / "n4"), "--listen-clients", f"{HOST}:{free}"]
+    command = [sys.executable, "-m", "impl"]
+    with (nodes.directory / "n4.log").open("wb") as log, writing(port) as waits:
+        added = subprocess.Popen([*command, "serve", *flags], cwd=ROOT, stdout=log, stderr=log)
+        try:
+            soon(lambda: Connection(free))
+            began = time.monotonic()
+            add = [*command, "member", "add", f"{new}={HOST}:{free + 1000}"]
+            add += ["--endpoints", f"{HOST}:{port}", "--timeout", f"{PATIENCE_S}"]
+            subprocess.run(add, cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
+            until(lambda: Connection(free).call(b"GET", last) == VALUE, PATIENCE_S)
+            took_s = time.monotonic() - began
+        finally:
+            added.kill()
+            added.wait()
+    yield f"| a new member has it after | {took_s:.1f} s |"
+    yield f"| a client that writes meanwhile waits at most | {max(waits):.1f} s |"
+    assert Connection(port).call(b"FLUSHALL") == b"OK"
+    time.sleep(RESTS_S)
+    pids = {i: process.pid for i, process in nodes.processes.items()}
+    left = max(megabytes(pid, "VmRSS") for pid in pids.values())
+    yield f"| {RESTS_S:.0f} s after `FLUSHALL` a node has | {left:,.0f} MB of memory |"
+
+
+def table(folder: Path, values: int = VALUES) -> list[str]:
+    """Run the benchmark, and return the lines of its table."""
+    nodes = LocalCluster.open(folder, size=3, port=30100)
+    lines = [f"| {values:,} values of 1 kB in three nodes | |", "|---|---|"]
+    try:
+        for _ in nodes.start():
+            pass
+        for line in measure(nodes, values):
+            print(line, file=sys.stderr)
+            lines.append(line)
+    finally:
+        nodes.stop()
+    return lines
+
+
+def main() -> None:
+    """Print the table."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.bulk_load", description=__doc__)
+    parser.add_argument("--values", type=int, default=VALUES, help="number of values")
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory(dir=ROOT) as folder:
+        print("\n".join(table(Path(folder), options.values)))
+
+
+if __name__ == "__main__":
+    main()

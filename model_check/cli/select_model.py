@@ -1,0 +1,152 @@
+"""Build the model that the flags select: Raft, a mutant of it, or a user's model."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import spec
+from model_check.cli.load_model import foreign_model
+from model_check.model import AnyStep, Model, Property
+from model_check.raft.flags import Parser, UsageError, add_bounds, joined, scenarios_of, setup_of
+from model_check.raft.lost_disk.model import LostDiskModel
+from model_check.raft.model import RaftModel
+from model_check.raft.properties import of_steps
+from model_check.raft.servers import RULES
+from model_check.raft.setup import Setup
+from model_check.raft.tiers import with_tiers_expanded
+
+if TYPE_CHECKING:
+    from model_check.raft.mutants import Mutant
+
+
+def subject_of(given: Sequence[str]) -> list[str]:
+    """Return the arguments that describe the model: bounds, features and a mutant."""
+    parser = Parser(allow_abbrev=False, add_help=False)
+    add_bounds(parser)
+    parser.add_argument("--mutant")
+    flags = {name: action for action in parser._actions for name in action.option_strings}
+    found, rest = list[str](), iter(given)
+    for argument in rest:
+        name, equals, _ = argument.partition("=")
+        if name in flags:
+            found.append(argument)
+            if not equals and flags[name].nargs != 0:
+                found.append(next(rest))
+    return found
+
+
+def mutant_of(options: argparse.Namespace) -> Mutant | None:
+    """Return the mutant that ``--mutant`` names, if any."""
+    if options.mutant is None:
+        return None
+    from model_check.raft.mutants import UnknownMutant, find  # loaded only when needed
+
+    try:
+        mutant = find(options.mutant)
+    except UnknownMutant as error:
+        raise UsageError(str(error.args[0])) from None
+    if mutant.not_in_spec:
+        raise UsageError(f"mutant {mutant.name} cannot be run: {mutant.not_in_spec}")
+    return mutant
+
+
+def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bool) -> RaftModel:
+    """Build Raft from the flags. A mutant defaults to the smallest bounds that show it."""
+    if options.set:
+        raise UsageError("--set is about a --model of your own; Raft has flags")
+    mutant = mutant_of(options)
+    setup = setup_of(joined(mutant.flags, options) if mutant else options)
+    rules, bug = RULES, ""
+    if mutant:
+        from model_check.raft.mutants import load
+
+        rules, bug = load(mutant), f"the known bug {mutant.name}: {mutant.title}"
+    return RaftModel(
+        setup if reduced else setup.unreduced(),
+        rules,
+        _refinement(setup) if options.refinement else (),
+        early_timeouts=early_timeouts and mutant is None,
+        bug=bug,
+    )
+
+
+def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
+    """Return a model for each scenario that the flags or their mutant select, if any."""
+    mutant = None if options.model else mutant_of(options)
+    scenarios = scenarios_of(joined(mutant.flags, options) if mutant else options)
+    if not scenarios or options.model:
+        return []
+    for flag in ("set", "refinement"):
+        if getattr(options, flag):
+            raise UsageError(f"--{flag} does not apply to lost-disk")
+    if mutant is None:
+        return [LostDiskModel(scenario) for scenario in scenarios]
+    if not mutant.scenario:
+        raise UsageError(f"mutant {mutant.name} does not apply to lost-disk")
+    from model_check.raft.mutants import load_lost_disk
+
+    bug = f"the known bug {mutant.name}: {mutant.title}"
+    return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
+
+
+def selected(options: argparse.Namespace, model: Model[Any, Any, Any, Any]) -> list[str]:
+    """Return the names that ``--property`` selects; for Raft, a tier stands for its members."""
+    if not options.property or not isinstance(model, RaftModel):
+        return list(options.property)
+    available = [p.name for p in model.properties()] + [g.name for g in model.goals()]
+    return with_tiers_expanded(options.property, available)
+
+
+def changed_rules() -> str:
+    """Name the functions of ``spec`` that differ from the last commit, if git is available."""
+    command = ["git", "diff", "--unified=0", "HEAD", "--", "."]
+    try:
+        found = subprocess.run(
+            command, cwd=Path(spec.__file__).parent, capture_output=True, text=True, timeout=5
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    names = re.findall(r"^@@ .* @@ (?:def|class) (\w+)", found.stdout, re.MULTILINE)
+    return f" with another rule in {', '.join(dict.fromkeys(names))}" if names else ""
+
+
+def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
+    """Build the model without reductions, for runs that are taken step by step."""
+    if options.model:
+        return foreign_model(options)
+    if models := lost_disk_models(options):
+        if len(models) > 1:
+            raise UsageError("--with lost-disk needs a --scenario here")
+        return models[0]
+    return raft_model(options, reduced=False, early_timeouts=False)
+
+
+def _refinement(setup: Setup) -> tuple[Property, ...]:
+    """Return the property that each server step refines the abstract protocol. Imports z3."""
+    if setup.leases:
+        raise UsageError("--refinement is to a protocol without clocks, not to leases")
+    if setup.membership and setup.membership.one_server:
+        raise UsageError("--refinement is to joint consensus, not to single-server changes")
+    if setup.parallel_write:
+        raise UsageError(
+            "--refinement is to a protocol whose writes are durable at once, not to parallel-write"
+        )
+    from model_check.proof.abstraction import Abstraction
+    from model_check.proof.refinement import refinement_of
+    from model_check.proof.theory import theory_about
+
+    predicate = refinement_of(Abstraction(theory_about(setup).state))
+    return (
+        Property(
+            name="refinement",
+            over=(AnyStep(),),
+            predicate=of_steps(predicate),
+            title="Refinement",
+            sentence=" ".join((predicate.__doc__ or "").split()),
+        ),
+    )

@@ -1,0 +1,122 @@
+"""Scenarios ("stories"): scripts of events, run by the rules, with commentary for each step.
+
+A scenario is a file in ``scenario_scripts/``::
+
+    # A split vote
+    setup: --servers 4 --terms 2
+
+    S1: election timeout
+        S1 stands for election.
+    S1 -> S2: RequestVote
+        ...
+
+``S1: ...`` is an action of S1, and ``S1 -> S2: ...`` delivers the latest message from S1 to S2; the
+text is a prefix of its label in diagrams. ``S1 -> S2, S3: ...`` is two events with one comment. The
+rules alone determine the effect of each event. Title, setup and comments are optional. ``begins:
+election 3`` includes the first three events of the scenario ``election``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from importlib.resources import files
+from types import MappingProxyType
+from typing import Any
+
+from model_check.channels.stepper import Choice, Path
+from model_check.core.errors import ModelError
+from model_check.core.trace_text import which
+from model_check.model import Model
+
+EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
+
+
+class BadScenario(ModelError):
+    """A line of a scenario matches no enabled step."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Story:
+    """A parsed scenario."""
+
+    name: str
+    title: str
+    setup: str
+    """The model, as command-line flags."""
+    events: tuple[tuple[str, str], ...]
+    """Each event, with its commentary."""
+
+
+@cache
+def stories() -> dict[str, Story]:
+    """Return all scenarios by name, in reading order."""
+    folder = files(__package__).joinpath("scenario_scripts")
+    texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
+    found: dict[str, Story] = {}
+    for name, text in texts:
+        story = parse(name.removesuffix(".txt"), text, found)
+        found[story.name] = story
+    return found
+
+
+def parse(name: str, text: str, others: Mapping[str, Story] = MappingProxyType({})) -> Story:
+    """Parse a scenario, which may include the beginning of one of the ``others``."""
+    title, setup, events, alike = "", "", list[tuple[str, str]](), 1
+    for line in filter(str.strip, text.splitlines()):
+        if line.startswith("#"):
+            title = title or line.removeprefix("#").strip()
+        elif line.startswith("setup:"):
+            setup = line.removeprefix("setup:").strip()
+        elif others and line.startswith("begins:"):
+            _, other, count = line.split()
+            events += others[other].events[: int(count)]
+        elif line[0].isspace() and events:
+            told = [(event, f"{said} {line.strip()}".strip()) for event, said in events[-alike:]]
+            events[-alike:] = told
+        else:
+            who, colon, words = line.strip().partition(": ")
+            sources, arrow, targets = (part.split(", ") for part in who.partition(" -> "))
+            ways = [f"{s}{arrow[0]}{t}{colon}{words}" for s in sources for t in targets]
+            events += [(way, "") for way in ways]
+            alike = len(ways)
+    return Story(
+        name=name.partition("-")[2] or name, title=title, setup=setup, events=tuple(events)
+    )
+
+
+def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
+    """Play a scenario. Return the run, and the index of each event among the enabled steps."""
+    path = begin(story.setup)
+    taken = []
+    for event, _ in story.events:
+        choices = path.choices()
+        number = find(path.model, choices, event)
+        taken.append(number)
+        path.take(choices[number].step)
+    return path, taken
+
+
+def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) -> int:
+    """Return the index of the step that an event names. Raises ``BadStory``."""
+    said = EVENT.fullmatch(event)
+    if said is None:
+        raise BadScenario(
+            f"{event!r} is neither 'process: action' nor 'source -> process: message'"
+        )
+    fitting = [
+        number
+        for number, (step, _) in enumerate(choices)
+        if model.name_of(step.process) == said["process"]
+        and (None if step.source is None else model.name_of(step.source)) == said["source"]
+        and any(
+            (name + which(step)).lower().startswith(said["words"].lower())
+            for name in (model.label(step.what), model.show(step.what))
+        )
+    ]
+    if not fitting:
+        raise BadScenario(f"{event!r} cannot happen here")
+    waiting = [number for number in fitting if not choices[number].has_arrived]
+    return fitting[0] if said["source"] is None else (waiting or fitting)[-1]

@@ -1,0 +1,69 @@
+"""Searches on a modified model: from the end of a scenario, or for a run to a witness."""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import replace
+from functools import partial, wraps
+from typing import Any
+
+from model_check.channels.stepper import Path, properties_to_check
+from model_check.checker import check
+from model_check.core.errors import ModelError
+from model_check.core.result import Result
+from model_check.core.trace import Trace
+from model_check.explorer.scenarios import BadScenario, parse, play
+from model_check.model import Model, Property, Witness
+
+
+def explored(model: Model[Any, Any, Any, Any], story: str, **how: Any) -> Result:
+    """Run ``check``, from the end of the scenario if there is one, with all its messages lost.
+
+    This reaches states that are too deep for a search from the initial state. A counterexample
+    begins with the scenario. Witnesses are not checked, since the scenario may have passed them.
+    """
+    if not story:
+        return check(model, **how)
+    plain = model.without_shortcuts() or model
+    selected = properties_to_check(plain, how.get("only", ()))
+    run = play(parse("", story), lambda _: Path(plain, properties=selected))[0].trace()
+    if run.violation:
+        raise BadScenario(f"the story itself violates {run.violation.property.name}")
+    rest = copy(plain)
+    vars(rest).update(
+        initial_states=partial(tuple, [run.final]),
+        initial_messages=lambda _: (),
+        witnesses=tuple,
+        description=partial(str, f"{plain.description()}, after {story}"),
+    )
+    found = check(rest, **how)
+    if found.trace is None:
+        return found
+    steps = run.steps + found.trace.steps
+    whole = replace(found.trace, model=plain, initial=run.initial, steps=steps)
+    if whole.asked_after is not None:
+        whole = replace(whole, asked_after=len(run.steps) + whole.asked_after)
+    return replace(found, trace=whole, depth=whole.length)
+
+
+def shortest_to(model: Model[Any, Any, Any, Any], name: str) -> Trace | None:
+    """Return a shortest run that reaches a witness, or ``None`` if the bounds exclude it."""
+    known = {witness.name: witness for witness in model.witnesses()}
+    if name not in known:
+        raise ModelError(f"unknown witness {name!r}: there are {', '.join(known)}")
+    never = copy(model)
+    prop = _never(known[name])
+    setattr(never, "properties", lambda: [prop])  # noqa: B010 (mypy refuses to assign a method)
+    return check(never, only=[prop.name], with_goals=False).trace
+
+
+def _never(witness: Witness) -> Property:
+    """Return a property that is violated when the witness is reached."""
+
+    @wraps(witness.predicate)
+    def never(*values: Any) -> bool | None:
+        return False if witness.predicate(*values) else None
+
+    return Property(
+        name=f"never_{witness.name}", over=witness.over, predicate=never, title=witness.title
+    )

@@ -1,0 +1,341 @@
+"""Contracts for helper rules, which are proved once instead of at every call.
+
+A helper rule runs only on the paths of its own proof (``notes["is about"]``). Other paths skip it
+and assume only what was proved of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import z3
+
+from model_check.proof import lemmas
+from model_check.proof.logic import member
+from model_check.proof.symbolic.events import of_a_round, receive
+from model_check.proof.symbolic.lift import replace, unless_idle
+from model_check.proof.symbolic.paths import Unsupported, path
+from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
+from model_check.proof.symbolic.server import (
+    HEIR,
+    ME,
+    ROUND_SAID,
+    SOURCE,
+    S,
+    by_lemma,
+    end_of,
+    part_of,
+)
+from model_check.proof.symbolic.values import (
+    ANY_SERVER,
+    FOR_ALL,
+    INT,
+    Id,
+    Num,
+    Set,
+    Term,
+    made,
+    quorum,
+    term_of,
+    z,
+)
+from spec.events import BecameLeader, ElectionTimeout, Event, Receive, ResetElectionTimer
+from spec.messages import AppendEntriesMismatch, RequestVoteResponse, TimeoutNow
+from spec.properties.elections import messages_carry_current_term, new_leader_announces_itself
+from spec.properties.progress import elections_ask_all
+from spec.state import Candidate, Leader, Server
+
+
+def has_agreed(index: Term, reached: Any, configuration: Any) -> Term:
+    """Return whether the index is 0 or on a quorum, and is the last if a quorum has all."""
+    some, all_of_it = (
+        quorum(holders(upto, reached), term_of(configuration)) for upto in (index, reached.end)
+    )
+    return z3.And(z3.Or(index == 0, some), z3.Implies(all_of_it, index == reached.end))
+
+
+def with_end(match_indices: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap ``match_indices`` so that its table also records the leader's last index."""
+
+    def called(leader: Any) -> Any:
+        reached = match_indices(leader)
+        reached.end = end_of(leader.log)
+        return reached
+
+    return called
+
+
+def holders(index: Term, reached: Any) -> Term:
+    """Return the set of servers that have reached an index."""
+    return Set(lambda k: z3.And(reached.has(k), reached.at(k) >= index)).term
+
+
+def highest_of(reached: Any) -> Term:
+    """Return the facts about sorted indices: the first is the maximum, and some server has it.
+
+    They include the lemmas that bound that server's match_index by the leader's log.
+    """
+    first, who = HIGHEST(0), z3.Const("who has most", ANY_SERVER.sort())
+    inside = member(ANY_SERVER, holders(reached.end, reached))
+    is_higher = z3.Implies(inside, z3.And(HOW_MANY > 0, reached.at(ANY_SERVER) <= first))
+    is_known = (
+        by_lemma(lemmas.match_index_was_acknowledged, ME, who),
+        by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, who, S.current_term(ME)),
+    )
+    return z3.And(
+        z3.ForAll([ANY_SERVER], is_higher, patterns=[inside]),
+        z3.Implies(HOW_MANY > 0, z3.And(reached.has(who), reached.at(who) == first)),
+        *is_known,
+    )
+
+
+def agreed(agreed_index: Callable[..., Any]) -> Callable[..., Any]:
+    """Replace ``agreed_index`` by its contract: the result is 0, or a quorum has reached it.
+
+    ``check.Proof.agreed`` proves this contract.
+    """
+
+    def some(configuration: Any, reached: Any) -> Any:
+        now = path()
+        if now.notes.pop("about", None) == agreed_index.__name__:
+            return agreed_index(configuration, reached)
+        asked = term_of(configuration), z3.simplify(reached.at(ANY_SERVER))
+        known = now.explorer.agreed  # keeps the terms alive, or z3 would reuse their IDs
+        index, _ = known.setdefault(
+            tuple(each.get_id() for each in asked), (z3.Int(f"agreed {len(known) + 1}"), asked)
+        )
+        now.define(has_agreed(index, reached, configuration))
+        now.notes.setdefault("counted", {})[str(index)] = holders(index, reached)
+        return Num(index)
+
+    return some
+
+
+def noting_who(answer_confirmed: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap ``answer_confirmed`` to record, for ``witness``, who confirmed each round."""
+
+    def called(server: Any, role: Any) -> Any:
+        noted = path().notes.setdefault("confirmed", {})
+        for each in (role.reads, *role.earlier):
+            noted[str(each.round)] = Set.of(each.confirmed_by | {server.server_id})
+        return answer_confirmed(server, role)
+
+    return called
+
+
+@dataclass(frozen=True, eq=False)
+class Rest:
+    """A placeholder, among a step's effects, for the effects of a skipped helper rule."""
+
+    rule: str
+    server: Any
+    """The server that was passed to the rule."""
+    left: Any
+    """The stand-in for the server that the rule returns."""
+    more: tuple[Any, ...]
+    """The rule's other arguments."""
+
+
+def by_itself(rule: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a helper rule so that it runs in its own proof, and is skipped elsewhere.
+
+    The rule is proved for every server that meets its precondition. It must be the caller's last
+    change to the server; ``obligations.taken`` rejects a caller that changes more.
+    """
+
+    def called(*arguments: Any, **how: Any) -> Any:
+        notes = path().notes
+        at, server = next(each for each in enumerate(arguments) if isinstance(each[1], Server))
+        is_new = rule.__name__ in CHANGES and type(server.role) is Leader  # a concrete role
+        if notes.pop("about", None) == rule.__name__ or is_new:
+            return rule(*arguments, **how)
+        left = replace(changed(server, rule.__name__))  # a copy, to check that it is kept
+        rest = Rest(rule.__name__, server, left, arguments[at + 1 :])
+        notes.setdefault("ends with", []).append(rest)
+        return left, (rest,)
+
+    return called
+
+
+def only_changing(rule: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a rule so that it runs in its own proof, and elsewhere hides what it changes."""
+
+    def called(server: Any, *more: Any) -> Any:
+        if path().notes.pop("about", None) == rule.__name__:
+            return rule(server, *more)
+        return changed(server, rule.__name__)
+
+    return called
+
+
+CHANGES = {
+    "answer_reads": ("reads", "earlier"),
+    "with_answer": ("answered",),
+    "with_answers_of_new": ("answered",),
+}
+"""The only fields of a leader that these rules change."""
+
+
+def changed(server: Any, rule: str) -> Any:
+    """Return the server after a skipped rule; reading a changed field raises ``Unsupported``."""
+
+    def unseen(name: str) -> Callable[[], None]:
+        def refused() -> None:
+            raise Unsupported(f"{name} is looked at after {rule}")
+
+        refused.__wrapped__ = part_of(server.role, name)  # type: ignore[attr-defined]
+        return refused
+
+    if rule not in CHANGES or not isinstance(server.role, Leader):
+        return server
+    return replace(server, role=replace(server.role, **{n: unseen(n) for n in CHANGES[rule]}))
+
+
+def of_any_server(covers: Callable[..., bool]) -> Callable[..., bool]:
+    """Replace ``covers`` by the same test for one arbitrary server."""
+
+    def has_it(servers: Any) -> Term:
+        if type(servers) is Set:
+            return servers.has(FOR_ALL[-1])
+        return z3.Or([z3.BoolVal(False), *(each.term == FOR_ALL[-1] for each in servers)])
+
+    return lambda servers, wanted: path().decide(z3.Implies(has_it(wanted), has_it(servers)))
+
+
+def as_quorum(can_decide: Callable[..., bool]) -> Callable[..., bool]:
+    """Replace the properties' ``can_decide`` by ``quorum``; the tests compare the two."""
+    return lambda servers, configuration: path().decide(
+        quorum(Set.of(servers).term, term_of(configuration))
+    )
+
+
+OF_PROPERTIES: dict[str, Any] = {"covers": of_any_server, "can_decide": as_quorum}
+"""Replacements for the helpers of properties that read many servers at once."""
+CONTRACTS: dict[str, Any] = {
+    "agreed_index": agreed,
+    "match_indices": with_end,
+    "first_of_term": lambda rule: lambda log, term: Num(path().fresh("first of term", INT)),
+    "successors": lambda rule: lambda server: [Id(HEIR)],
+    "advance_commit_index": unless_idle,
+    "next_configuration": unless_idle,
+    "with_answer": only_changing,
+    "with_answers_of_new": only_changing,
+    "answer_reads": by_itself,
+    "answer_confirmed": noting_who,
+    "replicate": unless_idle,
+    "replicate_to": unless_idle,
+    "timeout_now": unless_idle,
+    "refuse_reads": unless_idle,
+    "start_election": by_itself,
+    "become_leader": by_itself,
+    "on_heartbeat_answered": by_itself,
+}
+"""The wrappers of rules that have a contract, and of those that often do nothing."""
+
+
+# --- Preconditions ------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Part:
+    """A helper rule that ends other rules, and is proved for all servers that may call it."""
+
+    may_be_asked: Callable[..., Term]
+    """The precondition on the server and other arguments, which default to those of ``step``."""
+    event: Callable[[], Any]
+    """An event that leads to the rule, for counterexamples."""
+    step: Callable[[Any, Any, Any], Callable[[], Any]] = partial
+    """Builds the call of the rule."""
+    taken_as: Callable[[], Event] = ElectionTimeout
+    """The event that the refinement mapping sees for this rule."""
+    writes: bool = False
+    """Whether the rule may write to disk. If so, its effects must come last."""
+    known: Callable[[Any, Any], tuple[Any, Sequence[Any]]] = lambda rules, server: (server, ())
+    """The postcondition: the resulting server and effects, as far as callers' properties need."""
+    properties: tuple[Any, ...] = (messages_carry_current_term,)
+    """The progress properties that are proved of the rule."""
+
+
+def has_won(server: Any) -> Term:
+    """Return whether the server is a candidate with the votes of a quorum."""
+    if not isinstance(server.role, Candidate):
+        return z3.BoolVal(False)
+    return quorum(Set.of(server.role.votes_granted).term, term_of(server.configuration))
+
+
+def another_vote() -> Any:
+    """Return an event that delivers an already counted vote again."""
+    message = made(RequestVoteResponse, term=Num(S.current_term(ME)), vote_granted=True)
+    return made(Receive, source=Id(SOURCE), message=message)
+
+
+def another_answer() -> Any:
+    """Return a response that says nothing about the log, but may confirm a round."""
+    message = made(
+        AppendEntriesMismatch,
+        term=Num(S.current_term(ME)),
+        prev_log_index=0,
+        retry_from=0,
+        round=Num(ROUND_SAID),
+    )
+    return made(Receive, source=Id(SOURCE), message=message)
+
+
+ANSWER = Id(SOURCE), Num(ROUND_SAID)
+"""An arbitrary server and the arbitrary round that it confirms."""
+
+
+def is_answered(server: Any, *reply: Any) -> Term:
+    """Return whether the sender is another server that confirmed the round, if there is one."""
+    by, of_round = reply or ANSWER
+    return z3.And(by.term != ME, of_a_round(S, z(server.current_term), z(of_round), by.term))
+
+
+def stands(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
+    """Return the result of ``start_election``: a next-term candidate that requests all votes."""
+    if rules["is_outside"](server):
+        return server, ()
+    role = Candidate(votes_granted=frozenset({server.server_id}))
+    term, vote = server.current_term + 1, server.server_id
+    server = replace(server, current_term=term, voted_for=vote, role=role)
+    return server, (ResetElectionTimer(), *rules["request_votes"](server))
+
+
+PARTS = {
+    "start_election": Part(
+        lambda server: z3.BoolVal(not isinstance(server.role, Leader)),
+        lambda: receive(made(TimeoutNow, term=Num(S.current_term(ME)))),
+        lambda rule, *given: partial(rule, *given, transfer=path().decide(z3.Bool("is_transfer"))),
+        writes=True,
+        known=stands,
+        properties=(messages_carry_current_term, elections_ask_all),
+    ),
+    "become_leader": Part(
+        has_won,
+        another_vote,
+        writes=True,
+        known=lambda rules, server: (server, (BecameLeader(term=server.current_term),)),
+        properties=(messages_carry_current_term, new_leader_announces_itself),
+    ),
+    "answer_reads": Part(
+        lambda server, *role: z3.BoolVal(
+            isinstance(server.role, Leader) and all(each is server.role for each in role)
+        ),
+        another_answer,
+        lambda rule, _, server: partial(rule, server, server.role),
+    ),
+    "with_answer": Part(
+        lambda server: z3.BoolVal(True),
+        another_answer,
+        lambda rule, _, server: lambda: (rule(server, Id(SOURCE)), ()),
+    ),
+    "on_heartbeat_answered": Part(
+        is_answered,
+        another_answer,
+        lambda rule, _, server: partial(rule, server, *ANSWER),
+        another_answer,
+    ),
+}

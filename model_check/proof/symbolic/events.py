@@ -1,0 +1,257 @@
+"""Symbolic messages and events, constrained only by invariants.
+
+A receiver assumes of a message only what was proved when it was sent. ``said`` states both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import fields
+from functools import partial
+from typing import Any
+
+import z3
+
+from model_check.proof import lemmas
+from model_check.proof.symbolic.lift import Record
+from model_check.proof.symbolic.paths import path
+from model_check.proof.symbolic.pending_reads import NEW, ONE
+from model_check.proof.symbolic.sequences import Seq
+from model_check.proof.symbolic.server import (
+    ME,
+    MESSAGE,
+    ROUND_SAID,
+    SOURCE,
+    WANTED,
+    S,
+    a_snapshot,
+    an_entry,
+    by_lemma,
+    either,
+    keeps_configurations,
+    number,
+    round_of,
+)
+from model_check.proof.symbolic.values import (
+    CONTENT,
+    INT,
+    Data,
+    Id,
+    Num,
+    Payload,
+    Set,
+    Term,
+    made,
+    z,
+)
+from spec import events, messages
+from spec.state import RequestId
+
+
+def of_a_round(s: Any, term: Term, number: Term, by: Term = None) -> Term:
+    """Return the fact that a round has begun and ``by`` confirmed it. Round 0 means no round."""
+    r = round_of(term, number)
+    said = s.read_begun(r), s.read_term(r) == term, True if by is None else s.read_confirmed(r, by)
+    return z3.And(number >= 0, z3.Or(number == 0, z3.And(said)))
+
+
+def said(s: Any, source: Term, to: Term, message: Any, m: Term) -> list[Term]:
+    """Return the invariants of a message, which are proved on sending and assumed on receipt.
+
+    ``m`` is the corresponding abstract request, if the message carries entries or a snapshot.
+    """
+    term = z(message.term)
+    match message:
+        case messages.RequestVote():
+            last = z(message.last_log_index), z(message.last_log_term)
+            return [z(message.candidate_id) == source, s.vote_requested(source, term, *last)]
+        case messages.RequestVoteResponse():
+            return [s.vote_sent(source, term, to)] if message.vote_granted else []
+        case messages.AppendEntries():
+            prev, count = z(message.prev_log_index), Seq.of(message.entries).count
+            return [
+                *sent_by_its_leader(s, source, message, m),
+                prev >= 0,
+                count >= 0,
+                z3.Implies(prev == 0, z(message.prev_log_term) == 0),
+                of_a_round(s, term, z(message.round)),
+            ]
+        case messages.InstallSnapshot():
+            covers_some = z(message.snapshot.last_included_index) >= 1
+            return [*sent_by_its_leader(s, source, message, m), covers_some]
+        case messages.AppendEntriesSuccess():
+            index, in_round = z(message.match_index), of_a_round(s, term, z(message.round), source)
+            return [index >= 0, index <= s.acknowledged(source, term), in_round]
+        case messages.AppendEntriesMismatch():
+            retry, prev = z(message.retry_from), z(message.prev_log_index)
+            return [retry >= 1, retry <= prev, of_a_round(s, term, z(message.round), source)]
+        case messages.ReadIndexResponse():
+            return [z3.And(s.elected(term), s.leader_of(term) == source)]
+        case _:
+            return []
+
+
+def sent_by_its_leader(s: Any, source: Term, message: Any, m: Term) -> list[Term]:
+    """Return the facts that the leader of the message's term sent it."""
+    is_leader = s.leader_of(z(message.term)) == source
+    return [z(message.leader_id) == source, s.append_sent(m), is_leader]
+
+
+def is_request(m: Term, message: Any) -> list[Term]:
+    """Return the facts that the message matches the abstract request ``m``, entries aside."""
+    if isinstance(message, messages.InstallSnapshot):
+        last = z(message.snapshot.last_included_index)
+        prev, prev_term, commit = z3.IntVal(0), z3.IntVal(0), last
+    else:
+        prev, prev_term = z(message.prev_log_index), z(message.prev_log_term)
+        last, commit = prev + Seq.of(message.entries).count, z(message.leader_commit)
+    return [
+        S.request_term(m) == z(message.term),
+        S.prev_log_index(m) == prev,
+        S.prev_log_term(m) == prev_term,
+        S.final_index(m) == last,
+        S.leader_commit(m) == commit,
+    ]
+
+
+def suppose(*facts: Any) -> None:
+    """Assume these facts about the event. The tests delete each in turn."""
+    path().assume(*facts)
+
+
+def receive(message: Any, *facts: Any) -> Any:
+    """Return the event that delivers the message from ``SOURCE``, and assume its invariants."""
+    implied = said(S, SOURCE, ME, message, MESSAGE)
+    suppose(*(fact for fact in implied if not z3.is_true(z3.simplify(fact))), *facts)
+    return made(events.Receive, source=Id(SOURCE), message=message)
+
+
+OF_TYPE: dict[Any, Callable[[str], Any]] = {
+    "Term": number,
+    "Index": number,
+    "bool": either,
+    "ServerId": lambda name: Id(SOURCE),
+    "Round": lambda name: Num(ROUND_SAID),
+    "RequestId": lambda name: a_request_id(),
+}
+
+
+def arrives(kind: Any, *facts: Any, **parts: Any) -> Any:
+    """Return the event that delivers a message whose fields are symbolic, except ``parts``."""
+    return receive(some(kind, **parts), *facts)
+
+
+def some(kind: Any, name: str = "", **parts: Any) -> Any:
+    """Return a message whose fields are symbolic, except ``parts``."""
+    unknown = {f.name: OF_TYPE[f.type](name + f.name) for f in fields(kind) if f.name not in parts}
+    return Record(kind, {**unknown, **parts})
+
+
+def an_append_entries() -> Any:
+    """Receive a symbolic AppendEntries, which carries a slice of the log of its term."""
+    first, m = S.prev_log_index(MESSAGE) + 1, MESSAGE
+    entries = Seq(
+        z3.simplify(S.final_index(m) - S.prev_log_index(m)),
+        lambda i: an_entry(S.sent_term, S.sent_value, m, z3.simplify(first + i)),
+    )
+    message = made(
+        messages.AppendEntries,
+        term=Num(S.request_term(m)),
+        leader_id=Id(SOURCE),
+        prev_log_index=Num(S.prev_log_index(m)),
+        prev_log_term=Num(S.prev_log_term(m)),
+        entries=entries,
+        leader_commit=Num(S.leader_commit(m)),
+        round=Num(ROUND_SAID),
+    )
+    i = z3.Int("i")
+    same = by_lemma(lemmas.requests_carry_what_is_committed, ME, m, i)
+    path().define(z3.ForAll([i], same, patterns=[S.sent_term(m, i), S.entry_term(ME, i)]))
+    return receive(message)
+
+
+def an_install_snapshot() -> Any:
+    """Receive a symbolic InstallSnapshot, which covers entries that the leader committed."""
+    last = S.final_index(MESSAGE)
+    snapshot = a_snapshot(S.sent_value, MESSAGE, last, S.sent_term, "sent_data")
+    message = made(
+        messages.InstallSnapshot,
+        term=Num(S.request_term(MESSAGE)),
+        leader_id=Id(SOURCE),
+        snapshot=snapshot,
+    )
+    path().assume(*is_request(MESSAGE, message))
+    return receive(message, by_lemma(lemmas.requests_match_logs, ME, MESSAGE, last))
+
+
+def a_success() -> Any:
+    """Receive a symbolic acknowledgement of entries in the log of its term."""
+    term = number("term")
+    within = by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, SOURCE, term.term)
+    return arrives(messages.AppendEntriesSuccess, within, term=term)
+
+
+def a_client_request() -> Any:
+    """Return a symbolic ClientRequest with one or more commands."""
+    count, command = z3.Int("commands"), z3.Function("command", INT, CONTENT)
+    suppose(count >= 1)
+    return made(events.ClientRequest, commands=Seq(count, lambda i: Payload(command(i))))
+
+
+def a_request_id() -> RequestId:
+    """Return the ID of the tracked read request, or of another one."""
+    return ONE if path().decide(z3.Bool("it is the request")) else NEW
+
+
+def anybody() -> Id:
+    """Return the ID of this server or of another one."""
+    return Id(ME if path().decide(z3.Bool("it is named itself")) else SOURCE)
+
+
+def a_take_snapshot() -> Any:
+    """Return a symbolic TakeSnapshot. Only committed entries can have been applied."""
+    index = z3.Int("last_included_index")
+    suppose(index <= S.commit_index(ME))
+    keeps_configurations(index)
+    return made(
+        events.TakeSnapshot,
+        last_included_index=Num(index),
+        data=Data(z3.Const("new_data", CONTENT)),
+    )
+
+
+EVENTS: dict[str, Callable[[], events.Event]] = {
+    **{
+        kind.__name__: partial(arrives, kind)
+        for kind in (
+            messages.RequestVote,
+            messages.RequestVoteResponse,
+            messages.PreVote,
+            messages.PreVoteResponse,
+        )
+    },
+    "AppendEntries": an_append_entries,
+    "AppendEntriesSuccess": a_success,
+    "AppendEntriesMismatch": partial(arrives, messages.AppendEntriesMismatch),
+    "InstallSnapshot": an_install_snapshot,
+    "ReadIndexRequest": partial(arrives, messages.ReadIndexRequest),
+    "ReadIndexResponse": partial(arrives, messages.ReadIndexResponse, read_id=ONE),
+    "TimeoutNow": partial(arrives, messages.TimeoutNow),
+    "StaleTerm": partial(arrives, messages.StaleTerm),
+    "ElectionTimeout": events.ElectionTimeout,
+    "HeartbeatTimeout": events.HeartbeatTimeout,
+    "LeaseTimeout": events.LeaseTimeout,
+    "RetryTimeout": events.RetryTimeout,
+    "Replicate": lambda: made(
+        events.Replicate, to=anybody(), first_index=number("first"), count=number("count")
+    ),
+    "ClientRequest": a_client_request,
+    "ReadRequest": lambda: made(events.ReadRequest, read_id=a_request_id()),
+    "TransferLeadership": lambda: made(events.TransferLeadership, to=anybody()),
+    "ChangeLearners": lambda: made(events.ChangeLearners, learners=Set.known_as(WANTED)),
+    "ChangeMembership": lambda: made(events.ChangeMembership, members=Set.known_as(WANTED)),
+    "DurableUpTo": lambda: made(events.DurableUpTo, term=number("term"), index=number("written")),
+    "TakeSnapshot": a_take_snapshot,
+    "Restart": events.Restart,
+}
+"""The constructor of each symbolic event, by message or event name."""

@@ -1,0 +1,197 @@
+"""Lift the functions of ``spec``: run the same code objects with symbolic built-ins."""
+
+from __future__ import annotations
+
+import builtins
+import importlib
+from collections.abc import Callable, Mapping
+from dataclasses import fields
+from functools import wraps
+from types import FunctionType, ModuleType
+from typing import Any, TypeAlias
+
+import z3
+
+from model_check.proof.symbolic.builtin import BUILTINS, of_each, one_of, truth
+from model_check.proof.symbolic.paths import Unmerged, path
+from model_check.proof.symbolic.sequences import Table
+from model_check.raft.mutants import PATCHED
+from spec import fast_replace
+from spec.state import Server
+
+Rooms: TypeAlias = dict[str, dict[str, Any]]
+"""The global namespace of each lifted module."""
+
+
+ALL = {**vars(builtins), **BUILTINS}
+
+
+class Record:
+    """A record of ``spec`` with lazy fields, which branch only when a rule reads them."""
+
+    def __init__(self, kind: type, parts: Mapping[str, Any]) -> None:
+        """Create a record. A function in ``parts`` is a lazy field; missing fields get defaults."""
+        self.kind = kind
+        self.parts = {f.name: parts.get(f.name, f.default) for f in fields(kind)}
+
+    __class__ = property(lambda self: self.kind)
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in self.parts:
+            raise AttributeError(name)
+        part = self.parts[name]
+        if type(part) is not FunctionType:
+            return part
+        read = path().read
+        if part not in read:
+            read[part] = part()
+        return read[part]
+
+    def __eq__(self, other: object) -> bool:
+        pairs = ((getattr(self, f.name), getattr(other, f.name)) for f in fields(self.kind))
+        return isinstance(other, self.kind) and all(a is b or a == b for a, b in pairs)
+
+    def __repr__(self) -> str:
+        return f"{self.kind.__name__}({self.parts})"
+
+
+def replace(record: Any, /, **changes: Any) -> Any:
+    """Replace fields like ``spec.fast_replace.replace``, without evaluating lazy ones."""
+    if type(record) is Record:
+        return Record(record.kind, {**record.parts, **changes})
+    return fast_replace.replace(record, **changes)
+
+
+def at_once(rule: Callable[..., bool]) -> Callable[..., bool]:
+    """Wrap a predicate so that its paths merge into one decision where possible."""
+
+    @wraps(rule)
+    def decided(*arguments: Any, **named: Any) -> bool:
+        try:
+            return path().decide(truth(lambda: rule(*arguments, **named)))
+        except Unmerged:
+            return rule(*arguments, **named)
+
+    return decided
+
+
+def one_number(rule: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a function that returns a number or ``None``, to take at most one decision."""
+
+    @wraps(rule)
+    def number(*arguments: Any, **named: Any) -> Any:
+        now = path()
+        if now.outer is not None:
+            return rule(*arguments, **named)
+        try:
+            outcomes = now.outcomes(lambda: rule(*arguments, **named))
+        except Unmerged:
+            return rule(*arguments, **named)
+        known = [(condition, found) for condition, found in outcomes if found is not None]
+        is_known = z3.Or([condition for condition, _ in known])
+        if len(known) < len(outcomes) and not now.decide(is_known):
+            return None
+        return one_of(known)
+
+    return number
+
+
+def unless_idle(rule: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a rule so that all paths on which it does nothing merge into one decision."""
+
+    @wraps(rule)
+    def called(*arguments: Any, **named: Any) -> Any:
+        server = next((each for each in arguments if isinstance(each, Server)), None)
+        idle = IDLE[result](server) if result in IDLE else (server, ())
+
+        def is_idle() -> bool:
+            found = rule(*arguments, **named)
+            if type(found) is not tuple or type(idle) is not tuple or len(found) != len(idle):
+                return found is idle
+            return all(one is other for one, other in zip(found, idle, strict=True))
+
+        now = path()
+        if now.outer is None:
+            try:
+                if now.decide(truth(is_idle)):
+                    return idle
+            except Unmerged:
+                pass
+        return rule(*arguments, **named)
+
+    result = str(rule.__annotations__.get("return"))
+    return called
+
+
+IDLE: dict[str, Callable[[Any], Any]] = {
+    "Effects": lambda server: (),
+    "Configuration | None": lambda server: None,
+}
+"""The no-op result by return type. Other rules return the same server and no effects."""
+
+
+WHAT_RETURNS: dict[str, Any] = {
+    "bool": at_once,
+    "Term": one_number,
+    "Term | None": one_number,
+    "Index": one_number,
+    "Set[ServerId]": of_each,
+    "tuple[ServerId, ...]": of_each,
+}
+
+
+class Namespace:
+    """A lifted module, for a rule that calls into it by ``module.function``."""
+
+    def __init__(self, names: dict[str, Any]) -> None:
+        self.__dict__ = names
+
+
+def all_rules(rooms: Rooms) -> dict[str, Any]:
+    """Return the lifted functions of all modules with rules by name, which is unique among them."""
+    last = PATCHED.index("spec.raft")
+    return {name: value for module in PATCHED[: last + 1] for name, value in rooms[module].items()}
+
+
+def production() -> dict[str, ModuleType]:
+    """Return the unmutated modules of ``spec``."""
+    return {name: importlib.import_module(name) for name in PATCHED}
+
+
+def lift(modules: Mapping[str, ModuleType], contracts: Mapping[str, Any]) -> Rooms:
+    """Return lifted copies of these modules' functions, with the given contracts applied."""
+    rooms: Rooms = {
+        name: {**vars(module), "__builtins__": BUILTINS if name in PATCHED else ALL}
+        for name, module in modules.items()
+    }
+    home = {id(vars(module)): rooms[name] for name, module in modules.items()}
+    lifted: dict[int, Any] = {}
+
+    def twin(function: FunctionType) -> Any:
+        if id(function) not in lifted:
+            result = function.__annotations__.get("return")
+            copy = FunctionType(
+                function.__code__,
+                home[id(function.__globals__)],
+                function.__name__,
+                function.__defaults__,
+                function.__closure__,
+            )
+            copy.__kwdefaults__ = function.__kwdefaults__
+            copy.__annotations__ = function.__annotations__
+            made: Any = copy
+            for wrap in (WHAT_RETURNS.get(str(result)), contracts.get(function.__name__)):
+                made = wrap(made) if wrap else made
+            lifted[id(function)] = made
+        return lifted[id(function)]
+
+    everywhere = {"IndexOf": Table, "replace": replace}
+    for room in rooms.values():
+        for name, value in list(room.items()):
+            if name in everywhere:
+                room[name] = everywhere[name]
+            elif type(value) is FunctionType and id(value.__globals__) in home:
+                room[name] = twin(value)
+            elif type(value) is ModuleType and id(vars(value)) in home:
+                room[name] = Namespace(home[id(vars(value))])
+    return rooms

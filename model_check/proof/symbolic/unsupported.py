@@ -1,0 +1,44 @@
+"""Explain an expression that the symbolic executor cannot run. It refutes nothing."""
+
+from __future__ import annotations
+
+import traceback
+
+from model_check.proof.abstraction import NotRefined
+from model_check.proof.symbolic.builtin import BUILTINS
+from model_check.proof.symbolic.concretize import Line
+from model_check.proof.symbolic.paths import BROKEN, Cut, Unsupported
+
+OPERATIONS = (
+    "on numbers use + - * and comparisons; on sets of servers use in | & - == and len(), so "
+    "`not b - a` for `a >= b`; bytes can only be copied and compared with =="
+)
+
+
+def is_unsupported(error: BaseException | None) -> bool:
+    """Return whether a path ended in a failure of the executor, rather than of the rules."""
+    return error is not None and not isinstance(error, (*BROKEN, NotRefined, Cut))
+
+
+def explain(error: BaseException) -> list[str]:
+    """Return what is not supported, the innermost line of ``spec``, and what to write instead."""
+    what, instead = f"{type(error).__name__}: {error}", ""
+    match error:
+        case Unsupported():
+            what, instead = str(error), error.instead
+        case NameError():
+            what = f"the built-in {error.name}()"
+            names = sorted(name for name in BUILTINS if name.islower() and name[0] != "_")
+            instead = f"use only these built-ins: {', '.join(names)}"
+        case TypeError() | AttributeError():
+            instead = OPERATIONS
+    lines = [
+        Line(frame.f_code.co_filename, number, frame.f_code.co_name)
+        for frame, number in traceback.walk_tb(error.__traceback__)
+        if frame.f_globals.get("__name__", "").startswith("spec.")
+    ]
+    return [
+        f"the executor does not support this: {what}",
+        *(f"line    {line}" for line in lines[-1:]),
+        *[f"instead {instead}"] * bool(instead),
+    ]

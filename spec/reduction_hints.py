@@ -1,0 +1,197 @@
+"""Which messages, facts and knowledge can still matter: the checker may forget all others.
+
+Each function is a hypothesis about ``spec.raft``. The checker verifies it on every transition,
+message and fact in each run that uses it. Servers never call these functions.
+"""
+
+from __future__ import annotations
+
+import itertools
+from typing import assert_never
+
+from spec.check_quorum import forget_leader, reset_answers
+from spec.cluster import Committed, Elected, Fact
+from spec.events import ElectionTimeout, Event, Receive
+from spec.fast_replace import replace
+from spec.membership import is_outside
+from spec.messages import (
+    AppendEntries,
+    AppendEntriesMismatch,
+    AppendEntriesSuccess,
+    InstallSnapshot,
+    Message,
+    PreVote,
+    PreVoteResponse,
+    ReadIndexRequest,
+    ReadIndexResponse,
+    RequestVote,
+    RequestVoteResponse,
+    StaleTerm,
+    TimeoutNow,
+)
+from spec.pre_vote import has_pre_vote_quorum
+from spec.quorum import members
+from spec.reads import can_confirm
+from spec.state import Candidate, Follower, Index, Leader, Server, ServerId, Term
+
+
+def is_obsolete(
+    server: Server, source: ServerId, message: Message, *, streaming: bool = False
+) -> bool:
+    """Return whether ``message`` will never again change ``server`` or make it send anything."""
+    match message:
+        case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot():
+            return False  # a request of an older term is answered with the newer one
+        case ReadIndexRequest(term=term):  # a follower never leads later in the same term
+            follows = isinstance(server.role, Follower)
+            return term < server.current_term or (term == server.current_term and follows)
+        case ReadIndexResponse(term=term) | TimeoutNow(term=term):
+            return term < server.current_term
+        case StaleTerm(term=term):
+            return term <= server.current_term
+        case PreVoteResponse(term=term, vote_granted=granted):
+            return not granted or term < server.current_term  # it may ask again in this term
+        case RequestVoteResponse() | AppendEntriesSuccess() | AppendEntriesMismatch():
+            if message.term != server.current_term:
+                return message.term < server.current_term
+            return _is_obsolete_answer(server, source, message, streaming)
+        case _:
+            assert_never(message)
+
+
+def _is_obsolete_answer(
+    server: Server,
+    source: ServerId,
+    answer: RequestVoteResponse | AppendEntriesSuccess | AppendEntriesMismatch,
+    streaming: bool,
+) -> bool:
+    """Return ``is_obsolete`` for a response of the server's own term."""
+    match answer, server.role:
+        case RequestVoteResponse(vote_granted=granted), Candidate(votes_granted=votes):
+            return not granted or source in votes
+        case _, Candidate():
+            return False  # it may win this term, and get the answer as leader
+        case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader(answered=None) as leader:
+            return _is_redundant(leader, source, answer, streaming)
+        case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader():
+            return False  # it answers, and the leader counts who does (D6.2)
+        case _:
+            return True  # a follower does not stand again in this term; a leader needs no votes
+
+
+def _is_redundant(
+    leader: Leader,
+    follower: ServerId,
+    answer: AppendEntriesSuccess | AppendEntriesMismatch,
+    streaming: bool,
+) -> bool:
+    """Return whether the response will never change match_index, next_index or reads.
+
+    With ``streaming`` next_index moves on with what is sent, and may yet pass what was refused.
+    """
+    if follower not in leader.match_index or any(
+        can_confirm(each, follower, answer.round) for each in (leader.reads, *leader.earlier)
+    ):
+        return False
+    match_index = leader.match_index[follower]
+    match answer:
+        case AppendEntriesSuccess():
+            return answer.match_index <= match_index
+        case AppendEntriesMismatch(prev_log_index=prev):
+            return prev <= match_index or not (streaming or prev < leader.next_index[follower])
+        case _:
+            assert_never(answer)
+
+
+def representative(
+    server: Server, source: ServerId, message: Message, *, streaming: bool = False
+) -> Message:
+    """Return one message for all messages from ``source`` to which ``server`` will always react
+    alike.
+
+    It refuses all requests of older terms (§5.1), and all requests for a vote that it has given to
+    another candidate (§5.2). Redundant responses count only for check-quorum (D6.2).
+    """
+    match message:
+        case AppendEntriesSuccess() | AppendEntriesMismatch() if (
+            isinstance(server.role, Leader)
+            and message.term == server.current_term
+            and _is_redundant(server.role, source, message, streaming)
+        ):
+            return AppendEntriesSuccess(term=message.term, match_index=Index(0))
+        case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot() if (
+            message.term < server.current_term
+        ):
+            return RequestVote(
+                term=Term(0), candidate_id=source, last_log_index=Index(0), last_log_term=Term(0)
+            )
+        case RequestVote(term=term) if term == server.current_term and server.voted_for not in (
+            None,
+            source,
+        ):
+            return replace(message, last_log_index=Index(0), last_log_term=Term(0))
+        case _:
+            return message
+
+
+def is_past(server: Server, fact: Fact) -> bool:
+    """Return whether ``server`` can no longer do anything that contradicts ``fact``.
+
+    Only a leader of the same term can contradict an election (§5.2). A server in a later term, or
+    in this one without being a candidate, will not become one.
+    """
+    match fact:
+        case Elected(term=term):
+            candidate = isinstance(server.role, Candidate)
+            return term < server.current_term or (term == server.current_term and not candidate)
+        case Committed():
+            return False  # any log, and any later leader, might lack the entry
+        case _:
+            assert_never(fact)
+
+
+# --- Election timeouts taken at once ------------------------------------------------------------
+
+
+def after_timeout(server: Server) -> Server:
+    """Return the server after its election timeout, which may come at any moment (D9.6, D6.2).
+
+    A follower hears no leader then, and a leader has no answers; pre-votes are asked for later. A
+    follower that would be elected by the timeout alone is left as it is. So is a leader that is
+    handing over, since the timeout would end that too.
+    """
+    match server.role:
+        case Follower(leader_heard=True) if is_outside(server) or not has_pre_vote_quorum(
+            forget_leader(server)
+        ):
+            return forget_leader(server)
+        case Leader(answered=frozenset(), transferring_to=None):
+            return reset_answers(server)
+        case _:
+            return server
+
+
+def possible_before_timeout(server: Server) -> tuple[Server, ...]:
+    """Return the servers that a timeout turns into this one, which had heard from peers."""
+    match server.role:
+        case Follower(leader_heard=False):
+            former = [replace(server, role=Follower(leader_heard=True))]
+        case Leader(answered=frozenset()) as leader:
+            others = [i for i in members(server.configuration) if i != server.server_id]
+            former = [
+                replace(server, role=replace(leader, answered=frozenset(answered)))
+                for size in range(len(others))
+                for answered in itertools.combinations(others, size + 1)
+            ]
+        case _:
+            former = []
+    return tuple(one for one in former if after_timeout(one) == server)
+
+
+def is_hindered(event: Event) -> bool:
+    """Return whether a server that hears a leader or a quorum ignores or refuses this event."""
+    match event:
+        case ElectionTimeout() | Receive(message=RequestVote() | PreVote() | PreVoteResponse()):
+            return True
+        case _:
+            return False

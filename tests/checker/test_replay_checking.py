@@ -1,0 +1,268 @@
+"""Replay skips repeated checks and still finds every violation that a full check finds.
+
+Runs of three servers follow the rules. Values from one step are then copied into another, which
+eventually violates every property.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import fields, is_dataclass, replace
+from random import Random
+
+from model_check.core.properties import Now
+from model_check.core.trace import violation_in_state
+from model_check.model import AllWhere, AnyState, AnyStep
+from model_check.replay.checking import States, Steps
+from model_check.replay.merge import Taken, joined
+from model_check.replay.model import ALL_PROPERTIES, RecordedCluster
+from model_check.replay.step_dedup import Repeats
+from spec.cluster import Committed, Elected, facts, initial_server
+from spec.events import (
+    ChangeMembership,
+    ClientRequest,
+    DurableUpTo,
+    ElectionTimeout,
+    ReadRequest,
+    Receive,
+    Replicate,
+    Restart,
+    Send,
+    TakeSnapshot,
+    TransferLeadership,
+)
+from spec.log import base_index
+from spec.persistent_sequence import Entries
+from spec.properties.base import Step
+from spec.raft import SERVER, step
+from spec.state import Command, Leader, Log, RequestId
+
+MEMBERS = (1, 2, 3)
+OF_STEPS = [prop for prop in ALL_PROPERTIES if prop.over == (AnyStep(),)]
+OF_STATES = [prop for prop in ALL_PROPERTIES if prop not in OF_STEPS]
+
+
+class Run:
+    """Servers to which anything happens; messages are lost, late or doubled."""
+
+    def __init__(self, seed):
+        self.random = Random(seed)
+        empty = Log(entries=Entries())
+        self.servers = {i: replace(initial_server(i, MEMBERS), log=empty) for i in MEMBERS}
+        self.model = RecordedCluster("c", self.servers)
+        self.steps = []
+        self.network = []
+
+    def next(self):
+        """One more step by the rules."""
+        server, event = self.event()
+        try:
+            after, effects = step(SERVER, server, event)
+        except AssertionError:  # the rules do not expect this event here
+            return self.next()
+        cut_off = self.cut_off()
+        self.network += [
+            (effect.to, Receive(source=after.server_id, message=effect.message))
+            for effect in effects
+            if isinstance(effect, Send) and effect.to in MEMBERS and effect.to != cut_off
+        ]
+        self.steps.append(Step(server, event, after, effects))
+        self.servers[after.server_id] = after
+        return self.steps[-1]
+
+    def cut_off(self):
+        """Each server in turn, then nobody."""
+        return len(self.steps) // 30 % 4
+
+    def event(self):
+        """What happens next, and to whom."""
+        random, number = self.random, len(self.steps)
+        if self.network and random.random() < 0.75:
+            at = random.randrange(len(self.network)) if random.random() < 0.3 else 0
+            to, received = self.network[at] if random.random() < 0.1 else self.network.pop(at)
+            return self.servers[to], received
+        leaders = [s for s in self.servers.values() if isinstance(s.role, Leader)]
+        if not leaders or random.random() < 0.05:
+            at = self.servers[random.choice(MEMBERS)]
+            return at, random.choice([ElectionTimeout(), ElectionTimeout(), Restart()])
+        leader = random.choice(leaders)
+        offered = [
+            *self.model.actions(leader.server_id, leader)[2:],
+            ClientRequest(commands=(Command(data=b"%d" % number),)),
+            ReadRequest(read_id=RequestId(client_id=9, serial_number=number)),
+        ]
+        if random.random() < 0.1:
+            others = frozenset(random.sample(MEMBERS, 2))
+            offered = [ChangeMembership(members=others), TransferLeadership(to=min(others))]
+        if leader.commit_index > base_index(leader.log) + 2:
+            offered = [TakeSnapshot(last_included_index=leader.commit_index, data=b"state")]
+        return leader, random.choice(offered)
+
+    def broken(self, *parts):
+        """The last step, with values of others in some parts of it."""
+        found = self.steps[-1]
+        for _ in range(self.random.randint(1, 3)):
+            part, other = self.random.choice(parts), self.random.choice(self.steps)
+            changed = mixed(self.random, getattr(found, part), getattr(other, part))
+            found = replace(found, **{part: changed})
+        return found
+
+
+def mixed(random, one, other):
+    """``one`` with a value of ``other`` somewhere in it."""
+    if type(one) is type(other) and random.random() < 0.8:
+        if is_dataclass(one) and fields(one):
+            name = random.choice(fields(one)).name
+            return replace(one, **{name: mixed(random, getattr(one, name), getattr(other, name))})
+        if isinstance(one, tuple) and one and other:
+            at = random.randrange(len(one))
+            return (*one[:at], mixed(random, one[at], random.choice(other)), *one[at + 1 :])
+    return other
+
+
+def taken(step):
+    new = facts(step.before, step.after, step.effects)
+    return Taken(0, step.before, step.event, step.after, step.effects, False, step.after, new)
+
+
+def judged(judge, step):
+    """The names of the claims that a judge finds false."""
+    return {violation.property.name for violation in judge.violations(taken(step))}
+
+
+def test_every_kind_of_property_is_checked():
+    """A new kind needs a place in ``States`` or ``History``."""
+    assert {tuple(getattr(q, "kind", type(q)) for q in prop.over) for prop in ALL_PROPERTIES} == {
+        (AnyStep,),
+        (AnyState,),
+        (AnyState, AnyState),
+        (Elected, Elected),
+        (Committed, Committed),
+        (Committed, Elected),
+        (Committed, AnyState),
+        (Committed, AllWhere),
+        (Committed, AnyState, AllWhere),
+    }
+
+
+class Calm(Run):
+    """Clients write and read, and little else happens."""
+
+    def cut_off(self):
+        """Nobody."""
+
+    def event(self):
+        """What happens next, and to whom."""
+        random, number = self.random, len(self.steps)
+        if random.random() < 0.01:
+            return super().event()
+        if self.network and random.random() < 0.95:
+            to, received = self.network.pop(0)
+            return self.servers[to], received
+        newest = max(server.current_term for server in self.servers.values())
+        leaders = [s for s in self.servers.values() if isinstance(s.role, Leader)]
+        leader = next((s for s in leaders if s.current_term == newest), None)
+        if leader is None:
+            return self.servers[random.choice(MEMBERS)], ElectionTimeout()
+        due = self.model.actions(leader.server_id, leader)[-1]
+        if isinstance(due, Replicate | DurableUpTo):
+            return leader, due
+        if random.random() < 0.2:
+            return leader, ReadRequest(read_id=RequestId(client_id=9, serial_number=number))
+        return leader, ClientRequest(commands=(Command(data=b"%d" % number),))
+
+
+def seen_as_repeated(repeats, step):
+    """Is the step taken for one that was right? ``repeats`` does not go on."""
+    twin = copy(repeats)
+    for name in ("_servers", "_forms", "_serials", "right"):
+        setattr(twin, name, copy(getattr(repeats, name)))
+    return twin.form(taken(step)) in twin.right
+
+
+def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
+    """Each step is tried with wrong values, too; others judge some steps meanwhile."""
+    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 2)
+    left_out = 0
+    for seed in range(30):
+        run, history, given = Calm(seed), {}, []
+        repeats = Repeats(run.servers)
+        for number in range(250):
+            right = run.next()
+            if number % 50 < 10:
+                history |= dict.fromkeys(facts(right.before, right.after, right.effects))
+                given.append(taken(right))
+                continue
+            for whole in joined(given):
+                repeats.skip(whole)
+            given.clear()
+            for _ in range(4):
+                wrong = run.broken("event", "after", "after", "effects")
+                after = replace(wrong.after, server_id=right.after.server_id)
+                wrong = replace(wrong, after=after)
+                try:
+                    new = facts(wrong.before, after, wrong.effects)
+                except (AttributeError, KeyError):  # nobody can tell what such a step did
+                    continue
+                if wrong != right and seen_as_repeated(repeats, wrong):
+                    servers = [*(run.servers | {after.server_id: after}).values()]
+                    known = [*(history | dict.fromkeys(new))]
+                    values = wrong.before, wrong.event, after, wrong.effects
+                    assert not [c.name for c in OF_STEPS if c.verdict(*values) is False]
+                    assert not any(
+                        violation_in_state(
+                            run.model,
+                            c,
+                            Now(dict(zip(run.model.processes, servers, strict=True)), known),
+                        )
+                        for c in OF_STATES
+                    )
+            form = repeats.form(taken(right))
+            left_out += form in repeats.right
+            repeats.right |= {form} - {None}
+            history |= dict.fromkeys(facts(right.before, right.after, right.effects))
+    assert left_out > 2500
+
+
+def verdicts(seed):
+    """The claims that are false of the state after a wrong step, and those that the judge finds,
+    to whom some steps before it were told to be right; and is the step wrong by itself?
+    """
+    run, history = Run(seed), {}
+    judge, last = States(run.servers), run.random.randrange(20, 120)
+    skipped = range(*sorted(run.random.choices(range(last + 1), k=2)))
+    for number in range(last + 1):
+        step = run.next()
+        if number == last:
+            wrong = run.broken("after", "after", "effects")
+            step = replace(wrong, after=replace(wrong.after, server_id=step.before.server_id))
+            run.servers[step.after.server_id] = step.after
+        try:
+            history |= dict.fromkeys(facts(step.before, step.after, step.effects))
+        except (AttributeError, KeyError):  # nobody can tell what such a step did
+            return set(), set(), True
+        if number in skipped:
+            judge.skip(taken(step))
+            continue
+        found = judged(judge, step)
+        assert number == last or not found
+    servers = list(run.servers.values())
+    false = {
+        c.name
+        for c in OF_STATES
+        if violation_in_state(
+            run.model, c, Now(dict(zip(run.model.processes, servers, strict=True)), [*history])
+        )
+    }
+    return false, found, bool(judged(Steps(), step))
+
+
+def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):
+    monkeypatch.setattr("model_check.replay.log_suffixes.STRIDE", 1)
+    noticed = set()
+    for seed in range(250):
+        everything, found, is_wrong = verdicts(seed)
+        # What another claim has settled, such as that committed entries stay, is not read again.
+        assert found == everything or (is_wrong and found < everything), f"seed {seed}"
+        noticed |= found
+    assert len(noticed) > len(OF_STATES) / 2

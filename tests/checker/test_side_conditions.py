@@ -1,0 +1,672 @@
+"""A false hint, on which a reduction relies, would hide a violation and must be refuted.
+
+Each model here has one false hint. Its violation is missed unless that hint is verified, so no
+other check can mask the one under test.
+"""
+
+from __future__ import annotations
+
+import itertools
+from dataclasses import dataclass, field, replace
+
+import pytest
+
+from model_check import AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcome, Property, check
+from model_check.core.transitions import Transitions
+from model_check.model import AllStates, AllWhere
+from model_check.soundness.relevance import RelevanceCheck
+from model_check.soundness.symmetry import Symmetry
+
+
+def never(shape, predicate):
+    """A property that is false where the predicate is true."""
+    return Property(name="never", over=shape, predicate=lambda *values: not predicate(*values))
+
+
+NEVER_BAD = never((AnyState(),), lambda state: state == "bad")
+NEVER_BOTH = never((AnyFact(str), AnyFact(str)), lambda f, g: (f, g) == ("f", "g"))
+
+
+def does(state, *sends, facts=(), step=()):
+    """What a step does."""
+    return Outcome(state=state, sends=sends, facts=tuple(facts), step=step)
+
+
+@dataclass(eq=False)
+class Small(Model):
+    """Rules written out, for all processes or for one; what is not written changes nothing."""
+
+    start: tuple
+    acts: dict = field(default_factory=dict)
+    """A state, or a process and its state: what its only action does."""
+    gets: dict = field(default_factory=dict)
+    """The same and a message: what its delivery does."""
+    obsolete: tuple = ()
+    """A state and a message, or a process, its state and a message."""
+    stands: dict = field(default_factory=dict)
+    """A state and a message: what stands for it."""
+    past: tuple = ()
+    """A state and a fact, or a process, its state and a fact."""
+    prop: Property = NEVER_BAD
+    alike: tuple = ()
+    goal: Goal | None = None
+
+    def __post_init__(self):
+        self.processes = tuple(range(len(self.start)))
+
+    def initial_states(self):
+        return [self.start]
+
+    def actions(self, process, state):
+        return ["act"] if {state, (process, state)} & {*self.acts} else []
+
+    def act(self, process, state, action):
+        return self.acts.get((process, state)) or self.acts[state]
+
+    def deliver(self, process, state, source, message):
+        wanted = [(process, state, message), (state, message)]
+        found = next((self.gets[key] for key in wanted if key in self.gets), Outcome(state=state))
+        if isinstance(found, Exception):
+            raise found
+        return found
+
+    def is_obsolete(self, process, state, source, message):
+        return bool({(state, message), (process, state, message)} & {*self.obsolete})
+
+    def representative(self, process, state, source, message):
+        return self.stands.get((state, message), message)
+
+    def is_past(self, process, state, fact):
+        return bool({(state, fact), (process, state, fact)} & {*self.past})
+
+    def interchangeable(self):
+        return [self.alike] if self.alike else []
+
+    def rename_state(self, renaming, value):
+        return SWAPPED.get(value, value) if renaming[1] == 2 else value
+
+    rename_message = rename_fact = rename_state
+
+    def properties(self):
+        return [self.prop]
+
+    def goals(self):
+        return [self.goal] if self.goal else []
+
+
+SEND = {"send": does("sent", (1, "m"))}
+BOTH = {"send": does("sent", (1, "m"), (1, "n"))}
+FACT = {"send": does("sent", (1, "m"), facts="f")}
+
+OBSOLETE = "an obsolete message has no effect"
+SAME = "a message and its representative have the same effect"
+STAYS = "an obsolete message stays obsolete"
+MERGED = "messages that were merged stay merged"
+PAST = "a fact that is past stays past"
+RECORDED = "no recorded fact violates a property with a past one"
+VIOLATIONS = "no state violates a property with a past fact"
+
+NEVER_TOLD = never((AnyStep(),), lambda told: told == "bad")
+NEVER_F = never((AnyFact(str),), lambda fact: fact == "f")
+
+MODELS = {
+    "obsolete, but it changes the process": (
+        OBSOLETE,
+        Small(("send", "x"), SEND, {("x", "m"): does("bad")}, obsolete=(("x", "m"), ("bad", "m"))),
+    ),
+    "obsolete, but it changes the process, and merged elsewhere": (
+        OBSOLETE,
+        Small(
+            ("send", "asleep"),
+            {**BOTH, "asleep": does("x")},
+            {("x", "m"): does("bad")},
+            obsolete=tuple((state, message) for state in ("x", "bad") for message in "mn"),
+            stands={("asleep", "m"): "n"},
+        ),
+    ),
+    "obsolete, but it is answered": (
+        OBSOLETE,
+        Small(
+            ("send", "x"),
+            SEND,
+            {("x", "m"): does("x", (0, "n")), ("sent", "n"): does("bad")},
+            obsolete=(("x", "m"),),
+        ),
+    ),
+    "obsolete, but a fact is recorded": (
+        OBSOLETE,
+        Small(
+            ("send", "x"),
+            SEND,
+            {("x", "m"): does("x", facts="f")},
+            obsolete=(("x", "m"),),
+            prop=NEVER_F,
+        ),
+    ),
+    "obsolete, but it fails": (
+        OBSOLETE,
+        Small(("send", "x"), SEND, {("x", "m"): ValueError()}, obsolete=(("x", "m"),)),
+    ),
+    "obsolete, but its step is wrong": (
+        OBSOLETE,
+        Small(
+            ("send", "x"),
+            SEND,
+            {("x", "m"): does("x", step=("bad",))},
+            obsolete=(("x", "m"),),
+            prop=NEVER_TOLD,
+        ),
+    ),
+    "represented, but it changes more": (
+        SAME,
+        Small(
+            ("send", "x"),
+            BOTH,
+            {("x", "n"): does("bad")},
+            stands={("x", "n"): "m", ("bad", "n"): "m"},
+        ),
+    ),
+    "represented, but it is answered": (
+        SAME,
+        Small(
+            ("send", "x"),
+            BOTH,
+            {("x", "n"): does("x", (0, "n")), ("sent", "n"): does("bad")},
+            stands={("x", "n"): "m"},
+        ),
+    ),
+    "represented, but a fact is recorded": (
+        SAME,
+        Small(
+            ("send", "x"),
+            BOTH,
+            {("x", "n"): does("x", facts="f")},
+            stands={("x", "n"): "m"},
+            prop=NEVER_F,
+        ),
+    ),
+    "represented, but it fails": (
+        SAME,
+        Small(("send", "x"), BOTH, {("x", "n"): ValueError()}, stands={("x", "n"): "m"}),
+    ),
+    "represented, but its step is wrong": (
+        SAME,
+        Small(
+            ("send", "x"),
+            BOTH,
+            {("x", "n"): does("x", step=("bad",))},
+            stands={("x", "n"): "m"},
+            prop=NEVER_TOLD,
+        ),
+    ),
+    "not obsolete any more after a delivery": (
+        STAYS,
+        Small(
+            ("send", "x"),
+            {**SEND, "sent": does("done", (1, "wake"))},
+            {("x", "wake"): does("awake"), ("awake", "m"): does("bad")},
+            obsolete=(("x", "m"),),
+        ),
+    ),
+    "not obsolete any more after one of two deliveries": (
+        STAYS,
+        Small(
+            ("send", "x"),
+            {**SEND, "sent": does("done", (1, "wake"), (1, "rest"))},
+            {("x", "wake"): does("awake"), ("x", "rest"): does("y"), ("awake", "m"): does("bad")},
+            obsolete=(("x", "m"), ("y", "m")),
+        ),
+    ),
+    "not obsolete any more after an action": (
+        STAYS,
+        Small(
+            ("send", "asleep"),
+            {**SEND, "x": does("awake")},
+            {("asleep", "m"): does("x"), ("awake", "m"): does("bad")},
+            obsolete=(("x", "m"),),
+        ),
+    ),
+    "not alike any more after a delivery": (
+        MERGED,
+        Small(
+            ("send", "x"),
+            {**BOTH, "sent": does("done", (1, "wake"))},
+            {("x", "wake"): does("awake"), ("awake", "n"): does("bad")},
+            stands={("x", "n"): "m"},
+        ),
+    ),
+    "not alike any more after an action": (
+        MERGED,
+        Small(
+            ("send", "asleep"),
+            {**BOTH, "x": does("awake")},
+            {("asleep", "m"): does("x"), ("asleep", "n"): does("x"), ("awake", "n"): does("bad")},
+            stands={("x", "n"): "m", ("asleep", "n"): "m"},
+        ),
+    ),
+    "only one of them is obsolete later": (
+        MERGED,
+        Small(
+            ("send", "x"),
+            {**BOTH, "sent": does("done", (1, "wake"))},
+            {("x", "wake"): does("awake"), ("awake", "n"): does("bad")},
+            stands={("x", "n"): "m"},
+            obsolete=(("awake", "m"),),
+        ),
+    ),
+    "not past any more after a delivery": (
+        PAST,
+        Small(
+            ("send", "x"),
+            {**FACT, "y": does("z", facts="g"), "sent": does("done", (1, "n"))},
+            {("x", "n"): does("y")},
+            past=(("sent", "f"), ("done", "f"), ("x", "f")),
+            prop=NEVER_BOTH,
+        ),
+    ),
+    "not past any more after an action": (
+        PAST,
+        Small(
+            ("send", "asleep"),
+            {**FACT, "x": does("y"), "y": does("z", facts="g")},
+            {("asleep", "m"): does("x")},
+            past=(("sent", "f"), ("x", "f")),
+            prop=NEVER_BOTH,
+        ),
+    ),
+    "past, but a delivery records what clashes": (
+        RECORDED,
+        Small(
+            ("send", "x"),
+            {**FACT, "sent": does("done", (1, "n"))},
+            {("x", "n"): does("y", facts="g")},
+            past=(("sent", "f"), ("done", "f"), ("x", "f"), ("y", "f")),
+            prop=NEVER_BOTH,
+        ),
+    ),
+    "past, but an action records what clashes": (
+        RECORDED,
+        Small(
+            ("send", "asleep"),
+            {**FACT, "x": does("y", facts="g")},
+            {("asleep", "m"): does("x")},
+            past=(("sent", "f"), ("asleep", "f"), ("x", "f"), ("y", "f")),
+            prop=NEVER_BOTH,
+        ),
+    ),
+    "past, but what clashes is named first": (
+        RECORDED,
+        Small(
+            ("send", "asleep"),
+            {**FACT, "x": does("y", facts="g")},
+            {("asleep", "m"): does("x")},
+            past=(("sent", "f"), ("asleep", "f"), ("x", "f"), ("y", "f")),
+            prop=never((AnyFact(str), AnyFact(str)), lambda f, g: (f, g) == ("g", "f")),
+        ),
+    ),
+    **{
+        f"past, but {what}": (
+            VIOLATIONS,
+            Small(
+                ("send", "x"),
+                {**FACT, "y": does("z")},
+                {("x", "m"): does("y")},
+                past=tuple((state, "f") for state in ("sent", "x", "y", "z")),
+                prop=never((AnyFact(str), *shape), predicate),
+            ),
+        )
+        for what, shape, predicate in (
+            ("a state clashes", (AnyState(),), lambda _, state: state == "z"),
+            ("a set clashes", (AllWhere(lambda _, state: state == "z"),), lambda _, who: bool(who)),
+            (
+                "a state and a set clash",
+                (AnyState(), AllWhere(lambda _, state: state == "z")),
+                lambda _, state, who: state == "sent" and bool(who),
+            ),
+        )
+    },
+}
+
+SWAPPED = {f"{word}{a}": f"{word}{b}" for word in "afwstu" for a, b in ("12", "21")}
+IS_READY = AllWhere(lambda _, state: state == "ready")
+
+
+def winner(*over, where, **more):
+    """Process 0 hears one of the others first, and says which: 2 must be as good as 1."""
+    return Small(
+        ("wait", "x", "x"),
+        {(i, "x"): does("ready", (0, f"a{i}")) for i in (1, 2)},
+        {("wait", f"a{i}"): does(f"w{i}", facts=(f"f{i}", "g"), step=(f"w{i}",)) for i in (1, 2)},
+        prop=never(over, where),
+        alike=(1, 2),
+        **more,
+    )
+
+
+STEP = "the step is the same after renaming the processes"
+ACTS = "what it does by itself is the same after renaming the processes"
+PROPERTY = "property never is the same after renaming the processes"
+GOAL = "goal first is the same after renaming the processes"
+KEPT = "what is obsolete or merged is so after renaming the processes"
+PAST_RENAMED = "a fact that is past is so after renaming"
+TO_ALL = {"send": does("sent", (1, "m"), (2, "m"))}
+
+MODELS |= {
+    f"one process {what}": (
+        STEP,
+        Small(
+            ("send", "x", "x"),
+            TO_ALL,
+            {("x", "m"): does("y"), (2, "x", "m"): other, ("sent", "n"): does("bad")},
+            alike=(1, 2),
+            prop=prop,
+        ),
+    )
+    for what, other, prop in (
+        ("comes to another state", does("bad"), NEVER_BAD),
+        ("answers", does("y", (0, "n")), NEVER_BAD),
+        ("records a fact", does("y", facts="f"), NEVER_F),
+    )
+}
+MODELS |= {
+    f"one process is judged otherwise, {what}": (PROPERTY, winner(*over, where=where))
+    for what, over, where in (
+        ("by its state", (AnyState(),), lambda s: s == "w2"),
+        ("by two states", (AnyState(), AnyState()), lambda *s: s == ("w2", "ready")),
+        ("by all states", (AllStates(),), lambda s: s == ("w2", "ready", "ready")),
+        ("by a fact", (AnyFact(str),), lambda f: f == "f2"),
+        ("by two facts", (AnyFact(str), AnyFact(str)), lambda *f: f == ("f2", "g")),
+        ("by a fact and a state", (AnyFact(str), AnyState()), lambda *v: v == ("f2", "ready")),
+        ("by a set", (AnyFact(str), IS_READY), lambda _, who: who == {2}),
+        ("by a state and a set", (AnyFact(str), AnyState(), IS_READY), lambda *v: v[2] == {2}),
+        ("by a step", (AnyStep(),), lambda told: told == "w2"),
+        (
+            "by who is in a set",
+            (AnyFact(str), AllWhere(lambda f, s: (f, s) == ("f2", "ready"))),
+            lambda _, who: who,
+        ),
+        (
+            "by who is in a set of a state",
+            (AnyFact(str), AnyState(), AllWhere(lambda s, other: (s, other) == ("w2", "ready"))),
+            lambda *v: v[2],
+        ),
+    )
+}
+MODELS |= {
+    "one process acts in another way": (
+        ACTS,
+        Small(
+            ("", "x", "x"),
+            {"x": does("y"), "y": does("z"), (2, "y"): does("bad")},
+            prop=never((AnyState(), AnyState()), lambda *states: states == ("bad", "x")),
+            alike=(1, 2),
+        ),
+    ),
+    "a goal is reached with one process alone": (
+        GOAL,
+        winner(
+            AnyState(),
+            where=lambda _: False,
+            goal=Goal(
+                name="first", asked=lambda _: True, reached=lambda states: states[0] != "w2" or None
+            ),
+        ),
+    ),
+    "a message is obsolete to one process alone": (
+        KEPT,
+        Small(
+            ("s2", "x", "x"),
+            {
+                **{f"s{i}": does(f"t{i}", (i, "m")) for i in (1, 2)},
+                **{f"t{i}": does(f"u{i}", (i, "wake")) for i in (1, 2)},
+            },
+            {("x", "wake"): does("awake"), ("awake", "m"): does("bad")},
+            alike=(1, 2),
+            obsolete=((2, "x", "m"),),
+        ),
+    ),
+    "one of two processes fails that are called alike": (
+        "property no_exception is the same after renaming the processes",
+        Small(("send", "x", "x"), TO_ALL, {(2, "x", "m"): ValueError()}, alike=(1, 2)),
+    ),
+    "one process alone is past a fact": (
+        PAST_RENAMED,
+        Small(
+            ("send", "x", "x"),
+            {"x": does("done", (0, "go")), "w": does("y"), "y": does("z", facts="g")},
+            {("send", "go"): does("sent", (1, "m"), (2, "m"), facts="f"), ("x", "m"): does("w")},
+            alike=(1, 2),
+            past=(("sent", "f"), ("done", "f"), (2, "y", "f")),
+            prop=NEVER_BOTH,
+        ),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", MODELS)
+def test_a_false_hint_is_refuted_and_the_hidden_violation_is_found(name, monkeypatch):
+    prop, model = MODELS[name]
+    found = check(model)
+    assert found.result == ("dead end" if model.goal else "violated")
+    assert prop in [refuted.failure.claim for refuted in found.refuted]
+    overlook(prop, monkeypatch)
+    missed = check(model)
+    assert (missed.result, missed.refuted) == ("exhausted", ())
+
+
+def overlook(prop, monkeypatch):
+    """Let nobody hear that this claim is false."""
+    failures, begin = RelevanceCheck.failures, Transitions.__init__
+
+    class Deaf(list):
+        def append(self, failure):
+            if failure.claim != prop:
+                super().append(failure)
+
+    def begin_deaf(self, *arguments, **more):
+        begin(self, *arguments, **more)
+        self.failures = Deaf()
+
+    monkeypatch.setattr(Transitions, "__init__", begin_deaf)
+    if prop == GOAL:
+        monkeypatch.setattr(Symmetry, "renamings", lambda *_: ())
+    monkeypatch.setattr(
+        RelevanceCheck, "failures", lambda self: (f for f in failures(self) if f.claim != prop)
+    )
+
+
+@pytest.mark.parametrize("by_message", [False, True])
+def test_a_step_must_not_distinguish_symmetric_processes(by_message):
+    """No other step is a renaming of it. The search would go on as if one process got both."""
+    sends = [does("again", (1, "m")), does("sent", (2, "n"))]
+    acts = {"send": sends[0], "again": sends[1]}
+    gets = {("x", "m"): does("y"), ("y", "n"): does("bad")}
+    if by_message:
+        acts = {(3, "w"): does("w", (0, "go"))}
+        gets |= {("send", "go"): sends[0], ("again", "go"): sends[1]}
+    found = check(Small(("send", "x", "x", "w"), acts, gets, alike=(1, 2)))
+    assert found.result == "exhausted"
+    assert [one.failure.claim for one in found.refuted] == [STEP if by_message else ACTS]
+
+
+def test_a_representative_that_is_not_idempotent_is_refuted():
+    """It hides nothing as long as all else is true, but what is dropped would be less than sure."""
+    model = Small(("send", "x"), BOTH, stands={("x", "m"): "n", ("x", "n"): "m"})
+    (refuted,) = check(model).refuted
+    assert refuted.failure.claim == "a representative stands for itself"
+
+
+class Ending(Small):
+    """The same, searched one by one."""
+
+    def may_end(self, states):
+        return True
+
+
+@pytest.mark.parametrize("kind", [Small, Ending])
+def test_a_process_that_is_down_does_not_help_to_reach_a_goal(kind):
+    goal = Goal(
+        name="told",
+        asked=lambda _: 1,
+        reached=lambda states: 1 if "y" in states else None,
+        down=(frozenset({0}),),
+    )
+    found = check(kind(("send", "x"), SEND, {("x", "m"): does("y")}, goal=goal))
+    assert (found.result, found.trace.length) == ("dead end", 0)
+
+
+@pytest.mark.parametrize("loses", [True, False])
+def test_a_goal_may_rely_on_messages_that_cannot_be_lost(loses):
+    goal = Goal(
+        name="told",
+        asked=lambda states: 1 if "sent" in states else None,
+        reached=lambda states: 1 if "y" in states else None,
+    )
+    model = Ending(("send", "x"), SEND, {("x", "m"): does("y")}, goal=goal)
+    model.channel = lambda source, target: Channel(loses=loses, repeats=False)
+    assert check(model).result == ("dead end" if loses else "exhausted")
+
+
+def test_after_one_false_hint_the_others_are_verified_again():
+    model = Small(
+        ("send", "x", "x"),
+        TO_ALL,
+        {(2, "x", "m"): does("bad")},
+        obsolete=(("x", "m"), ("bad", "m")),
+        alike=(1, 2),
+    )
+    found = check(model)
+    assert [refuted.failure.claim for refuted in found.refuted] == [OBSOLETE, STEP]
+    assert found.result == "violated"
+
+
+class Leaders(Small):
+    """Each process may come to lead; its state names it."""
+
+    def rename_state(self, renaming, state):
+        return state[0], renaming[state[1]]
+
+
+@pytest.mark.parametrize("wrong", [*itertools.permutations(range(3), 2)], ids=str)
+def test_interchangeable_processes_are_compared_in_every_order(wrong):
+    """Two of three that change places, again and again, are not enough to see each order."""
+    leader, other = wrong
+    names = {word: [(word, process) for process in range(3)] for word in ("follows", "leads")}
+    model = Leaders(
+        tuple(names["follows"]),
+        {names["follows"][p]: does(names["leads"][p]) for p in range(3)},
+        prop=never(
+            (AnyState(), AnyState()), lambda *s: s == (("leads", leader), ("follows", other))
+        ),
+        alike=(0, 1, 2),
+    )
+    found = check(model)
+    assert (found.result, found.refuted[0].failure.claim) == ("violated", PROPERTY)
+
+
+def test_past_facts_are_compared_with_every_property():
+    prop, given = MODELS["past, but a state clashes"]
+    model = replace(given)
+    other = Property(name="other", over=(AnyFact(int), IS_READY), predicate=lambda *_: True)
+    model.properties = lambda: [given.prop, other]
+    found = check(model)
+    assert (found.result, found.refuted[0].failure.claim) == ("violated", prop)
+
+
+@pytest.mark.parametrize("wrong", ["x", "y"])
+def test_each_property_has_a_set_of_its_own(wrong):
+    model = Small(("x", "x"), {"x": does("x", facts="f")})
+    model.properties = lambda: [
+        Property(
+            name=f"nobody_in_{state}",
+            over=(AnyFact(str), AllWhere(lambda _, other, state=state: other == state)),
+            predicate=lambda _, who, state=state: not (who and state == wrong),
+        )
+        for state in ("x", "y")
+    ]
+    found = check(model)
+    assert [t.property.name for t in found.properties if not t.holds] == (
+        ["nobody_in_x"] if wrong == "x" else []
+    )
+
+
+MANY = range(129)
+"""Of so many messages or facts two have the same sign when states are compared."""
+TELL_ALL = {"send": does("sent", *((1, i) for i in MANY)), "y": does("z")}
+
+REACHED = {
+    **{
+        f"runs that differ in a fact, {wrong} is wrong": Small(
+            ("send", "x"),
+            TELL_ALL,
+            {("x", i): does("y", facts=(str(i),)) for i in MANY},
+            prop=never((AnyFact(str), AnyState()), lambda *v, wrong=wrong: v == (str(wrong), "z")),
+        )
+        for wrong in (0, 128)
+    },
+    **{
+        f"runs that differ in an answer, {wrong} is wrong": Small(
+            ("send", "x"),
+            TELL_ALL,
+            {**{("x", i): does("y", (0, i)) for i in MANY}, ("sent", wrong): does("bad")},
+        )
+        for wrong in (0, 128)
+    },
+    "two others are told by a step that changes nobody": Small(
+        ("send", "x", "y"),
+        SEND,
+        {("x", "m"): does("x", (0, "n"), (2, "n")), ("y", "n"): does("bad")},
+    ),
+    "a long talk that changes nobody": Small(
+        ("send", "x"),
+        SEND,
+        {
+            **{("x", heard): does("x", (0, said)) for heard, said in ("ma", "ub", "vc", "wd")},
+            **{("sent", heard): does("sent", (1, said)) for heard, said in ("au", "bv", "cw")},
+            ("sent", "d"): does("bad"),
+        },
+    ),
+    **{
+        f"process {states.index('y')} records a fact before anything happens": Small(
+            tuple(states), {"y": does("y", facts="f")}, prop=NEVER_F
+        )
+        for states in ("yx", "xy")
+    },
+    "a message is answered if it arrives before another one": Small(
+        ("send", "x"),
+        BOTH,
+        {("x", "m"): does("y"), ("x", "n"): does("x", (0, "o")), ("sent", "o"): does("bad")},
+    ),
+    "a fact, the state of the last process and a set": Small(
+        ("send", "x"),
+        FACT,
+        {("x", "m"): does("ready")},
+        prop=never((AnyFact(str), AnyState(), IS_READY), lambda _, s, who: s == "ready" and who),
+    ),
+    "a fact is past for one process, and not for another one": Small(
+        ("send", "x", "z"),
+        {"send": does("sent", (1, "m"), facts="fg")},
+        {("x", "m"): does("y", (2, "n")), ("z", "n"): does("bad")},
+        past=(*itertools.product(("sent", "y"), "fg"), ("z", "g"), ("bad", "g")),
+        prop=never((AnyFact(str), AnyState()), lambda *v: v == ("f", "bad")),
+    ),
+    **{
+        f"a talk that changes nobody and goes round by {first}": Small(
+            ("send", "x", "y"),
+            {"send": does("sent", (first, 0))},
+            {
+                **{("x", i): does("x", (4 - 2 * first, i + 1)) for i in range(8)},
+                **{("y", i): does("y", (first - 1, i + 1)) for i in range(8)},
+                **{("sent", i): does("sent", (first, i + 1)) for i in range(8)},
+                ("sent", 8): does("bad"),
+            },
+        )
+        for first in (1, 2)
+    },
+}
+
+
+@pytest.mark.parametrize("name", REACHED)
+def test_a_reduced_search_leaves_out_nothing_that_matters(name):
+    found = check(REACHED[name])
+    assert (found.result, found.refuted) == ("violated", ())

@@ -1,0 +1,345 @@
+"""Every search distinguishes values that Python considers equal but that differ in type."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass, field, replace
+from decimal import Decimal
+from enum import IntEnum, StrEnum
+from fractions import Fraction
+from typing import Any, NamedTuple
+
+import pytest
+
+from model_check import (
+    AnyFact,
+    AnyState,
+    Channel,
+    Limits,
+    Model,
+    ModelError,
+    Outcome,
+    Property,
+    Witness,
+    check,
+)
+from model_check.channels.network import Network
+from model_check.core.values import Content, among, numbered, same
+from model_check.scale.checkpoint import Checkpoints
+from spec.persistent_sequence import Entries
+from tests.support.checker import simulate
+from tests.support.reduction_evidence import PLAIN
+
+
+class Commit(NamedTuple):
+    """A decision."""
+
+    number: int
+
+
+class Abort(NamedTuple):
+    """The other one."""
+
+    number: int
+
+
+class Light(IntEnum):
+    """A lamp at a crossing."""
+
+    RED = 1
+
+
+class Fruit(IntEnum):
+    """Equal to it."""
+
+    APPLE = 1
+
+
+class Word(StrEnum):
+    """A text of its own type."""
+
+    YES = "yes"
+
+
+class Name(str):
+    """Another one."""
+
+
+@dataclass(frozen=True)
+class Box:
+    """A record with one field."""
+
+    content: object
+
+
+@dataclass(frozen=True, slots=True)
+class Parcel:
+    """A record with two."""
+
+    content: object
+    weight: float = 1.5
+
+
+class Point:
+    """A value as people write it by hand, which remembers its hash."""
+
+    def __init__(self, x):
+        self.x = x
+        self._hash = None
+
+    def __eq__(self, other):
+        return isinstance(other, Point) and self.x == other.x
+
+    def __hash__(self):
+        self._hash = self._hash or hash(self.x)
+        return self._hash
+
+    def __repr__(self):
+        return f"Point({self.x!r})"
+
+
+def groups() -> list[list[Any]]:
+    """Made anew each time: in each, all values are equal, and no two are the same."""
+    return [
+        [Commit(1), Abort(1), (1,), (True,), (1.0,)],
+        [1, True, 1.0, Light.RED, Fruit.APPLE, Decimal(1), Decimal("1.0"), Fraction(1)],
+        [0, False, 0.0, -0.0],
+        ["yes", Word.YES, Name("yes")],
+        [frozenset({1, 2}), frozenset({True, 2}), frozenset({Light.RED, 2})],
+        [frozenset({(0, 1)}), frozenset({(0, True)}), frozenset({(False, 1)})],
+        [Box((0, Commit(1))), Box((0, Abort(1))), Box((False, Commit(1)))],
+        [Parcel(frozenset({1})), Parcel(frozenset({True}))],
+        [Parcel(Box(0.0)), Parcel(Box(-0.0)), Parcel(Box(0))],
+        [Point(1), Point(True)],
+        [Entries([1, 2]), Entries([True, 2])],
+    ]
+
+
+VALUES = [value for group in groups() for value in group]
+
+
+RELIABLE = Channel(in_order=True, loses=False, repeats=False)
+CHANNELS = (
+    Channel(),
+    Channel(in_order=True),
+    Channel(loses=False, repeats=False),
+    RELIABLE,
+    Channel(capacity=1),
+    Channel(capacity=2, in_order=True, loses=False),
+)
+
+
+def told(value: Any) -> str:
+    """What tells a value apart from all others."""
+    return f"{type(value).__name__} {value!r}"
+
+
+def test_same_means_equal_and_of_the_same_types() -> None:
+    assert len({*map(told, VALUES)}) == len(VALUES)
+    for group in groups():
+        assert all(one == group[0] and hash(one) == hash(group[0]) for one in group)
+    again = [value for group in groups() for value in group]
+    for i, one in enumerate(VALUES):
+        assert [same(one, other) for other in again] == [i == j for j in range(len(again))], one
+    assert numbered(VALUES + again) == [*range(len(VALUES))] * 2
+    assert len({*map(Content, VALUES + again)}) == len(VALUES)
+
+
+class Choice(Model):
+    """A process takes one of the values, which is then a state, a message, a fact or an action."""
+
+    processes = (0, 1)
+
+    def __init__(self, use, *, never=None):
+        self.use, self.never = use, never
+
+    def initial_states(self):
+        return [("chooses", "waits")]
+
+    def actions(self, process, state):
+        if process == 1 or state != "chooses":
+            return []
+        return VALUES if self.use == "action" else [f"take {i}" for i in range(len(VALUES))]
+
+    def act(self, process, state, action):
+        if self.use == "action":
+            return Outcome(state=told(action))
+        value = VALUES[int(action.split()[1])]
+        match self.use:
+            case "state":
+                return Outcome(state=value)
+            case "message":
+                return Outcome(state="has sent", sends=((1, value),))
+        return Outcome(state="has noted", facts=(value,))
+
+    def deliver(self, process, state, source, message):
+        return Outcome(state=told(message))
+
+    def is_seen(self, value):
+        """Is a state or a fact this value, or does a state tell that it was met?"""
+        told_of = told if self.use in ("state", "fact") else str
+        return lambda met: told_of(met) == told(value)
+
+    def witnesses(self):
+        over = (AnyFact(object) if self.use == "fact" else AnyState(),)
+        return [
+            Witness(name=f"value {i}", over=over, predicate=self.is_seen(value))
+            for i, value in enumerate(VALUES)
+        ]
+
+    def properties(self):
+        if self.never is None:
+            return []
+        is_seen, over = self.is_seen(VALUES[self.never]), self.witnesses()[0].over
+        return [Property(name="never", over=over, predicate=lambda met: not is_seen(met))]
+
+
+class InLine(Choice):
+    """The same on a network that promises something."""
+
+    def __init__(self, use, channel):
+        super().__init__(use)
+        self.line = channel
+
+    def channel(self, source, target):
+        return self.line
+
+
+def states_of(model: Model) -> int:
+    """How many states a search meets that knows nothing but the texts of the values."""
+    first = tuple(model.initial_states()[0]), (), ()
+    queue, known = deque([first]), set()
+    while queue:
+        states, sent, facts = queue.popleft()
+        messages = frozenset((to, told(what)) for to, what in sent)
+        key = tuple(map(told, states)), messages, frozenset(map(told, facts))
+        if key in known:
+            continue
+        known.add(key)
+        steps = [
+            (p, model.act(p, state, action))
+            for p, state in enumerate(states)
+            for action in model.actions(p, state)
+        ]
+        steps += [(to, model.deliver(to, states[to], 1 - to, what)) for to, what in sent]
+        for p, outcome in steps:
+            after = (*states[:p], outcome.state, *states[p + 1 :])
+            queue.append((after, (*sent, *outcome.sends), (*facts, *outcome.facts)))
+    return len(known)
+
+
+def missed(result) -> list[str]:
+    """The values that a search took for others."""
+    return [tally.property.name for tally in result.tallies[1:] if tally.holds]
+
+
+EACH_USE = pytest.mark.parametrize("use", ["state", "message", "fact", "action"])
+
+
+@EACH_USE
+def test_every_search_distinguishes_equal_values_of_different_types(use, tmp_path):
+    model = Choice(use)
+    states = states_of(model)
+    assert states > len(VALUES)
+    plain = check(model, reductions=PLAIN)
+    assert (plain.result, plain.states, missed(plain)) == ("exhausted", states, [])
+    assert missed(check(model)) == []
+
+    kept = Checkpoints(directory=tmp_path / "kept")
+    stopped = check(model, limits=Limits(states=10), reductions=PLAIN, checkpoints=kept)
+    assert stopped.result == "stopped"
+    resumed = check(model, reductions=PLAIN, checkpoints=replace(kept, resume=True))
+    assert (resumed.states, missed(resumed)) == (states, [])
+
+    for channel in CHANNELS:
+        assert missed(check(InLine(use, channel))) == [], channel
+    for walked in (model, InLine(use, RELIABLE)):
+        walks = simulate(walked, runs=300, depth=2, seed=1)
+        assert all(count for _, count in walks.witnesses)
+
+
+@EACH_USE
+def test_a_counterexample_shows_the_exact_value(use):
+    for never, value in [*enumerate(VALUES)][::4]:
+        result = check(Choice(use, never=never))
+        assert result.result == "violated"
+        (shown,) = result.trace.violation.values.values()
+        assert told(value) in (shown, told(shown))
+
+
+@pytest.mark.parametrize("channel", [None, *CHANNELS[:4]], ids=str)
+def test_a_manual_run_keeps_equal_messages_of_different_types(channel):
+    network = Network(InLine("message", channel) if channel else Choice("message"))
+    network.send(0, [(1, value) for value in VALUES])
+    for value in VALUES:
+        assert among(value, [what for _, _, what, _ in network.arriving()])
+        assert network.may_arrive(0, 1, value)
+        network.arrive(0, 1, value)
+
+
+@dataclass(frozen=True)
+class Noted:
+    """A state with something that is not compared."""
+
+    number: int
+    note: str = field(default="", compare=False)
+    _text: list[str] = field(default_factory=list, compare=False)
+    more: dict[str, list[int]] = field(default_factory=dict, compare=False)
+
+    def text(self) -> str:
+        """It is made once."""
+        self._text[:] = self._text or [str(self.number)]
+        return self._text[0]
+
+
+class Ticket:
+    """The same, written by hand."""
+
+    def __init__(self, number, note):
+        self.number, self.note = number, note
+
+    def __eq__(self, other):
+        return isinstance(other, Ticket) and self.number == other.number
+
+    def __hash__(self):
+        return self.number
+
+
+class Counter(Model):
+    """A process whose state is what ``first`` and ``following`` say."""
+
+    processes = (0,)
+
+    def __init__(self, first, *following):
+        self.first, self.following = first, following
+
+    def initial_states(self):
+        return [(self.first,)]
+
+    def actions(self, process, state):
+        return range(len(self.following)) if state is self.first else []
+
+    def act(self, process, state, action):
+        following = self.following[action]
+        return Outcome(state=following() if callable(following) else following)
+
+
+@pytest.mark.parametrize("search", [check, lambda model: simulate(model, runs=1, depth=3, seed=1)])
+@pytest.mark.parametrize("kind", [Noted, Ticket])
+def test_a_field_excluded_from_comparison_is_rejected_by_name(search, kind):
+    with pytest.raises(ModelError, match=f"two values of {kind.__name__} .* differ in note"):
+        search(Counter(kind(1, "a"), kind(1, "b")))
+
+
+def test_a_derived_field_may_be_excluded_from_comparison():
+    read = Noted(2, "b")
+    assert read.text() == "2"
+    wide = [Noted(3, more={"a": [1]}) for _ in range(2)]
+    assert check(Counter(Noted(1, "a"), Noted(2, "b"), read, *wide)).states == 3
+
+
+def test_nan_is_only_itself():
+    nan = float("nan")
+    assert check(Counter(0, (nan,), (nan,))).states == 2
+    with pytest.raises(ModelError, match="a clock, NaN"):
+        check(Counter(0, lambda: (float("nan"),)))

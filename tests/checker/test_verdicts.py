@@ -1,0 +1,181 @@
+"""A property is reported to hold only after an exhaustive search that found no violation."""
+
+from __future__ import annotations
+
+import pytest
+
+from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
+from model_check.core.kernel import lib
+from model_check.core.limits import LimitReached
+from model_check.core.search import Search
+from model_check.core.state_space import StateSpace
+from model_check.core.trace import CheckerFault
+
+
+class Stairs(Model):
+    """One climbs three steps."""
+
+    processes = (0,)
+
+    def initial_states(self):
+        return [(0,)]
+
+    def actions(self, process, state):
+        return ["up"] if state < 3 else []
+
+    def act(self, process, state, action):
+        return Outcome(state=state + 1)
+
+    def deliver(self, process, state, source, message):
+        raise NotImplementedError
+
+    def properties(self):
+        return [Property(name="low", over=(AnyState(),), predicate=lambda state: state <= 3)]
+
+
+class Landing(Stairs):
+    """The same, searched one by one."""
+
+    def may_end(self, states):
+        return states == (3,)
+
+
+@pytest.mark.parametrize("error", [MemoryError(), KeyboardInterrupt(), LimitReached()], ids=repr)
+@pytest.mark.parametrize(
+    ("model", "where"),
+    [
+        (Stairs(), "soundness.side_conditions.RelevanceCheck"),
+        (Stairs(), "checker.GoalChecker.check"),
+        (Landing(), "channels.unreduced.deadlock_in"),
+    ],
+    ids=["exploring", "judging progress", "one by one"],
+)
+def test_a_stopped_search_is_not_reported_as_exhausted(model, where, error, monkeypatch):
+    def end(*_):
+        raise error
+
+    assert check(model).result == "exhausted"
+    monkeypatch.setattr(f"model_check.{where}", end)
+    is_stopped = not isinstance(error, KeyboardInterrupt)
+    assert check(model).result == ("stopped" if is_stopped else "interrupted")
+
+
+def test_a_goal_is_not_called_impossible_before_all_was_searched(monkeypatch):
+    class Endless(Stairs):
+        """Who climbs can never be anywhere else."""
+
+        def goals(self):
+            return [Goal(name="elsewhere", asked=lambda _: 1, reached=lambda _: None)]
+
+    assert check(Endless()).result == "dead end"
+    call = StateSpace.call
+
+    def stop_in_goal_search(space, function, *arguments):
+        if function == lib.search_from:
+            raise LimitReached
+        return call(space, function, *arguments)
+
+    monkeypatch.setattr(StateSpace, "call", stop_in_goal_search)
+    assert check(Endless()).result == "stopped"
+
+
+@pytest.mark.parametrize("kind", [Stairs, Landing])
+def test_the_nearest_violation_is_shown(kind):
+    class Broken(kind):
+        """The third step falls, or one is told that it will."""
+
+        def actions(self, process, state):
+            return ["up"] if state < 2 else ["up", "look"]
+
+        def act(self, process, state, action):
+            if action == "look":
+                return Outcome(state=state, step=("broken",))
+            return Outcome(state=state + 1) if state < 2 else 1 / 0
+
+        def properties(self):
+            return [Property(name="whole", over=(AnyStep(),), predicate=lambda _: False)]
+
+    found = check(Broken())
+    assert (found.trace.violation.property.name, found.trace.length) == ("whole", 2)
+
+
+@pytest.mark.parametrize("kind", [Stairs, Landing])
+def test_the_shortest_path_counts_even_if_it_is_found_last(kind):
+    class Detour(kind):
+        """One goes to 2 by way of 1, or at once, and then says so."""
+
+        def actions(self, process, state):
+            return [1, 2] if state == 0 else [2]
+
+        def act(self, process, state, action):
+            return Outcome(state=action, facts=("there",) if state else ())
+
+        def properties(self):
+            return [Property(name="nowhere", over=(AnyFact(str),), predicate=lambda _: False)]
+
+    assert check(Detour()).trace.length == 1
+
+
+@pytest.mark.parametrize("kind", [Stairs, Landing])
+def test_a_step_that_fails_late_is_found(kind):
+    class Broken(kind):
+        """The third step falls."""
+
+        def act(self, process, state, action):
+            return Outcome(state=state + 1) if state < 2 else 1 / 0
+
+    assert str(check(Broken())).startswith("violated: No step fails")
+
+
+@pytest.mark.parametrize("kind", [Stairs, Landing])
+@pytest.mark.parametrize("over", [AnyState(), AnyStep(), AnyFact(int)], ids=str)
+def test_an_unreached_witness_is_reported_as_missing(over, kind):
+    class Told(kind):
+        """Each step is told and recorded."""
+
+        def act(self, process, state, action):
+            return Outcome(state=state + 1, facts=(state,), step=(state,))
+
+        def witnesses(self):
+            seen = (("second", lambda value: value == 1), ("tenth", lambda value: value == 9))
+            return [Witness(name=name, over=(over,), predicate=says) for name, says in seen]
+
+    assert check(Told()).missing_witnesses == ("tenth",)
+
+
+def test_a_vacuous_property_prevents_a_pass():
+    class Silent(Stairs):
+        """One more claim says nothing."""
+
+        def properties(self):
+            silent = Property(name="silent", over=(AnyState(),), predicate=lambda _: None)
+            return [*super().properties(), silent]
+
+    assert check(Stairs()).holds
+    found = check(Silent())
+    assert (found.idle, found.holds) == (("silent",), False)
+
+
+def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
+    class Broken(Stairs):
+        def act(self, process, state, action):
+            return 1 / 0
+
+    assert check(Broken()).result == "violated"
+    monkeypatch.setattr(Search, "_locate_steps", lambda _: [])
+    with pytest.raises(CheckerFault, match="no state shows a violation"):
+        check(Broken())
+
+
+def test_every_state_of_a_search_in_many_chunks_is_checked():
+    seen = set()
+
+    class Tower(Stairs):
+        def actions(self, process, state):
+            return ["up"] if state < 500 else []
+
+        def properties(self):
+            return [Property(name="seen", over=(AnyState(),), predicate=seen.add)]
+
+    assert check(Tower()).result == "exhausted"
+    assert seen == set(range(501))

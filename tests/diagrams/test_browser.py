@@ -1,0 +1,245 @@
+"""The explorer in a real browser; without Chromium and its driver these tests are skipped."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from base64 import b64decode
+from contextlib import closing
+from threading import Thread
+
+import pytest
+from selenium.webdriver import ActionChains, Chrome, ChromeOptions, Keys
+from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.common.by import By
+from selenium.webdriver.support.ui import WebDriverWait
+
+from impl.cli.local_cluster import LocalCluster
+from impl.cli.local_page import LocalPage
+from model_check.channels.stepper import Path
+from model_check.cli.explore import begin_run
+from model_check.diagrams.files import write
+from model_check.explorer.scenarios import play, stories
+from model_check.explorer.server import Explorer, Server
+from tests.diagrams.test_files import Odd
+from tests.support.processes import free_port
+
+CHROMIUM, DRIVER = (shutil.which(name) for name in ("chromium", "chromedriver"))
+QUIET = (
+    "--headless",
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+)
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not (CHROMIUM and DRIVER), reason="chromium or chromedriver is missing"),
+    pytest.mark.xdist_group("browser"),
+]
+
+
+@pytest.fixture(scope="module")
+def browser(tmp_path_factory):
+    options = ChromeOptions()
+    options.binary_location = CHROMIUM
+    for argument in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}"):
+        options.add_argument(argument)
+    if os.geteuid() == 0:  # it does not start for root otherwise
+        options.add_argument("--no-sandbox")
+    driver = Chrome(options=options, service=Service(DRIVER))
+    driver.set_window_size(1300, 900)
+    yield driver
+    driver.quit()
+
+
+@pytest.fixture(scope="module")
+def address():
+    server = Server(Explorer(begin_run))
+    thread = Thread(target=server.serve_forever)
+    thread.start()
+    yield server.url
+    server.shutdown()
+    thread.join()
+    server.server_close()
+
+
+def text_of(browser, place):
+    return browser.find_element(By.CSS_SELECTOR, place).text
+
+
+def click(browser, place, words):
+    next(b for b in browser.find_elements(By.CSS_SELECTOR, place) if words in b.text).click()
+
+
+def wait_for(browser, place, words):
+    WebDriverWait(browser, 60).until(lambda _: words in text_of(browser, place))
+
+
+def choose(browser, process, words):
+    """Click a step that a process can take."""
+    card = browser.find_elements(By.CSS_SELECTOR, ".card")[process - 1]
+    buttons = card.find_elements(By.CSS_SELECTOR, ".steps button")
+    at = text_of(browser, "#at")
+    next(button for button in buttons if words in button.text).click()
+    WebDriverWait(browser, 60).until(lambda _: text_of(browser, "#at") != at)
+
+
+EMPTY = "?setup=--servers+3+--terms+2&path="
+
+
+def test_the_page_opens_with_a_story_that_plays_until_somebody_steps(browser, address):
+    browser.get(address)
+    browser.execute_script("Run.speed = 50")
+    wait_for(browser, "#processes", ": leader, term ")
+    ActionChains(browser).send_keys(Keys.ARROW_LEFT).perform()
+    assert text_of(browser, "#play") == "Play"
+    at = text_of(browser, "#at")
+    browser.refresh()
+    wait_for(browser, "#at", at)
+
+
+def test_a_crashed_leader_stays_down_in_the_address_while_chance_goes_on(browser, address):
+    browser.get(f"{address}?story=election#step=7")
+    wait_for(browser, "#processes", "S1: leader, term 1")
+    browser.execute_script("Run.speed = 50")
+    choose(browser, 1, "crash")
+    click(browser, "#links button", "S1-S2")
+    WebDriverWait(browser, 60).until(lambda _: "x0-1" in browser.current_url)
+    assert browser.switch_to.active_element.text == "S1-S2"
+    browser.refresh()
+    wait_for(browser, "#processes", "is down")
+    cut = browser.find_elements(By.CSS_SELECTOR, "#links [aria-pressed=true]")
+    assert [link.text for link in cut] == ["S1-S2"]
+    wait_for(browser, "#play", "Let chance go on")
+    # Real chance may take long to elect anybody.
+    browser.execute_script("Run.speed = 50; Math.random = () => 0")
+    browser.find_element(By.ID, "play").click()
+    WebDriverWait(browser, 60).until(
+        lambda _: re.search("S[23]: leader, term [2-9]", text_of(browser, "#processes"))
+    )
+    assert re.match(r"(\d+) of \1 properties hold", text_of(browser, "#claims"))
+    browser.find_element(By.ID, "play").click()
+
+
+def test_a_leader_is_elected_by_clicks_and_a_reload_shows_it_again(browser, address):
+    browser.get(address + EMPTY)
+    wait_for(browser, "#step", "Nothing has happened yet")
+    choose(browser, 1, "election timeout")
+    choose(browser, 2, "from S1: RequestVote")
+    choose(browser, 1, "from S2: vote granted")
+    assert "S1: leader, term 1" in text_of(browser, "#processes")
+    assert "path=" in browser.current_url
+    browser.refresh()
+    wait_for(browser, "#processes", "S1: leader, term 1")
+    browser.back()
+    wait_for(browser, "#processes", "S1: candidate, term 1")
+
+
+def test_steps_are_chosen_by_keys_alone(browser, address):
+    browser.get(address + EMPTY)
+    wait_for(browser, "#step", "Nothing has happened yet")
+    press = ActionChains(browser)
+    for _ in range(30):
+        if browser.switch_to.active_element.text == "election timeout":
+            break
+        press.send_keys(Keys.TAB).perform()
+    press.send_keys(Keys.ENTER).perform()
+    wait_for(browser, "#at", "step 1 of 1")
+    assert browser.switch_to.active_element.text == "election timeout"
+    press.send_keys(Keys.ARROW_LEFT).perform()
+    assert text_of(browser, "#at") == "step 0 of 1"
+
+
+def test_a_broken_rule_is_named(browser, address):
+    browser.get(f"{address}?story=forgotten-vote#step=7")
+    wait_for(browser, "#verdict", "Election Safety")
+
+
+def test_a_crashed_server_does_nothing_until_it_is_started_again(browser, address):
+    browser.get(address + EMPTY)
+    wait_for(browser, "#step", "Nothing has happened yet")
+    choose(browser, 1, "election timeout")
+    choose(browser, 1, "crash")
+    offered = browser.find_elements(By.CSS_SELECTOR, ".card.down .steps button")
+    assert [button.text for button in offered] == ["start it again"]
+    offered[0].click()
+    WebDriverWait(browser, 60).until(lambda _: "is down" not in text_of(browser, "#processes"))
+    choose(browser, 1, "election timeout")
+
+
+def test_a_live_cluster_is_followed_while_its_leader_is_stopped(browser, tmp_path):
+    cluster = LocalCluster.open(tmp_path, size=3, port=free_port())
+    try:
+        list(cluster.start())
+        with closing(LocalPage(cluster.http, cluster.actions)) as page:
+            browser.get(page.url)
+            wait_for(browser, "#summary", " leads term ")
+            leader = text_of(browser, "#summary").split()[0]
+            card = browser.find_element(By.ID, leader)
+            stop, *others = card.find_elements(By.CSS_SELECTOR, "button")
+            stop.click()
+            wait_for(browser, "#nodes", "you stopped it")
+            assert [stop.text, *(other.is_enabled() for other in others)] == ["start", False, False]
+            WebDriverWait(browser, 60).until(
+                lambda _: (
+                    " leads term " in (told := text_of(browser, "#summary"))
+                    and told.split()[0] != leader
+                )
+            )
+            stop.click()  # the same button, which the page has kept
+            wait_for(browser, "#nodes", f"{leader}: follower")
+    finally:
+        cluster.stop()
+
+
+def test_long_names_and_long_runs_fit(browser, tmp_path):
+    class Long(Odd):
+        def name_of(self, process):
+            return f"{process}_{'long' * 20}"
+
+    path = Path(Long())
+    for number in range(130):
+        path.take(path.choices()[number % 7].step)
+    write(path.trace(), tmp_path / "long.html")
+    browser.get((tmp_path / "long.html").as_uri())
+    script = """
+        const edges = [...document.querySelectorAll(".run .head")].flatMap((head) => {
+          const { x, width } = head.getBBox();
+          return [x, x + width];
+        });
+        const cards = [...document.querySelectorAll(".card")];
+        return [edges, cards.filter((card) => card.scrollWidth > card.clientWidth).length];
+    """
+    edges, too_wide = browser.execute_script(script)
+    assert edges == sorted(edges)
+    assert edges[0] >= 0
+    assert too_wide == 0
+    script = """
+        const [inner, outer] = [".run .now", "#diagram"].map((place) =>
+          document.querySelector(place).getBoundingClientRect());
+        return inner.left >= outer.left && inner.top >= outer.top && inner.right <= outer.right;
+    """
+    browser.set_window_size(500, 900)
+    browser.refresh()
+    assert browser.execute_script(script), "the last step is not in view"
+    browser.set_window_size(1300, 900)
+    printed = b64decode(browser.execute_cdp_cmd("Page.printToPDF", {})["data"])
+    assert len(re.findall(rb"/Type /Page\b", printed)) == 2  # it begins below the heading
+
+
+def test_a_saved_page_is_read_by_keys_alone(browser, tmp_path):
+    trace = play(stories()["figure-8"], begin_run)[0].trace()
+    write(trace, tmp_path / "figure8.html")
+    browser.get(f"{(tmp_path / 'figure8.html').as_uri()}#step=3")
+    assert text_of(browser, "#at") == f"step 3 of {trace.length}"
+    for key, at in ((Keys.ARROW_RIGHT, 4), (Keys.ARROW_LEFT, 3), (Keys.HOME, 0)):
+        ActionChains(browser).send_keys(key).perform()
+        assert text_of(browser, "#at") == f"step {at} of {trace.length}"
+    assert browser.current_url.endswith("#step=0")
+    later = browser.find_elements(By.CSS_SELECTOR, ".step.later")
+    assert len(later) == len(trace.steps)

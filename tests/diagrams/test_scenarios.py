@@ -1,0 +1,120 @@
+"""The stories are played by the rules, and end as they are told."""
+
+from __future__ import annotations
+
+from pathlib import Path as File
+
+import pytest
+
+from model_check.cli.explore import begin_run
+from model_check.diagrams.files import write
+from model_check.diagrams.svg import svg_of
+from model_check.diagrams.timeline import timeline_of
+from model_check.explorer.scenarios import BadScenario, find, parse, play, stories
+from model_check.explorer.traces import BadTrace, follow, read
+from spec.state import Follower, Leader
+
+PICTURES = File(__file__).parent.parent.parent / "docs" / "pictures"
+
+LEADS = {
+    "election": [2],
+    "split-vote": [1],
+    "repaired-follower": [2],
+    "figure-8": [5],
+    "stale-read": [2],
+    "forgotten-vote": [1, 3],
+    "joint-consensus": [1],
+    "disruptive-server": [],
+    "single-server-changes": [1, 2],
+    "snapshot": [1],
+}
+"""Who leads its own term at the end."""
+BROKEN = {
+    "forgotten-vote": {"election_safety", "one_vote_per_term"},
+    "single-server-changes": {"leader_completeness"},
+}
+
+
+@pytest.fixture(scope="module")
+def played():
+    return {name: play(story, begin_run)[0] for name, story in stories().items()}
+
+
+def test_there_are_ten_stories(played):
+    assert set(played) == set(LEADS)
+
+
+@pytest.mark.parametrize("name", LEADS)
+def test_story_ends_as_told(played, name):
+    path = played[name]
+    roles = [getattr(state, "role", None) for state in path.states]
+    terms = [getattr(state, "current_term", 0) for state in path.states]
+    leaders = [i for i, role in enumerate(roles, start=1) if isinstance(role, Leader)]
+    latest = [i for i in leaders if name in BROKEN or terms[i - 1] == max(terms)]
+    assert latest == LEADS[name]
+    assert BROKEN.get(name, set()) <= set(path.violations)
+    assert bool(path.violations) == (name in BROKEN)
+
+
+def test_a_sentence_stands_at_every_step():
+    for story in stories().values():
+        assert all(sentence.endswith(".") for _, sentence in story.events), story.title
+
+
+def test_figure_8_overwrites_an_entry_that_a_majority_had(played):
+    path = played["figure-8"]
+    terms = [[entry.term for entry in server.log.entries] for server in path.states]
+    assert terms == [[1], [2], [1], [], [2]]
+    assert all(server.commit_index == 0 for server in path.states)
+
+
+def test_joint_consensus_ends_with_the_new_members(played):
+    first = played["joint-consensus"].states[0]
+    assert (first.configuration.old, first.configuration.new) == ({1, 3}, None)
+    assert first.commit_index == 3
+
+
+def test_the_disturbed_leader_follows(played):
+    assert isinstance(played["disruptive-server"].states[0].role, Follower)
+
+
+def test_an_event_that_cannot_happen_is_refused():
+    path = begin_run("--servers 3")
+    for event in ("S1: sleep", "S1 -> S2: RequestVote", "S9: election timeout", "S1 sleeps"):
+        with pytest.raises(BadScenario, match=event.split(":")[0]):
+            find(path.model, path.choices(), event)
+
+
+def test_a_story_is_read_from_text():
+    story = parse("03-name", "# Title\nsetup: --terms 1\n\nS1: a b\n    One.\n    Two.\nS2: c\n")
+    assert (story.name, story.title, story.setup) == ("name", "Title", "--terms 1")
+    assert story.events == (("S1: a b", "One. Two."), ("S2: c", ""))
+
+
+@pytest.mark.parametrize("name", ["run.txt", "run.json", "run.itf.json", "run.svg", "run.html"])
+def test_every_file_of_a_run_can_be_opened_again(played, tmp_path, name):
+    path = played["figure-8"]
+    write(path.trace(), tmp_path / name, setup=stories()["figure-8"].setup)
+    setup, steps = read(tmp_path / name)
+    again = begin_run(setup or stories()["figure-8"].setup)
+    assert list(follow(again, steps)) == play(stories()["figure-8"], begin_run)[1]
+    assert again.states == path.states
+    with pytest.raises(BadTrace, match="is not possible here"):
+        follow(begin_run("--servers 5 --terms 1 --log-length 0"), steps[5:])
+
+
+def test_a_file_without_a_run_is_refused(tmp_path):
+    (tmp_path / "notes.txt").write_text("nothing", encoding="utf-8")
+    for name in ("notes.txt", "absent.json"):
+        with pytest.raises(BadTrace, match=name):
+            read(tmp_path / name)
+
+
+@pytest.mark.parametrize("name", ["figure-8", "forgotten-vote"])
+def test_pictures_in_the_pages_are_what_the_rules_do(played, pytestconfig, name):
+    """``pytest tests/diagrams --rewrite-figures`` draws them anew."""
+    path = PICTURES / f"{name}.svg"
+    drawn = svg_of(timeline_of(played[name].trace())) + "\n"
+    if pytestconfig.getoption("--rewrite-figures"):
+        path.write_text(drawn, encoding="utf-8")
+    assert path.read_text(encoding="utf-8") == drawn

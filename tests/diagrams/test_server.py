@@ -1,0 +1,124 @@
+"""The explorer's server: one address is one state, and only this machine's pages may ask."""
+
+from __future__ import annotations
+
+import json
+from http.client import HTTPConnection
+from threading import Thread
+from urllib.parse import urlencode
+
+import pytest
+
+from model_check.cli.explore import begin_run, explorer_of, flags
+from model_check.cli.modules import is_edited
+from model_check.core.errors import ModelError
+from model_check.explorer.server import Explorer, Reloaded, Server
+from tests.server.test_recording import live
+from tests.support.doc_runner import ROOT
+
+
+@pytest.fixture(scope="module")
+def server():
+    server = Server(Explorer(begin_run, "--servers 3 --terms 2"))
+    thread = Thread(target=server.serve_forever)
+    thread.start()
+    yield server
+    server.shutdown()
+    thread.join()
+    server.server_close()
+
+
+def ask(server, path, **headers):
+    connection = HTTPConnection("127.0.0.1", server.server_port, timeout=60)
+    connection.request("GET", path, headers=headers)
+    response = connection.getresponse()
+    text = response.read().decode()
+    connection.close()
+    return response.status, text
+
+
+def run(server, **query):
+    status, text = ask(server, f"/run?{urlencode(query)}")
+    assert status == 200, text
+    return json.loads(text)
+
+
+def number_of(found, label, source=None):
+    return next(
+        number
+        for number, choice in enumerate(found["choices"])
+        if choice["label"].startswith(label) and choice["source"] == source
+    )
+
+
+def test_a_leader_is_elected_in_three_steps(server):
+    found, path = run(server), []
+    for label, source in (
+        ("election timeout", None),
+        ("RequestVote", "S1"),
+        ("vote granted", "S2"),
+    ):
+        path.append(number_of(found, label, source))
+        found = run(server, setup=found["setup"], path=".".join(map(str, path)))
+    assert found["looks"][found["states"][-1][0]]["title"] == "leader, term 1"
+    assert found["violated"] == []
+    assert run(server, setup=found["setup"], path=found["path"]) == found
+    troubled = run(server, setup=found["setup"], path=f"x0-1.{found['path']}.x2")
+    assert troubled == {**found, "path": troubled["path"]}, "what is down or cut is the page's"
+
+
+def test_a_broken_rule_is_named(server):
+    found = run(server, story="forgotten-vote")
+    assert "Election Safety (election_safety)" in {prop["title"] for prop in found["violated"]}
+    assert len(found["notes"]) == len(found["steps"])
+
+
+@pytest.mark.parametrize(
+    "query",
+    [{"path": "999"}, {"path": "x"}, {"path": "0", "setup": "--terms x"}, {"story": "no"}],
+)
+def test_an_address_that_names_nothing_is_refused_in_one_line(server, query):
+    status, text = ask(server, f"/run?{urlencode(query)}")
+    assert status == 400
+    assert text
+    assert len(text.splitlines()) == 1
+
+
+def test_no_file_is_read_for_an_address(server):
+    status, text = ask(server, f"/run?{urlencode({'path': '', 'setup': '--model x.py:X'})}")
+    assert status == 400
+    assert "--model" in text
+
+
+def test_other_sites_may_not_ask(server):
+    assert ask(server, "/", Host="example.org")[0] == 403
+    assert ask(server, "/run", Origin="http://example.org")[0] == 403
+    assert ask(server, "/", Origin=server.url.rstrip("/"))[0] == 200
+    assert ask(server, "/other")[0] == 404
+
+
+@pytest.mark.parametrize("kind", ["model", "records"])
+def test_runs_without_flags_can_be_gone_on_with(tmp_path, kind):
+    """A user's model, and what nodes have recorded; the stories are not about them."""
+    live(tmp_path)
+    begun = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
+    explorer = explorer_of(flags().parse_args(begun), "")
+    assert not explorer.stories
+    before = len(explorer.answer({})["steps"])
+    for path in ("0", "0.0"):
+        found = explorer.answer({"setup": "", "path": path})
+        assert len(found["steps"]) == before + path.count("0")
+
+
+def test_an_edited_model_is_loaded_again(tmp_path):
+    file = tmp_path / "model.py"
+    rules = (ROOT / "examples" / "ring_election.py").read_text()
+    file.write_text(rules)
+    options = flags().parse_args(["--model", f"{file}:Ring"])
+    page = Reloaded(is_edited, lambda: explorer_of(options, ""))
+    assert {choice["label"] for choice in page.answer({})["choices"]} == {"begin"}
+    file.write_text(rules.replace('return ["begin"]', 'return ["start it"]'))
+    assert {choice["label"] for choice in page.answer({})["choices"]} == {"start it"}
+    file.write_text("class Ring")
+    with pytest.raises(ModelError, match="SyntaxError"):
+        page.answer({})

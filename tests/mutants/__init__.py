@@ -1,0 +1,108 @@
+"""Mistakes that were put into the checker and the store, each with the test that notices it.
+
+Each is a file of this folder:
+
+* ``title``: what is wrong;
+* ``noticed_by``: the test that fails then, as pytest names it;
+* any number of ``[[patch]]``: in ``file``, ``new`` replaces ``old``, which must occur exactly once.
+
+``python -m tests.mutants`` tries all of them, or those that it is given by name. Known bugs of
+the rules stand in ``model_check/mutants``.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import msgspec
+
+ROOT = Path(__file__).parent.parent.parent
+FILES = Path(__file__).parent
+LEFT_OUT = shutil.ignore_patterns(".git", ".venv", ".hypothesis", ".*_cache", "__pycache__")
+TIME_S = 600
+
+
+class Patch(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Replace ``old``, which occurs exactly once in the file, by ``new``."""
+
+    file: str
+    old: str
+    new: str
+
+
+class Mutant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One mistake, as its file describes it."""
+
+    title: str
+    noticed_by: str
+    patches: tuple[Patch, ...] = msgspec.field(name="patch")
+
+
+def names() -> list[str]:
+    """The names of all sabotages, in order."""
+    return sorted(path.stem for path in FILES.glob("*.toml"))
+
+
+def find(name: str) -> Mutant:
+    """The sabotage of this name."""
+    return msgspec.toml.decode((FILES / f"{name}.toml").read_bytes(), type=Mutant)
+
+
+def apply(patches: tuple[Patch, ...], root: Path) -> None:
+    """Patch the files below ``root``."""
+    for patch in patches:
+        source = (root / patch.file).read_text(encoding="utf-8")
+        if (times := source.count(patch.old)) != 1:
+            raise ValueError(f"old must occur once in {patch.file}, not {times} times: {patch.old}")
+        (root / patch.file).write_text(source.replace(patch.old, patch.new), encoding="utf-8")
+
+
+@functools.cache
+def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
+    """Run a test in a patched copy of everything: pytest's exit code, and its last words."""
+    with tempfile.TemporaryDirectory() as folder:
+        root = Path(folder, "copy")
+        shutil.copytree(ROOT, root, ignore=LEFT_OUT)
+        apply(patches, root)
+        # Without the path, tests that run elsewhere import what is installed.
+        environment = {**os.environ, "PYTHONPATH": str(root), "COLUMNS": "200"}
+        if any(patch.file.endswith(".c") for patch in patches):  # else any test fails
+            build = [
+                sys.executable,
+                "-c",
+                "import model_check.liveness.graph_goals",
+            ]
+            subprocess.run(build, cwd=root, env=environment, check=True)
+        command = [sys.executable, "-m", "pytest", "-m", "", "-rfE", "--tb=no", test]
+        try:
+            done = subprocess.run(
+                command,
+                cwd=root,
+                env=environment,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                text=True,
+                timeout=TIME_S,
+            )
+        except subprocess.TimeoutExpired:
+            return -1, f"it took longer than {TIME_S} s"
+    lines = [line.strip("= ") for line in done.stdout.splitlines()]
+    said = [line for line in lines if line.startswith(("FAILED", "ERROR"))]
+    return done.returncode, (said or lines)[-1]
+
+
+def judge(name: str) -> tuple[bool, str]:
+    """Is the sabotage noticed, and nothing else? And what happened, in a line."""
+    mutant = find(name)
+    code, said = outcome(mutant.noticed_by)
+    if code:
+        return False, f"{name}: the test is red without the sabotage: {said}"
+    code, said = outcome(mutant.noticed_by, mutant.patches)
+    noticed = code == 1 and said.startswith("FAILED")
+    return noticed, f"{name}: {'noticed' if noticed else 'NOT NOTICED'}: {mutant.title}: {said}"

@@ -1,0 +1,16 @@
+"""``python -m tests.mutants [NAME ...]``: is each of them noticed?"""
+
+from __future__ import annotations
+
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+from tests.mutants import judge, names
+
+if __name__ == "__main__":
+    with ThreadPoolExecutor(2) as both:
+        unnoticed = 0
+        for noticed, line in both.map(judge, sys.argv[1:] or names()):
+            print(line, flush=True)
+            unnoticed += not noticed
+    sys.exit(1 if unnoticed else 0)

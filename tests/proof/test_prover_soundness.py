@@ -1,0 +1,154 @@
+"""Soundness of the proof checker: it loses no path and proves nothing false for any event."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from fractions import Fraction
+from itertools import islice, product
+
+import pytest
+import z3
+
+from model_check.cli import prove_code
+from model_check.core.result import EXIT_STOPPED
+from model_check.proof.symbolic import check
+from model_check.proof.symbolic.check import Subject, explore, proof_of, prove
+from model_check.proof.symbolic.events import EVENTS
+from model_check.proof.symbolic.obligations import OF_EFFECTS, OF_PROGRESS, Obligation
+from model_check.proof.symbolic.paths import BROKEN, Cut, Ended, Explorer, Path, Unsupported, path
+from model_check.proof.symbolic.scope import ALL
+
+SERVER = Subject("server")
+A, B = z3.Ints("a b")
+
+# --- What is false is not proved ----------------------------------------------------------------
+
+
+@pytest.mark.parametrize("event", ALL)
+def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
+    """Not as a guard, a lemma or an obligation; an exception does not make a path infeasible."""
+    proof = proof_of(SERVER)
+    taken = [e for e in islice(proof.explorer(event).paths([()]), 3) if not e.error]
+    real = next(ended for ended in taken if not proof.proves(ended, check.NEVER))
+    assert proof.failed_obligations(real) == []
+    proved_names = {obligation.name for obligation in real.result.obligations}
+    assert proved_names
+    in_force = {prop.__name__ for prop in (*OF_EFFECTS, *OF_PROGRESS)} & set(proof.lifted)
+    assert proved_names >= in_force or event not in EVENTS
+    false = Obligation("false", z3.Int("nobody knows it") == 0)
+    for part, lemmas in product(("guards", "obligations"), ([], [z3.BoolVal(True)])):
+        said = {part: [*getattr(real.result, part), false]}
+        wrong = replace(real.result, lemmas=lemmas, **said)
+        assert false in proof.failed_obligations(Ended(real.path, wrong, None))
+    for error in (*BROKEN, Cut, RecursionError, z3.Z3Exception, Unsupported, TypeError):
+        assert proof.failed_obligations(Ended(real.path, None, error("it was raised")))
+    real.path.seems(false.holds)
+    assert proof.failed_obligations(real)
+    assert explore(SERVER, event, [()], 0.1)[0].open == []
+
+
+def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
+    """What no rule may raise is a mistake of the executor, even where nothing can happen."""
+    proof = proof_of(SERVER)
+    ended = next(proof.explorer("StaleTerm").paths([()]))
+    ended.path.assume(z3.BoolVal(False))
+    for error in (RecursionError, MemoryError, z3.Z3Exception, Unsupported, NameError):
+        assert proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
+    for error in BROKEN:
+        assert not proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
+
+
+# --- All paths are checked ----------------------------------------------------------------------
+
+
+def compared() -> int:
+    """Which of two unknown numbers is larger, and by how much?"""
+    path().assume(A > 0)
+    larger = path().decide(A > B)
+    return larger + 2 * path().decide(A > B + 1) + 4 * path().decide(A > -1)
+
+
+def test_the_paths_of_a_function_cover_all_inputs() -> None:
+    ended = list(Explorer(compared).paths([()]))
+    assert sorted(each.result for each in ended) == [4, 5, 7]
+    assert sum(each.path.share for each in ended) == 1
+    solver = z3.Solver()
+    solver.add(A > 0, *(z3.Not(z3.And(each.path.facts)) for each in ended))
+    assert solver.check() == z3.unsat
+    for each in ended:
+        assert is_valid(each.path.misses_nothing())
+
+
+def is_valid(statement: object) -> bool:
+    """Is it true of all numbers?"""
+    solver = z3.Solver()
+    solver.add(z3.Not(statement))
+    return bool(solver.check() == z3.unsat)
+
+
+@pytest.mark.parametrize("lie", [True, False])
+def test_a_branch_wrongly_pruned_as_infeasible_is_detected(monkeypatch, lie: bool) -> None:
+    """As if z3 had said so of each side that was asked for first, or second."""
+    possible, asked = Path._possible, []
+
+    def lied(self: Path, condition: object) -> bool:
+        asked.append(condition)
+        return possible(self, condition) and bool(len(asked) % 2) == lie
+
+    monkeypatch.setattr(Path, "_possible", lied)
+    ended = list(Explorer(compared).paths([()]))
+    assert not all(is_valid(each.path.misses_nothing()) for each in ended)
+
+
+def test_a_lost_merged_path_is_detected(monkeypatch) -> None:
+    """``outcomes`` follows the paths of a function within one path."""
+    merged = lambda: path().outcomes(compared)  # noqa: E731
+    (ended,) = Explorer(merged).paths([()])
+    assert len(ended.result) == 3
+    assert is_valid(ended.path.misses_nothing())
+    monkeypatch.setattr(Path, "_possible", lambda self, condition: len(self.taken) != 1)
+    (ended,) = Explorer(merged).paths([()])
+    assert not is_valid(ended.path.misses_nothing())
+
+
+def test_an_undecided_solver_excludes_nothing(monkeypatch) -> None:
+    now = Path(Explorer(compared), ())
+    now.assume(A * A * A + B * B * B == 33 * A * B + 7)
+    now.solver.set("rlimit", 1)
+    assert now._possible(A > B)
+    assert now._possible(z3.Not(A > B))
+
+
+def test_a_proof_with_missing_paths_is_incomplete(monkeypatch) -> None:
+    """Whatever loses them: here the pool hands out less than it was given."""
+    found, left = explore(SERVER, "RequestVote", [()], 0.2)
+    assert left
+    assert found.doubts == [f"only {float(found.checked):.1%} of all paths were judged"]
+    assert found.status == "unknown"
+    rest, none = explore(SERVER, "RequestVote", left, 100)
+    assert not none
+    found.add(rest)
+    assert found.checked == Fraction(1)
+    assert found.status == "proved"
+
+
+def test_several_processes_check_all_paths(monkeypatch) -> None:
+    monkeypatch.setattr(check, "PART_S", 0.1)
+    (found,) = prove(SERVER, ["PreVoteResponse"], 2)
+    assert found.status == "proved"
+    assert found.checked == 1
+
+
+def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
+    monkeypatch.setattr(prove_code, "prove", lambda *_: iter(()))
+    assert prove_code.run(SERVER, ["StaleTerm"], None, quiet=True) == EXIT_STOPPED
+
+
+def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:
+    """If what is assumed contradicts itself, every obligation follows from it."""
+    proof = proof_of(SERVER)
+    proof.solver.push()
+    proof.solver.add(z3.BoolVal(False))
+    found, _ = explore(SERVER, "StaleTerm", [()], 100)
+    proof.solver.pop()
+    assert found.doubts == ["no such step can happen"]

@@ -1,0 +1,304 @@
+"""Power cuts and full disks at every step of a snapshot: the directory can always be opened."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import pytest
+
+from impl.storage import files, journal, storage
+from impl.storage.files import DiskFull, StorageError
+from impl.storage.journal import Stored
+from impl.storage.snapshots import SnapshotFiles
+from impl.storage.storage import SqliteStorage
+from impl.testing.filesystem import FileSystem
+from spec.events import Persist, PersistSnapshot
+from tests.server.test_storage import (
+    entries,
+    entry,
+    expected_after,
+    loaded,
+    opened,
+    snapshot,
+    vote,
+)
+
+
+@pytest.fixture
+def place() -> Iterator[Path]:
+    """A directory for directories."""
+    with TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as name:
+        yield Path(name)
+
+
+Do = Callable[[SqliteStorage, list[Persist]], None]
+
+
+def write(disk: SqliteStorage, batch: list[Persist]) -> None:
+    disk.write(batch)
+
+
+def live(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
+    """Writes and two snapshots; ``done`` gets what was acknowledged."""
+    disk.load()
+    for number in (1, 2):
+        for index in range(5 * number - 4, 5 * number + 1):
+            batch = [vote(index), entries(index, entry(index, bytes([index]) * 5000))]
+            do(disk, batch)
+            done += batch
+        batch = [snapshot(5 * number - 2, taken(disk, b"state %d" % number))]
+        do(disk, batch)
+        done += batch
+
+
+def taken(disk: SqliteStorage, state: bytes) -> bytes:
+    """Write a snapshot file, or leave nothing of it behind."""
+    writer = disk.begin_snapshot()
+    try:
+        writer.write(state)
+        return writer.finish()
+    except StorageError:
+        writer.abort()
+        raise
+
+
+def readable(directory: Path) -> Stored:
+    """What a new process finds, its snapshot included."""
+    found = loaded(directory)
+    if found.snapshot is not None:
+        disk = opened(directory)
+        disk.load()
+        (state,) = disk.snapshot_chunks(found.snapshot.data)
+        assert state.startswith(b"state")
+        disk.close()
+    return found
+
+
+def survives_power_cuts(place: Path) -> int:
+    """Cut the power whenever something has become durable; how often that was."""
+    root = place / "disk"
+    root.mkdir()
+    cuts = 0
+    done: list[Persist] = []
+    pending: list[Persist] = []
+    power = FileSystem(root)
+
+    def cut() -> None:
+        nonlocal cuts
+        cuts += 1
+        copy = place / "after"
+        power.on_sync = lambda: None
+        shutil.rmtree(copy, ignore_errors=True)
+        power.cut(copy)
+        if (copy / "node" / "store").exists() or done:
+            found = readable(copy / "node")
+            assert found in (expected_after(*done), expected_after(*done, *pending))
+        power.on_sync = cut
+
+    def do(disk: SqliteStorage, batch: list[Persist]) -> None:
+        pending[:] = batch
+        disk.write(batch)
+        pending.clear()
+        done.extend(batch)
+        cut()
+
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 14)
+        power.on_sync = cut
+        live(disk, [], do)
+        power.on_sync = lambda: None
+        disk.close()
+    finally:
+        power.close()
+    return cuts
+
+
+def test_a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(place: Path) -> None:
+    assert survives_power_cuts(place) > 30
+
+
+def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
+    """Is there a synchronisation with this number? It fails, and the node is started again.
+
+    What the new process writes rests on what it has read.
+    """
+    root = place / f"disk-{fails_at}"
+    root.mkdir()
+    power = FileSystem(root)
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 16)
+        power.syncs, power.sync_fails_at = 0, fails_at
+        with suppress(StorageError):
+            live(disk, [])
+        disk.close()
+        is_there, power.sync_fails_at = power.syncs >= fails_at, None
+        disk = opened(root / "node", wal_bytes=1 << 16)
+        known = disk.load()
+        for _ in range(4):
+            end = known.first_index + len(known.entries)
+            known.carry_out(more := entries(end, entry(9, bytes(5000))))
+            disk.write([more])
+        disk.close()
+        power.cut(place / f"after-{fails_at}")
+    finally:
+        power.close()
+    assert readable(place / f"after-{fails_at}" / "node") == known
+    return is_there
+
+
+def removes_first(self: SqliteStorage, batch: list[Persist]) -> None:
+    """Remove the old snapshot, then say in the journal that there is a new one."""
+    for effect in batch:
+        if isinstance(effect, PersistSnapshot) and self._snapshot is not None:
+            self._snapshots.remove(self._snapshot)
+    self._journal.append(batch)
+    for effect in batch:
+        if isinstance(effect, PersistSnapshot):
+            self._snapshot = effect.snapshot.data
+
+
+def watermark_first(self: journal.Journal, sequence: int, record: bytes) -> None:
+    """Acknowledge, durably, what is written afterwards."""
+    self._watermark.put(sequence, record[:16])
+    self._watermark.sync()
+    commit(self, sequence, record)
+
+
+commit = journal.Journal._commit
+
+
+def nothing(*_: Any) -> None:
+    """Leave a step out."""
+
+
+MUTANTS = [
+    (files, "sync_directory", nothing),
+    (storage, "sync_directory", nothing),
+    (journal.Journal, "_commit", watermark_first),
+]
+
+
+@pytest.mark.parametrize(
+    ("where", "name", "sabotage"), MUTANTS, ids=["snapshot", "creation", "watermark"]
+)
+def test_an_omitted_or_premature_step_is_detected(
+    place: Path, monkeypatch: pytest.MonkeyPatch, where: Any, name: str, mutant: Any
+) -> None:
+    monkeypatch.setattr(where, name, mutant)
+    with pytest.raises((AssertionError, StorageError)):
+        survives_power_cuts(place)
+
+
+def survives_a_full_disk(place: Path, fails_at: int) -> bool:
+    """Is there a step with this number? There is no room for it; the node begins anew after it."""
+    directory = place / f"node-{fails_at}"
+    done: list[Persist] = []
+    power = FileSystem(place)
+    try:
+        disk = opened(directory, wal_bytes=1 << 14)
+        power.steps, power.fails_at = 0, fails_at
+        with suppress(DiskFull):
+            live(disk, done)
+        disk.close()
+    finally:
+        power.close()
+    assert readable(directory) == expected_after(*done)
+    return power.steps >= fails_at
+
+
+def test_data_from_a_failed_fsync_is_not_relied_on(place: Path) -> None:
+    syncs = 1
+    while survives_a_failed_sync(place, syncs):
+        syncs += 1
+    assert syncs > 15
+
+
+def test_a_snapshot_whose_fsync_failed_is_received_again(place: Path) -> None:
+    sender, data = SnapshotFiles(place / "sender", cluster_id="blue"), bytes(9000)
+    writer = sender.begin()
+    writer.write(data)
+    reference = writer.finish()
+    node = SnapshotFiles(place / "node", cluster_id="blue")
+    power = FileSystem(place / "node")
+    try:
+        for power.sync_fails_at in (1, None):  # it fails the first time
+            receiver = node.receive(reference)
+            assert (receiver.offset, receiver.is_complete) == (0, False)
+            receiver.write(0, sender.read(reference, 0, 10_000))
+            with suppress(StorageError):
+                receiver.finish()
+            receiver.close()
+        power.cut(place / "after")
+    finally:
+        power.close()
+    SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
+
+
+def test_a_snapshot_that_is_there_already_gets_a_durable_name(place: Path) -> None:
+    """The disk had no room to synchronise its name, nor to take it back."""
+    node = SnapshotFiles(place / "node", cluster_id="blue")
+    power = FileSystem(place / "node")
+    try:
+        with pytest.MonkeyPatch.context() as failing:
+            failing.setattr(files, "sync_directory", lambda path: None)
+            reference = node.begin().finish()
+        node.receive(reference).finish()
+        power.cut(place / "after")
+    finally:
+        power.close()
+    SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
+
+
+def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(place: Path) -> None:
+    steps = 1
+    while survives_a_full_disk(place, steps):
+        steps += 1
+    assert steps > 30
+
+
+def test_removing_a_snapshot_too_early_is_detected_after_a_full_disk(
+    place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(SqliteStorage, "write", removes_first)
+    with pytest.raises(StorageError):
+        any(not survives_a_full_disk(place, step) for step in range(1, 200))
+
+
+@pytest.mark.parametrize("batches", [20, 33])
+def test_an_older_journal_is_noticed_even_after_a_power_cut(place: Path, batches: int) -> None:
+    """The watermark is durable at least up to the last checkpoint."""
+    root = place / "disk"
+    root.mkdir()
+    power = FileSystem(root)
+    try:
+        disk = opened(root / "node", wal_bytes=1 << 15)
+        disk.load()
+        for index in range(1, batches + 1):
+            disk.write([entries(index, entry(1, bytes(5000)))])
+            if index == 1:
+                power.cut(place / "older")
+        power.cut(place / "after")
+        disk.close()
+    finally:
+        power.close()
+    for file in (place / "older/node/store").glob("journal.db*"):
+        shutil.copy(file, place / "after/node/store")
+    with pytest.raises(StorageError, match="watermark"):
+        loaded(place / "after/node")
+
+
+def test_abandoned_snapshot_transfers_do_not_accumulate(place: Path) -> None:
+    sender, receiver = (SnapshotFiles(place / name, cluster_id="blue") for name in "ab")
+    for number in range(4):
+        writer = sender.begin()
+        writer.write(b"state %d" % number)
+        reference = writer.finish()
+        part = receiver.receive(reference)
+        part.write(0, sender.read(reference, 0, 1 + number))
+        part.close()
+        assert len(list((place / "b").iterdir())) == 1

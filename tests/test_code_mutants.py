@@ -1,0 +1,55 @@
+"""The mutants in ``tests/mutants`` apply to the sources; ``make check-all`` kills each one."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests import mutants
+from tests.mutants import ROOT, apply, find, judge, names
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("name", names())
+def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
+    mutant = find(name)
+    assert mutant.patches
+    for file in {patch.file for patch in mutant.patches}:
+        (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / file).write_bytes((ROOT / file).read_bytes())
+    apply(mutant.patches, tmp_path)
+    for file in tmp_path.rglob("*.py"):
+        compile(file.read_bytes(), file, "exec")
+    file, *_, test = mutant.noticed_by.partition("[")[0].split("::")
+    assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    ("test", "noticed", "said"),
+    [
+        ("test_answer", True, "noticed: two is three: FAILED test_it.py::test_answer - assert 3"),
+        ("test_nothing", False, "NOT NOTICED: two is three: 1 passed"),
+        ("test_never_green", False, "the test is red without the sabotage: FAILED"),
+    ],
+)
+def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
+    test: str, noticed: bool, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "it.py").write_text("TWO = 2\n")
+    (tmp_path / "test_it.py").write_text(
+        "from it import TWO\n\n"
+        "def test_answer(): assert TWO == 2\n"
+        "def test_nothing(): assert TWO\n"
+        "def test_never_green(): assert not TWO\n"
+    )
+    (tmp_path / "bad.toml").write_text(
+        f'title = "two is three"\nnoticed_by = "test_it.py::{test}"\n'
+        '[[patch]]\nfile = "it.py"\nold = "2"\nnew = "3"\n'
+    )
+    monkeypatch.setattr(mutants, "ROOT", tmp_path)
+    monkeypatch.setattr(mutants, "FILES", tmp_path)
+    found, line = judge("bad")
+    assert (found, said in line) == (noticed, True), line
+    assert (tmp_path / "it.py").read_text() == "TWO = 2\n"
