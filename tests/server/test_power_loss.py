@@ -184,7 +184,7 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(
-    ("where", "name", "sabotage"), MUTANTS, ids=["snapshot", "creation", "watermark"]
+    ("where", "name", "mutant"), MUTANTS, ids=["snapshot", "creation", "watermark"]
 )
 def test_an_omitted_or_premature_step_is_detected(
     place: Path, monkeypatch: pytest.MonkeyPatch, where: Any, name: str, mutant: Any
