@@ -17,7 +17,7 @@ from spec.reads import refuse_reads
 from spec.state import Candidate, Configuration, Follower, Leader, Server, ServerId
 from spec.transfer import abort_transfer
 
-MOST_MISSED = 4
+MAX_MISSED = 4
 """So many heartbeats are due within the minimum election timeout (§5.6)."""
 
 
@@ -41,12 +41,12 @@ def on_leader_timeout(options: Options, server: Server) -> tuple[Server, Effects
 def count_heartbeat(options: Options, server: Server) -> tuple[Server, Effects]:
     """Count a heartbeat interval, as a leader or as a follower.
 
-    A leader's election timeout restarts if a quorum has responded, and ends after ``MOST_MISSED``
+    A leader's election timeout restarts if a quorum has responded, and ends after ``MAX_MISSED``
     intervals without one. With leases only real timeouts end anything: others rely on them.
     """
     match server.role:
         case Leader(transferring_to=None, missed=missed) as role if options.check_quorum:
-            if is_answered(server) or missed + 1 == MOST_MISSED:
+            if is_answered(server) or missed + 1 == MAX_MISSED:
                 return step_down_unless_answered(server)
             if not options.leases:
                 server = replace(server, role=replace(role, missed=missed + 1))
@@ -94,8 +94,8 @@ def with_answer(server: Server, follower: ServerId) -> Server:
 def with_answers_of_new(server: Server, configuration: Configuration) -> Server:
     """Count the members that a configuration adds as if they had responded: they had no time."""
     assert isinstance(server.role, Leader), "only a leader is answered"
-    come = frozenset(members(configuration)) - frozenset(members(server.configuration))
-    answered = (server.role.answered or frozenset()) | come
+    added = frozenset(members(configuration)) - frozenset(members(server.configuration))
+    answered = (server.role.answered or frozenset()) | added
     return replace(server, role=replace(server.role, answered=answered))
 
 
@@ -153,13 +153,13 @@ def forget_leader(server: Server) -> Server:
 
 
 def miss_heartbeat(server: Server) -> Server:
-    """Count a missed heartbeat, and forget a leader that is silent for ``MOST_MISSED`` of them.
+    """Count a missed heartbeat, and forget a leader that is silent for ``MAX_MISSED`` of them.
 
     A live leader is heard within the minimum election timeout (§6, D4.2.3). So the server that
     times out first wins, while the others still wait.
     """
     match server.role:
-        case Follower(leader_heard=True, missed=missed) if missed + 1 < MOST_MISSED:
+        case Follower(leader_heard=True, missed=missed) if missed + 1 < MAX_MISSED:
             return replace(server, role=replace(server.role, missed=missed + 1))
         case Follower(leader_heard=True):
             return forget_leader(server)

@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from dataclasses import replace as replace  # so that the types of the fields are checked
 
-FREE = ("__init__", "__setattr__", "__delattr__")
+OBJECT_METHODS = ("__init__", "__setattr__", "__delattr__")
 """What a draft has from ``object``, so that its fields are set at once."""
 
 
 @cache
 def _copier(kind: type) -> Callable[[Any, dict[str, Any]], Any]:
     """Return a function that copies a record of this class, with ``changes`` to its fields."""
-    copied: Callable[[Any, dict[str, Any]], Any] = _written(
+    copied: Callable[[Any, dict[str, Any]], Any] = _compile(
         kind,
         "def written(record, changes):",
         "    draft = _Draft()",
@@ -40,7 +40,7 @@ def _copier(kind: type) -> Callable[[Any, dict[str, Any]], Any]:
 def maker(kind: type) -> Callable[..., Any]:
     """Return a function that makes a record of this class from its field values, in order."""
     names = [field.name for field in fields(kind)]
-    return _written(
+    return _compile(
         kind,
         f"def written({', '.join(names)}):",
         "    _draft = _Draft()",
@@ -50,9 +50,9 @@ def maker(kind: type) -> Callable[..., Any]:
     )
 
 
-def _written(kind: type, *lines: str) -> Callable[..., Any]:
+def _compile(kind: type, *lines: str) -> Callable[..., Any]:
     """Return the function of these lines, which fill a ``_Draft`` of the class."""
-    of_object = {name: getattr(object, name) for name in FREE}
+    of_object = {name: getattr(object, name) for name in OBJECT_METHODS}
     draft = type(kind)(kind.__name__, (kind,), {"__slots__": (), **of_object})
     names: dict[str, Any] = {"_Draft": draft, "_kind": kind, "_set": setattr}
     exec("\n".join(lines), names)

@@ -17,24 +17,24 @@ from spec.options import Options
 from spec.state import Candidate, Follower, Index, Leader, Server, Term
 
 
-def on_replicate(server: Server, room: Replicate) -> tuple[Server, Effects]:
+def on_replicate(server: Server, event: Replicate) -> tuple[Server, Effects]:
     """Send the slice of the log for which there is room, from next_index on (§5.3).
 
     Once the follower has acknowledged an entry, next_index moves on with what is sent (D10.2.2).
     """
     match server.role:
         case Leader(next_index=next_index, match_index=match_index) if (
-            room.to in next_index
-            and next_index[room.to] <= room.first_index <= last_index(server.log) + 1
+            event.to in next_index
+            and next_index[event.to] <= event.first_index <= last_index(server.log) + 1
         ):
-            sent = send_from(server, room.to, room.first_index, room.count)
+            sent = send_from(server, event.to, event.first_index, event.count)
             if (
-                match_index[room.to]
-                and room.first_index == next_index[room.to]
+                match_index[event.to]
+                and event.first_index == next_index[event.to]
                 and isinstance(sent.message, AppendEntries)
             ):
-                following = Index(room.first_index + len(sent.message.entries))
-                role = replace(server.role, next_index=next_index.put(room.to, following))
+                following = Index(event.first_index + len(sent.message.entries))
+                role = replace(server.role, next_index=next_index.put(event.to, following))
                 server = replace(server, role=role)
             return server, (sent,)
         case Follower() | Candidate() | Leader():

@@ -20,7 +20,7 @@ def append_to_log(
     return with_durable_index(options, server, stored.first_index), (stored,)
 
 
-def knows_what_is_committed(server: Server) -> bool:
+def has_committed_in_term(server: Server) -> bool:
     """Return whether a leader has committed an entry of its term, and so all before (§8, D6.4)."""
     return term_at(server.log, server.commit_index) == server.current_term
 

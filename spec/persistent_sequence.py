@@ -54,12 +54,12 @@ class Entries(Sequence[T_co], Generic[T_co]):
         """Return one item, or a slice with step 1."""
         if type(at) is int and at >= self._in_chunks:  # as nearly always
             return self._tail[at - self._in_chunks]
-        places = range(self._length)[at]
-        if isinstance(places, range):
-            assert places.step == 1, "a log is read forwards, without gaps"
-            return self._between(places.start, places.stop)
-        chunk, place = divmod(self._skipped + places, CHUNK)
-        return (self._chunks[chunk] if places < self._in_chunks else self._tail)[place]
+        positions = range(self._length)[at]
+        if isinstance(positions, range):
+            assert positions.step == 1, "a log is read forwards, without gaps"
+            return self._between(positions.start, positions.stop)
+        chunk, offset = divmod(self._skipped + positions, CHUNK)
+        return (self._chunks[chunk] if positions < self._in_chunks else self._tail)[offset]
 
     def _between(self, start: int, stop: int) -> Entries[T_co]:
         if stop - start == self._length:

@@ -24,9 +24,9 @@ def start_pre_vote(
 ) -> tuple[Server, Effects]:
     """Ask all other servers whether they would vote, and keep term and role."""
     server = with_pre_votes(forget_leader(server), frozenset())
-    asked: Effects = (ResetElectionTimer(), *request_pre_votes(server))
+    sends: Effects = (ResetElectionTimer(), *request_pre_votes(server))
     server, started = count_pre_votes(options, server, start_election)
-    return server, asked + started
+    return server, sends + started
 
 
 def request_pre_votes(server: Server) -> Effects:
@@ -42,8 +42,8 @@ def request_pre_votes(server: Server) -> Effects:
 
 def on_pre_vote(server: Server, request: PreVote) -> Effects:
     """Reply whether this server would vote, and change nothing."""
-    answer = PreVoteResponse(term=request.term, vote_granted=would_vote(server, request))
-    return (Send(to=request.candidate_id, message=answer),)
+    reply = PreVoteResponse(term=request.term, vote_granted=would_vote(server, request))
+    return (Send(to=request.candidate_id, message=reply),)
 
 
 def would_vote(server: Server, request: PreVote) -> bool:

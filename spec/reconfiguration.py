@@ -21,7 +21,7 @@ from spec.events import (
     SteppedDown,
 )
 from spec.fast_replace import replace
-from spec.leader import append_to_log, heartbeats, knows_what_is_committed
+from spec.leader import append_to_log, has_committed_in_term, heartbeats
 from spec.log import last_index, term_at
 from spec.membership import is_outside
 from spec.messages import TimeoutNow
@@ -44,8 +44,8 @@ def on_change_membership(
     if reason:
         return server, (MembershipChangeRefused(reason=reason),)
     server, begun = commit_entries(options, with_target(server, request.members))
-    asked = replicate(options, server) if begun else heartbeats(server)
-    return server, (*begun, MembershipChangeAccepted(), *asked)
+    sends = replicate(options, server) if begun else heartbeats(server)
+    return server, (*begun, MembershipChangeAccepted(), *sends)
 
 
 def why_refused(server: Server, wanted: frozenset[ServerId], *, one_server: bool) -> str:
@@ -93,7 +93,7 @@ def on_change_learners(server: Server, request: ChangeLearners) -> tuple[Server,
     vote could get a newer log than any member will ever have.
     """
     match server.role:
-        case Leader() if knows_what_is_committed(server):
+        case Leader() if has_committed_in_term(server):
             server = with_learners(server, request.learners)
             return server, (MembershipChangeAccepted(), *heartbeats(server))
         case Leader():
@@ -194,6 +194,6 @@ def step_down_if_removed(options: Options, server: Server) -> tuple[Server, Effe
     stepped_down = SteppedDown(reason="the configuration without it is committed")
     refused = refuse_reads(server.role)
     if options.names_successor:
-        asked = Send(to=successors(server)[0], message=TimeoutNow(term=server.current_term))
-        refused = (*refused, asked)
+        sends = Send(to=successors(server)[0], message=TimeoutNow(term=server.current_term))
+        refused = (*refused, sends)
     return replace(server, role=Follower()), (stepped_down, ResetElectionTimer(), *refused)

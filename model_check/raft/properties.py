@@ -269,7 +269,7 @@ def _allows(goal: progress.Goal, action: Action) -> bool:
     return isinstance(action, goal.events) or action == WriteCompletes()
 
 
-def _asked(goal: progress.Goal, room: progress.Room, seen: Sequence[Server | None]) -> object:
+def _asked(goal: progress.Goal, room: progress.Headroom, seen: Sequence[Server | None]) -> object:
     return goal.asked([server for server in seen if server is not None], room)
 
 

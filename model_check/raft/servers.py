@@ -18,7 +18,7 @@ from model_check.model import Outcome
 from model_check.raft.setup import Membership, Setup, Snapshots
 from spec.check_quorum import forget_leader, hears_leader
 from spec.cluster import C_NEW, C_OLD_NEW, facts, initial_server, remembered
-from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, is_about_the_log
+from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,
     ChangeMembership,
@@ -231,7 +231,7 @@ class Servers(Part[Server]):
     def run(self, state: Server, event: Event) -> tuple[Server, Effects]:
         """Run the rules on one event, then report its log writes as durable."""
         after, effects = self.take(state, event)
-        if effects and is_about_the_log(effects):
+        if effects and writes_to_log(effects):
             after, counted = self.take(after, durable_up_to(after.log))
             effects += counted
         return after, effects
@@ -346,11 +346,11 @@ class Servers(Part[Server]):
         return True
 
     def for_term(self, term: Term) -> bool:
-        """Return whether servers may reach this term (``spec.progress.Room``)."""
+        """Return whether servers may reach this term (``spec.progress.Headroom``)."""
         return term <= self.setup.terms
 
     def for_entry(self, leader: Server) -> bool:
-        """Return whether the leader may accept another command (``spec.progress.Room``)."""
+        """Return whether the leader may accept another command (``spec.progress.Headroom``)."""
         return not self._is_full(leader)
 
 

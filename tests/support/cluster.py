@@ -15,7 +15,7 @@ from typing import Any, Self
 from impl.testing.properties import KINDS, SHAPES, Shape, cases
 from spec.check_quorum import hears_leader
 from spec.cluster import Fact, facts, initial_server, remembered
-from spec.disk import durable_up_to, is_about_the_log
+from spec.disk import durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,
     ChangeMembership,
@@ -134,7 +134,7 @@ class Cluster:
         for prop in self.properties:
             if SHAPES[prop.name] is Shape.STEP:
                 self.judge(prop, Step(before, event, after, effects))
-        if is_about_the_log(effects):
+        if writes_to_log(effects):
             effects += self.take_step(server_id, durable_up_to(after.log))
         if self.options.streaming and after != before:
             self.stream(server_id)

@@ -17,7 +17,7 @@ from impl.node.node import Node
 from impl.node.persistence import Persistence
 from impl.node.reads import Reads
 from impl.store.store import KeyValueStore
-from spec.disk import durable_up_to, is_about_the_log
+from spec.disk import durable_up_to, writes_to_log
 from spec.events import ReadRequest
 from spec.state import Index, Log
 
@@ -30,7 +30,7 @@ class HastyPersistence(Persistence):
             return
         batch, self._unwritten = self._unwritten, []
         self.clock.call_later(0.2, lambda: self._disk.write(batch, lambda: None))
-        self._finish(len(batch), durable_up_to(log) if is_about_the_log(batch) else None)
+        self._finish(len(batch), durable_up_to(log) if writes_to_log(batch) else None)
 
 
 class SendsBeforeDurable(Node):

@@ -141,7 +141,7 @@ class Proof:
         rooms = lift(found, CONTRACTS)
         helpers = {module.__name__: module for module in HELPER_MODULES}
         self.rules = all_rules(rooms)
-        self.who_reached = rooms["spec.quorum"]["who_reached"]
+        self.replicas_of = rooms["spec.quorum"]["replicas_of"]
         lifted = lift({**production(), **helpers}, OF_PROPERTIES)
         self.lifted = {name: rule for helper in helpers for name, rule in lifted[helper].items()}
         self.real_step = found["spec.raft"].step
@@ -199,7 +199,7 @@ class Proof:
         path().decide(z3.And(S.entry_term(ME, at) == S.current_term(ME), at > S.commit_index(ME)))
         for upto, found in (at, index), (reached.end, Num(HIGHEST(0))):
             counted = Set.known_as(holders(upto, reached))
-            path().define(counted.same_as(Set.of(self.who_reached(reached, found))))
+            path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
         agreed = has_agreed(at, reached, configuration)
         obligation = Obligation("a quorum has reached the agreed index", agreed, "return index")
         return Taken(server, ElectionTimeout(), server, (), [], [], [], [obligation])

@@ -48,7 +48,7 @@ from model_check.proof.symbolic.values import (
     z,
 )
 from model_check.proof.theory import WHOLE
-from spec.check_quorum import MOST_MISSED
+from spec.check_quorum import MAX_MISSED
 from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, Snapshot
 
 S: Any = prover.symbolic_state(WHOLE)
@@ -356,7 +356,7 @@ def counts_on(server: Any, k: Term) -> list[tuple[str, Term]]:
     found = [("durable_index is within the log", z3.And(durable >= 0, durable <= last))]
     if isinstance(server.role, Follower | Leader):
         missed = z(server.role.missed)
-        few = z3.And(missed >= 0, missed < MOST_MISSED)
+        few = z3.And(missed >= 0, missed < MAX_MISSED)
         found.append(("missed heartbeats are few", few))
     if isinstance(server.role, Follower):
         return found
