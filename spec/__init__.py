@@ -1,6 +1,6 @@
 """Raft as pure functions: the specification that the checker explores and the server runs.
 
-Read it beside the extended Raft paper (Ongaro, Ousterhout: "In Search of an Understandable
+Read it alongside the extended Raft paper (Ongaro, Ousterhout: "In Search of an Understandable
 Consensus Algorithm", https://raft.github.io/raft.pdf). **Start with ``raft``, which is Figure 2,
 and ``invariants``, which is Figure 3.** In all files §5.2 is a section of the paper, and D9.6 is
 section 9.6 of Ongaro's dissertation (https://github.com/ongardie/dissertation). docs/raft.md lists
@@ -8,9 +8,9 @@ the deviations from the paper, with their reasons.
 
 A file imports only those above it. Types and definitions:
 
-1. ``state``: Figure 2, "State": what a server knows
+1. ``state``: Figure 2, "State": persistent and volatile state
 2. ``messages``: Figure 2: the RPCs
-3. ``events``: what happens to a server, what it asks for, and what must be durable when
+3. ``events``: the inputs and outputs of a step, and the durability contract
 4. ``options``: which extensions are switched on
 5. ``log``: reading and building logs (§5.3, §5.4.1)
 6. ``quorum``: majorities (§5.2, §6)
@@ -19,13 +19,13 @@ A file imports only those above it. Types and definitions:
 Extensions, which Figure 2 calls by name:
 
 8. ``parallel_writes``: a leader writes to disk while it replicates (D10.2.1)
-9. ``leader``: definitions that Figure 2 shares with them: appending, and building requests
+9. ``leader``: helpers shared by Figure 2 and the extensions: appending, building requests
 10. ``flow_control``: pipelining and fast backtracking (D10.2.2, §5.3)
 11. ``snapshot``: log compaction (§7)
 12. ``leases``: leader leases (D6.4.1)
 13. ``reads``: ReadIndex (§8, D6.4)
 14. ``transfer``: leadership transfer (D3.10)
-15. ``check_quorum``: check-quorum, and servers that hear a leader (D6.2, §6)
+15. ``check_quorum``: check-quorum, and protection against disruptive servers (D6.2, §6)
 16. ``pre_vote``: pre-vote (D9.6)
 17. ``reconfiguration``: membership changes (§6)
 
@@ -36,16 +36,16 @@ The protocol, and the rules for its drivers:
 20. ``fencing``: detecting a stale copy of a data directory
 21. ``replacement``: replacing a server that has lost its disk (§6)
 22. ``cluster``: the initial cluster, and its history variables
-23. ``disk``: what is durable, what is being written, and which messages wait for it
-24. ``sessions``: a command that is sent again takes effect once (§8)
+23. ``disk``: durable state, pending writes, and the messages that wait for them
+24. ``sessions``: client sessions, so that a retried command takes effect once (§8)
 25. ``clients``: what clients request and observe (§8)
 
 What is checked:
 
-26. ``reduction_hints``: which messages can still matter: hints for the checker's reductions
+26. ``reduction_hints``: obsolete and equivalent messages, for the checker's reductions
 27. ``invariants``: **Figure 3**; the folder ``properties`` has all other properties
-28. ``progress``: what must stay possible: elections and commits
+28. ``progress``: goals: an election and a commit must always remain possible
 
 Two files are not about Raft: ``persistent_sequence`` is a long sequence that is cheap to append to,
-and ``fast_replace`` copies records in which some fields differ.
+and ``fast_replace`` is a faster ``dataclasses.replace``.
 """

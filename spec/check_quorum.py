@@ -18,7 +18,7 @@ from spec.state import Candidate, Configuration, Follower, Leader, Server, Serve
 from spec.transfer import abort_transfer
 
 MAX_MISSED = 4
-"""So many heartbeats are due within the minimum election timeout (§5.6)."""
+"""The number of heartbeat intervals in the minimum election timeout (§5.6)."""
 
 
 # --- Leaders --------------------------------------------------------------------------------------
@@ -42,7 +42,8 @@ def count_heartbeat(options: Options, server: Server) -> tuple[Server, Effects]:
     """Count a heartbeat interval, as a leader or as a follower.
 
     A leader's election timeout restarts if a quorum has responded, and ends after ``MAX_MISSED``
-    intervals without one. With leases only real timeouts end anything: others rely on them.
+    intervals without one. With leases, missed heartbeats are not counted, because lease safety
+    relies on the full timeout.
     """
     match server.role:
         case Leader(transferring_to=None, missed=missed) as role if options.check_quorum:
@@ -69,7 +70,7 @@ def step_down_unless_answered(server: Server) -> tuple[Server, Effects]:
 
 def reset_answers(server: Server) -> Server:
     """Return the leader with no responses: a quorum must respond before the next timeout."""
-    assert isinstance(server.role, Leader), "only a leader is answered"
+    assert isinstance(server.role, Leader), "only a leader tracks responses"
     return replace(server, role=replace(server.role, answered=frozenset(), missed=0))
 
 
@@ -92,8 +93,8 @@ def with_answer(server: Server, follower: ServerId) -> Server:
 
 
 def with_answers_of_new(server: Server, configuration: Configuration) -> Server:
-    """Count the members that a configuration adds as if they had responded: they had no time."""
-    assert isinstance(server.role, Leader), "only a leader is answered"
+    """Count newly added members as having responded, since they have had no time to do so."""
+    assert isinstance(server.role, Leader), "only a leader tracks responses"
     added = frozenset(members(configuration)) - frozenset(members(server.configuration))
     answered = (server.role.answered or frozenset()) | added
     return replace(server, role=replace(server.role, answered=answered))
@@ -101,7 +102,7 @@ def with_answers_of_new(server: Server, configuration: Configuration) -> Server:
 
 def is_answered(server: Server) -> bool:
     """Return whether a quorum, the leader included, has responded since the last timeout."""
-    assert isinstance(server.role, Leader), "only a leader is answered"
+    assert isinstance(server.role, Leader), "only a leader tracks responses"
     answered = server.role.answered
     return answered is not None and is_quorum(server.configuration, answered | {server.server_id})
 

@@ -1,12 +1,13 @@
-"""Clients (§8, D6): what they ask, what servers answer, and what a client observes.
+"""Clients (§8, D6): their requests, the servers' responses, and what a client observes.
 
 A client sends each request to all servers at once. Since the network delivers each message at any
 time or never, this covers every way to ask one server after another. When a read begins, the client
 notes up to which index it *knows* the log to be applied, from acknowledgements and earlier reads;
-the answer must show that much. So linearizability is a property of the steps of one process.
+the response must reflect at least that index. So linearizability is a property of the steps of one
+process.
 
-The driver of a server answers its clients. If an answer must wait, until a command is applied or a
-follower has applied enough for a read, the message arrives later: no function here waits.
+The driver of a server responds to its clients. If a response must wait, until a command is applied
+or a follower has applied enough for a read, the message arrives later: no function here waits.
 """
 
 from __future__ import annotations
@@ -32,14 +33,14 @@ from spec.state import ClientId, Command, Index, RequestId, Server, Term
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InvokeRead:
-    """A client asks for the present state; the same again while it waits."""
+    """A client's read request, which it repeats until it gets a response."""
 
     read_id: RequestId
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadAnswer:
-    """The state after the entry at ``index``."""
+    """The response to a read: the state after the entry at ``index``."""
 
     read_id: RequestId
     index: Index
@@ -47,14 +48,14 @@ class ReadAnswer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Acknowledged:
-    """The entries up to ``index`` are applied, and the clients that wrote them have answers."""
+    """The entries up to ``index`` are applied, and the clients that wrote them have responses."""
 
     index: Index
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InvokeCommand:
-    """A client asks for a command; the same again while it waits."""
+    """A client's command, which it repeats until it gets a response."""
 
     request_id: RequestId
 
@@ -100,15 +101,15 @@ class Client:
 
     client_id: ClientId
     known: Index
-    """Up to this index it knows the log to be applied, from acknowledgements and reads."""
+    """The highest index that it knows to be applied, from acknowledgements and reads."""
     reads: int = 0
-    """Reads begun."""
+    """The number of reads started."""
     floor: Index | None = None
-    """What was ``known`` when the read in progress began; ``None`` without one."""
+    """The value of ``known`` when the pending read began; ``None`` if no read is pending."""
     commands: int = 0
-    """Commands begun; their number is the serial number of the last one."""
+    """The number of commands started, which is the serial number of the latest one."""
     waits: bool = False
-    """Is that one in progress?"""
+    """Whether the latest command is pending."""
 
 
 def read_id(client: Client) -> RequestId:
@@ -122,7 +123,7 @@ def command_id(client: Client) -> RequestId:
 
 
 def begin_read(client: Client) -> tuple[Client, InvokeRead]:
-    """Start a read, which must reflect all that the client knows of by now."""
+    """Start a read, which must reflect every write that the client has observed."""
     assert client.floor is None, "one read at a time"
     client = replace(client, reads=client.reads + 1, floor=client.known)
     return client, InvokeRead(read_id=read_id(client))
@@ -162,11 +163,11 @@ def hear(client: Client, message: ToClient) -> Client:
 
 
 def new_client(client_id: ClientId) -> Client:
-    """Return a client that has done nothing and knows of nothing."""
+    """Return a client in its initial state."""
     return Client(client_id=client_id, known=Index(0))
 
 
-# --- What a server's driver owes its clients -----------------------------------------------------
+# --- How a server's driver responds to clients ---------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -187,7 +188,7 @@ class Answered:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failed:
-    """A client got the answer that its entry at ``index``, of ``term``, has failed."""
+    """A client was notified that its entry at ``index``, of ``term``, has failed."""
 
     term: Term
     index: Index

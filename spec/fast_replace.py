@@ -1,4 +1,4 @@
-"""Copies of immutable records in which some fields differ; not about Raft.
+"""A faster ``dataclasses.replace``; it is independent of Raft.
 
 ``replace`` does what ``dataclasses.replace`` does, for frozen dataclasses with slots, in a fifth of
 the time: a server makes a dozen copies for each entry of its log. The fields of a frozen record
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from dataclasses import replace as replace  # so that the types of the fields are checked
 
 OBJECT_METHODS = ("__init__", "__setattr__", "__delattr__")
-"""What a draft has from ``object``, so that its fields are set at once."""
+"""The methods that a draft takes from ``object``, to bypass the frozen class's checks."""
 
 
 @cache
@@ -51,7 +51,7 @@ def maker(kind: type) -> Callable[..., Any]:
 
 
 def _compile(kind: type, *lines: str) -> Callable[..., Any]:
-    """Return the function of these lines, which fill a ``_Draft`` of the class."""
+    """Compile the function in these lines, which fills a ``_Draft`` of the class."""
     of_object = {name: getattr(object, name) for name in OBJECT_METHODS}
     draft = type(kind)(kind.__name__, (kind,), {"__slots__": (), **of_object})
     names: dict[str, Any] = {"_Draft": draft, "_kind": kind, "_set": setattr}

@@ -37,12 +37,12 @@ HISTORY_LENGTH = 256
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HighWaterMark:
-    """What one directory is known to have made durable. A correct server never has less."""
+    """The state that a directory is known to have made durable; it must never regress."""
 
     incarnation: ServerId
     term: Term = START[1]
     has_voted: bool = False
-    """Has it voted in ``term``?"""
+    """Whether it has voted in ``term``."""
     match_index: Index = START[0]
     """The last entry that it has acknowledged to the leader of ``term``."""
     committed: Position = START
@@ -55,14 +55,14 @@ class Cause(Enum):
     NO_CLUSTER = "no cluster"
     """Its directory is empty, and it has neither bootstrapped nor joined a cluster yet."""
     STALE_COPY = "stale copy"
-    """It lacks something that it has acknowledged. This is stored: a restart does not cure it."""
+    """It lacks something that it has acknowledged. This is stored: a restart does not clear it."""
     CONTRADICTED = "contradicted"
     """The cluster has lost committed entries that this node has. This is detected at each start."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fence:
-    """The fenced state."""
+    """The cause of a node's fencing, and the peer that revealed it."""
 
     cause: Cause
     witness: ServerId | None = None
@@ -71,7 +71,7 @@ class Fence:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """What a node stores to detect lost data, and sends to its peers before any message."""
+    """The data that a node stores to detect data loss, and sends to peers before any message."""
 
     own: HighWaterMark
     witnessed: tuple[HighWaterMark, ...] = ()
@@ -126,7 +126,7 @@ def _fenced(evidence: Evidence, cause: Cause, witness: ServerId) -> Evidence:
 
 
 def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
-    """Return whether the server has less than the mark says that it had."""
+    """Return whether the server has lost state that its high-water mark records."""
     index, term = mark.committed
     return (
         (server.current_term, server.voted_for is not None) < (mark.term, mark.has_voted)
@@ -214,7 +214,7 @@ def with_witnessed(
 
 
 def has_met_predecessor(identity: Identity, theirs: Evidence) -> bool:
-    """Return whether a peer has met another directory with this node's member number (§5.1)."""
+    """Return whether a peer has seen another directory with this node's member number (§5.1)."""
     own = identity.incarnation
     return any(
         mark.incarnation != own and member_of(mark.incarnation) == member_of(own)
@@ -223,7 +223,7 @@ def has_met_predecessor(identity: Identity, theirs: Evidence) -> bool:
 
 
 def _highest(one: HighWaterMark, other: HighWaterMark) -> HighWaterMark:
-    """Return the mark that demands all that either of these does."""
+    """Return the least high-water mark that covers both of these."""
     latest = [mark for mark in (one, other) if mark.term == max(one.term, other.term)]
     return replace(
         latest[0],

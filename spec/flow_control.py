@@ -1,6 +1,6 @@
 """Flow control: pipelining (D10.2.2), and backtracking by whole terms (§5.3).
 
-With ``streaming`` a leader sends entries only when its driver has room for them. The driver chooses
+With ``streaming`` a leader sends entries only when its driver asks for them. The driver chooses
 batches and windows; any choice is safe.
 """
 
@@ -18,9 +18,10 @@ from spec.state import Candidate, Follower, Index, Leader, Server, Term
 
 
 def on_replicate(server: Server, event: Replicate) -> tuple[Server, Effects]:
-    """Send the slice of the log for which there is room, from next_index on (§5.3).
+    """Send the requested slice of the log, which starts at or after next_index (§5.3).
 
-    Once the follower has acknowledged an entry, next_index moves on with what is sent (D10.2.2).
+    Once the follower has acknowledged an entry, next_index advances optimistically past the entries
+    sent (D10.2.2).
     """
     match server.role:
         case Leader(next_index=next_index, match_index=match_index) if (

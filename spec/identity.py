@@ -4,7 +4,7 @@ Raft assumes that a server never loses its stable storage (§5.1). To keep that 
 a data directory. Operators name a node by its *member number*; each new directory generates an
 *incarnation* of that number. The directories that bootstrap a cluster are its *founders*, and only
 they take their member number as server ID. Every other directory is a new server, whose ID is its
-incarnation. So a lost disk is a server that has crashed for good, which Raft tolerates, and
+incarnation. So a lost disk is a server that has crashed permanently, which Raft tolerates, and
 ``spec.replacement`` replaces it by an ordinary membership change (§6).
 
 The set of founders is the *cluster ID*. Nodes exchange an ``Introduction`` before any message, and
@@ -72,24 +72,24 @@ def numbers_in(configuration: Configuration) -> tuple[ServerId, ...]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
-    """Who a data directory is. A change is durable before the node acts on it or announces it."""
+    """The identity of a data directory. A change is durable before it is used or announced."""
 
     incarnation: ServerId
     server_id: ServerId | None = None
     """Its ID in Raft; ``None`` while it belongs to no cluster."""
     cluster: ClusterId | None = None
     has_seen_cluster: bool = False
-    """Has it heard of an existing cluster while its log was empty? Then it never bootstraps."""
+    """Whether it saw an existing cluster while its log was empty. If so, it never bootstraps."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Introduction:
-    """What a node sends each peer before any message, and again whenever it changes."""
+    """The handshake that a node sends each peer before any message, and after each change."""
 
     identity: Identity
     has_entries: bool
     is_member: bool = False
-    """Has it become a member, according to its own log?"""
+    """Whether it is a member according to its own log."""
     initial_members: frozenset[ServerId] = frozenset()
     """The members with which it would bootstrap a cluster; empty if it must not."""
 
@@ -112,7 +112,7 @@ def hears(own: Identity, peer: Identity) -> bool:
 
 
 def is_foreign(own: Introduction, peer: Introduction) -> bool:
-    """Return whether two nodes are bound to different clusters for good (§5.1)."""
+    """Return whether two nodes are bound permanently to different clusters (§5.1)."""
     one, other = own.identity, peer.identity
     is_founder = one.incarnation in (other.cluster or ()) and one.cluster is None
     has_founder = other.incarnation in (one.cluster or ()) and other.cluster is None
@@ -168,7 +168,7 @@ def next_identity(
     """Return the identity that a node takes, given the peers that it is connected to (§5.1).
 
     ``has_waited`` says that the node has run long enough for the members of an existing cluster to
-    connect to it. ``had_data`` says that a peer has met another directory of this member.
+    connect to it. ``had_data`` says that a peer has seen another directory of this member.
     """
     if own.has_entries:
         return _accept_cluster_id(own.identity, others)

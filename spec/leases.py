@@ -23,7 +23,7 @@ def initial_reads(options: Options) -> Reads:
 
 
 def after_restart(options: Options, server: Server) -> Server:
-    """Let a restarted server believe in a leader, whose lease may rest on its last response."""
+    """Make a restarted server assume a leader, whose lease may rely on its last response."""
     if options.leases:
         server = replace(server, role=Follower(leader_heard=True))
     return server

@@ -19,20 +19,20 @@ class Options:
     """A leader sends its entries while it writes them, and counts itself once they are durable
     (D10.2.1)."""
     streaming: bool
-    """A leader sends entries only when its driver has room for them (``Replicate``)."""
+    """A leader sends entries only on ``Replicate``: pipelining with flow control."""
     fast_backtracking: bool
-    """A rejection skips all that the follower lacks (§5.3, "if desired")."""
+    """A rejection skips all entries that the follower lacks (§5.3, "if desired")."""
     pre_vote: bool
     """A server asks the others whether they would vote for it before it raises its term (D9.6)."""
     check_quorum: bool
-    """A leader steps down if no quorum answers it for an election timeout (D6.2), and servers that
+    """A leader steps down if no quorum responds within an election timeout (D6.2), and servers that
     hear a leader disregard RequestVote (§6, D4.2.3)."""
     names_successor: bool = False
     """A leader that removes itself asks its best successor to start an election (D3.10)."""
     single_server_changes: bool = False
     """Membership changes by one server at a time, without a joint configuration (D4.1)."""
     leases: bool = False
-    """A leader that a quorum has answered serves reads without asking again until its lease ends
+    """After a quorum has responded, a leader serves reads without a round trip until its lease ends
     (D6.4.1). Safe only with ``check_quorum``, and if clocks behave as ``LeaseTimeout`` says."""
 
 

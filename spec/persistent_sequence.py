@@ -15,7 +15,7 @@ from typing import Any, Generic, TypeVar, overload
 
 T_co = TypeVar("T_co", covariant=True)
 CHUNK = 128
-"""Items in a chunk: the list of chunks is copied once for so many appended items."""
+"""The number of items in a chunk. The list of chunks is copied once per chunk appended."""
 
 
 class Entries(Sequence[T_co], Generic[T_co]):
@@ -52,7 +52,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
     def __getitem__(self, at: slice) -> Entries[T_co]: ...
     def __getitem__(self, at: int | slice) -> T_co | Entries[T_co]:
         """Return one item, or a slice with step 1."""
-        if type(at) is int and at >= self._in_chunks:  # as nearly always
+        if type(at) is int and at >= self._in_chunks:  # the common case
             return self._tail[at - self._in_chunks]
         positions = range(self._length)[at]
         if isinstance(positions, range):
@@ -66,7 +66,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
             return self
         if start >= stop:
             return Entries()
-        if start >= self._in_chunks:  # as nearly always
+        if start >= self._in_chunks:  # the common case
             return Entries(self._tail[start - self._in_chunks : stop - self._in_chunks])
         first, skipped = divmod(self._skipped + start, CHUNK)
         last, end = divmod(self._skipped + stop, CHUNK)

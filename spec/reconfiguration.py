@@ -52,9 +52,9 @@ def why_refused(server: Server, wanted: frozenset[ServerId], *, one_server: bool
     """Return why a server may not make ``wanted`` the members now; empty if it may (§6, D4.1).
 
     There is one change at a time, and none before an entry of the leader's own term is committed.
-    While new servers catch up, another request takes the place of the change, and one for the
-    present members gives it up: the new servers may never respond (D4.2.1). With ``one_server`` a
-    change adds or removes a single server (D4.1).
+    While new servers catch up, another request replaces the change, and a request for the current
+    members cancels it: the new servers may never respond (D4.2.1). With ``one_server`` a change
+    adds or removes a single server (D4.1).
     """
     if not wanted:
         return "a cluster has at least one member"
@@ -67,7 +67,7 @@ def why_refused(server: Server, wanted: frozenset[ServerId], *, one_server: bool
     if server.role.transferring_to is not None:
         return "leadership is being transferred"
     if server.configuration_index > server.commit_index:
-        return "a change is under way"
+        return "a change is in progress"
     if term_at(server.log, server.commit_index) != server.current_term:
         return "no entry of this term is committed yet"
     return ""
@@ -142,7 +142,7 @@ def continue_change(
     server, removed = step_down_if_removed(options, server)
     answered: Effects = ()
     if appended and isinstance(server.role, Leader):
-        # The servers that have answered may be a quorum of the new configuration.
+        # The servers that have responded may be a quorum of the new configuration.
         server, answered = answer_reads(server, server.role)
     return server, (*appended, *committed, *removed, *answered)
 
@@ -166,7 +166,7 @@ def next_configuration(server: Server, *, one_server: bool) -> Configuration | N
 def have_caught_up(server: Server, leader: Leader, new: frozenset[ServerId]) -> bool:
     """Return whether these servers have completed their last round (D4.2.1).
 
-    While clients write, a distant server never has all that is committed by now.
+    While clients write, a distant server always lags behind the commit index.
     """
     others = new - {server.server_id}
     return all(leader.match_index[i] >= leader.round_end for i in others)

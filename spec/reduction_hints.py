@@ -1,4 +1,4 @@
-"""Which messages, facts and knowledge can still matter: the checker may forget all others.
+"""Hints for the checker's reductions: which messages and facts it may drop or merge.
 
 Each function is a hypothesis about ``spec.raft``. The checker verifies it on every transition,
 message and fact in each run that uses it. Servers never call these functions.
@@ -41,7 +41,7 @@ def is_obsolete(
     """Return whether ``message`` will never again change ``server`` or make it send anything."""
     match message:
         case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot():
-            return False  # a request of an older term is answered with the newer one
+            return False  # a request of an older term is rejected with the newer one
         case ReadIndexRequest(term=term):  # a follower never leads later in the same term
             follows = isinstance(server.role, Follower)
             return term < server.current_term or (term == server.current_term and follows)
@@ -70,13 +70,13 @@ def _is_obsolete_answer(
         case RequestVoteResponse(vote_granted=granted), Candidate(votes_granted=votes):
             return not granted or source in votes
         case _, Candidate():
-            return False  # it may win this term, and get the answer as leader
+            return False  # it may win this term, and get the response as leader
         case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader(answered=None) as leader:
             return _is_redundant(leader, source, answer, streaming)
         case AppendEntriesSuccess() | AppendEntriesMismatch(), Leader():
-            return False  # it answers, and the leader counts who does (D6.2)
+            return False  # check-quorum counts even redundant responses (D6.2)
         case _:
-            return True  # a follower does not stand again in this term; a leader needs no votes
+            return True  # a follower does not campaign again in this term; a leader needs no votes
 
 
 def _is_redundant(
@@ -87,7 +87,8 @@ def _is_redundant(
 ) -> bool:
     """Return whether the response will never change match_index, next_index or reads.
 
-    With ``streaming`` next_index moves on with what is sent, and may yet pass what was refused.
+    With ``streaming`` next_index advances with the entries sent, and may still pass the rejected
+    one.
     """
     if follower not in leader.match_index or any(
         can_confirm(each, follower, answer.round) for each in (leader.reads, *leader.earlier)
@@ -106,11 +107,10 @@ def _is_redundant(
 def representative(
     server: Server, source: ServerId, message: Message, *, streaming: bool = False
 ) -> Message:
-    """Return one message for all messages from ``source`` to which ``server`` will always react
-    alike.
+    """Return the representative of all messages from ``source`` that ``server`` treats as equal.
 
-    It refuses all requests of older terms (§5.1), and all requests for a vote that it has given to
-    another candidate (§5.2). Redundant responses count only for check-quorum (D6.2).
+    The server rejects all requests of older terms (§5.1), and all requests for a vote that it has
+    given to another candidate (§5.2). Redundant responses count only for check-quorum (D6.2).
     """
     match message:
         case AppendEntriesSuccess() | AppendEntriesMismatch() if (
@@ -150,15 +150,15 @@ def is_past(server: Server, fact: Fact) -> bool:
             assert_never(fact)
 
 
-# --- Election timeouts taken at once ------------------------------------------------------------
+# --- Election timeouts taken eagerly -----------------------------------------------------------
 
 
 def after_timeout(server: Server) -> Server:
     """Return the server after its election timeout, which may come at any moment (D9.6, D6.2).
 
-    A follower hears no leader then, and a leader has no answers; pre-votes are asked for later. A
+    A follower hears no leader then, and a leader has no responses; pre-votes are asked for later. A
     follower that would be elected by the timeout alone is left as it is. So is a leader that is
-    handing over, since the timeout would end that too.
+    transferring leadership, since the timeout would end that too.
     """
     match server.role:
         case Follower(leader_heard=True) if is_outside(server) or not has_pre_vote_quorum(
@@ -172,7 +172,7 @@ def after_timeout(server: Server) -> Server:
 
 
 def possible_before_timeout(server: Server) -> tuple[Server, ...]:
-    """Return the servers that a timeout turns into this one, which had heard from peers."""
+    """Return the states that had heard from peers and that ``after_timeout`` maps to this one."""
     match server.role:
         case Follower(leader_heard=False):
             former = [replace(server, role=Follower(leader_heard=True))]

@@ -44,7 +44,7 @@ def why_no_transfer(server: Server, to: ServerId) -> str:
     if to not in members(server.configuration):
         return "only a member can lead"
     if server.role.transferring_to is not None:
-        return "a transfer is under way"
+        return "a transfer is in progress"
     return ""
 
 
@@ -88,7 +88,7 @@ def with_transfer(server: Server, to: ServerId | None) -> Server:
     It has no leases for the rest of its term, since a late TimeoutNow starts an election that all
     servers accept (D6.4.1).
     """
-    assert isinstance(server.role, Leader), "only a leader hands over"
+    assert isinstance(server.role, Leader), "only a leader transfers leadership"
     reads = server.role.reads
     if reads.lease_runs is not None:
         reads = replace(without_lease(reads), lease_runs=None)
@@ -101,8 +101,8 @@ def transfer_target(server: Server) -> ServerId | None:
 
 
 def successors(server: Server) -> Sequence[ServerId]:
-    """Return the other members, first those with most of the log: they can lead soonest."""
-    assert isinstance(server.role, Leader), "only a leader hands over"
+    """Return the other members by descending match_index; the first can take over soonest."""
+    assert isinstance(server.role, Leader), "only a leader transfers leadership"
     match_index = server.role.match_index
     others = [i for i in members(server.configuration) if i != server.server_id]
     return sorted(others, key=lambda i: -match_index[i])

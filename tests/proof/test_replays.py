@@ -78,8 +78,8 @@ OUTSIDE = {
     "leases are not covered": """
         with_transfer: reads = replace(without_lease(reads), lease_runs=None)
         after_restart: server = replace(server, role=Follower(leader_heard=True))
-        on_heartbeat_timeout: server, asked = reads.begin_round_now(server, role)
-        on_heartbeat_timeout: return server, asked + checked
+        on_heartbeat_timeout: server, sends = reads.begin_round_now(server, role)
+        on_heartbeat_timeout: return server, sends + checked
         begin_round_now: begun = (ResetLeaseTimer(), *begun)
         on_lease_timeout: return replace(server, role=replace(server.role, reads=without_lease(reads))), ()
         holds_lease: return is_quorum(server.configuration, confirmed_by | {server.server_id})
