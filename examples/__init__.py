@@ -1,1 +1,1 @@
-"""Models to start from."""
+"""Example models, and an example of the embedded library."""

@@ -11,7 +11,7 @@ from model_check import Eventually, Model, Outcome, StepGroup
 
 Resources = frozenset[int]
 Action = tuple[str, int, Resources]
-"""What happens, for which client, to which resources."""
+"""The kind of action, the client, and the resources."""
 
 
 class Client(NamedTuple):
@@ -60,7 +60,7 @@ class Allocator(Model[Clients, None, Action, None]):
         return Outcome(state=(*clients[:i], after, *clients[i + 1 :]))
 
     def goals(self) -> list[Eventually]:
-        """A client that returns resources in the end, and is served fairly, gets all it wants."""
+        """Require that a client that is served fairly eventually gets all that it requested."""
 
         def of_each_client(name: str) -> StepGroup:
             return StepGroup(actions=lambda a: a[0] == name, per=lambda _, action: action[1])

@@ -6,9 +6,9 @@ python -m model_check --model examples/filter_lock.py:Filter --set threads=4
 from model_check import AnyState, Property, Shared, Threads
 
 Own = tuple[str, int, int]
-"""The line that a thread takes next, its level, and the thread at which it looks."""
+"""A thread's program counter, its level, and the thread that it inspects."""
 Memory = tuple[tuple[int, ...], tuple[int, ...]]
-"""The level of each thread, and the thread that came last to each level."""
+"""The level of each thread, and the last thread to enter each level."""
 
 
 def put(values: tuple[int, ...], place: int, value: int) -> tuple[int, ...]:
@@ -16,7 +16,7 @@ def put(values: tuple[int, ...], place: int, value: int) -> tuple[int, ...]:
 
 
 class Filter(Threads):
-    """Each level keeps back the thread that came last, while another one is there or further."""
+    """The last thread to enter a level waits while another is at that level or above."""
 
     def __init__(self, threads: int = 3) -> None:
         self.n = threads

@@ -15,22 +15,21 @@ Step = Outcome[State, Message, None]
 
 
 class Fenced(Model[State, Message, str, None]):
-    """Each client takes the lock once, and writes. A lease may run out at any time, unnoticed."""
+    """Each client takes the lock once, and writes. A lease may expire at any time, unnoticed."""
 
     name = "lock server with fencing"
     processes = (LOCK, STORAGE, *CLIENTS)
     is_fenced = True
 
     def initial_states(self) -> list[tuple[State, ...]]:
-        """The lock is free."""
         return [(("free", 0), ("storage", 0), *(("idle", 0) for _ in CLIENTS))]
 
     def actions(self, process: int, state: State) -> list[str]:
-        """A client asks, and writes once it holds the lock; a lease runs out."""
+        """Let a client request the lock, and write once it holds it; let a lease expire."""
         return {"idle": ["ask"], "holds": ["write"], "held": ["lease runs out"]}.get(state[0], [])
 
     def act(self, process: int, state: State, action: str) -> Step:
-        """The client may have lost the lock when its write arrives."""
+        """Take an action. The client may have lost the lock by the time its write arrives."""
         if action == "ask":
             return Outcome(state=state, sends=((LOCK, ("ask", 0)),))
         if action == "write":
@@ -38,7 +37,7 @@ class Fenced(Model[State, Message, str, None]):
         return Outcome(state=("free", state[1]))
 
     def deliver(self, process: int, state: State, source: int, message: Message) -> Step:
-        """Each holder gets a higher token; the storage refuses lower ones."""
+        """Grant each holder a higher token; reject writes with a lower one at the storage."""
         _, token = message
         if process == LOCK:
             if state[0] == "held" or state[1] == len(CLIENTS):
@@ -53,7 +52,7 @@ class Fenced(Model[State, Message, str, None]):
         return Outcome(state=("holds", token) if state[0] == "idle" else state)
 
     def properties(self) -> list[Property]:
-        """No write of a former holder overwrites one of a later holder."""
+        """Require that no write of a former holder overwrites one of a later holder."""
         newer = Property(
             name="no_old_write", over=(AnyStep(),), predicate=lambda a, b: a[1] <= b[1]
         )
@@ -61,7 +60,7 @@ class Fenced(Model[State, Message, str, None]):
 
 
 class Unfenced(Fenced):
-    """The storage trusts whoever writes."""
+    """The storage accepts every write, whatever its token."""
 
     name = "lock server without fencing"
     is_fenced = False

@@ -1,4 +1,4 @@
-"""Mutual exclusion by logical clocks (Lamport 1978), on channels that keep order.
+"""Mutual exclusion by logical clocks (Lamport 1978), on FIFO channels.
 
 python -m model_check --model examples/mutual_exclusion.py:MutualExclusion
 """
@@ -15,38 +15,36 @@ class Process:
     """Each process wants the resource once: it is idle, waiting, using or done."""
 
     requests: tuple[int, ...]
-    """When each process has asked for the resource; 0 if it does not want it."""
+    """The timestamp of each process's request; 0 if it has none."""
     heard: tuple[int, ...]
-    """The time of the last message of each."""
+    """The timestamp of the last message from each process."""
     phase: str = "idle"
     clock: int = 0
 
 
 def put(times: tuple[int, ...], process: int, time: int) -> tuple[int, ...]:
-    """The times with another one for this process."""
+    """Return the timestamps with that of one process replaced."""
     return (*times[:process], time, *times[process + 1 :])
 
 
 class MutualExclusion(Model[Process, Message, str, None]):
-    """Two processes by default."""
+    """The process with the earliest request uses the resource."""
 
     name = "mutual exclusion"
 
     def __init__(self, size: int = 2) -> None:
-        """Name the processes."""
         self.processes = tuple(range(size))
 
     def channel(self, source: int, target: int) -> Channel:
-        """An acknowledgement must not overtake a request."""
+        """Use reliable FIFO channels: an acknowledgement must not overtake a request."""
         return Channel(in_order=True, loses=False, repeats=False)
 
     def initial_states(self) -> list[tuple[Process, ...]]:
-        """Nobody wants anything."""
         nothing = (0,) * len(self.processes)
         return [(Process(nothing, nothing),) * len(self.processes)]
 
     def actions(self, process: int, state: Process) -> list[str]:
-        """Use the resource if the own request is the first, and all others have sent later ones."""
+        """Let a process enter if its request is the earliest, and all others have sent since."""
         mine, others = (state.requests[process], process), {*self.processes} - {process}
         is_first = all((state.requests[p], p) > mine for p in others if state.requests[p])
         if state.phase == "waiting":
@@ -54,7 +52,7 @@ class MutualExclusion(Model[Process, Message, str, None]):
         return {"idle": ["request"], "using": ["release"]}.get(state.phase, [])
 
     def act(self, process: int, state: Process, action: str) -> Outcome[Process, Message, None]:
-        """Requests and releases go to everybody."""
+        """Enter the critical section, or broadcast a request or a release."""
         if action == "use":
             return Outcome(state=replace(state, phase="using"))
         now, phase = state.clock + 1, "waiting" if action == "request" else "done"
@@ -65,7 +63,7 @@ class MutualExclusion(Model[Process, Message, str, None]):
     def deliver(
         self, process: int, state: Process, source: int, message: Message
     ) -> Outcome[Process, Message, None]:
-        """Note the time of every message, and acknowledge requests."""
+        """Record the timestamp of every message, and acknowledge requests."""
         (kind, time), now = message, max(state.clock, message[1]) + 1
         after = replace(state, clock=now, heard=put(state.heard, source, time))
         if kind == "acknowledge":
@@ -75,6 +73,6 @@ class MutualExclusion(Model[Process, Message, str, None]):
         return Outcome(state=after, sends=answer)
 
     def properties(self) -> list[Property]:
-        """Two never use the resource at once."""
+        """Require that no two processes use the resource at once."""
         two, using = (AnyState(), AnyState()), {"using"}
         return [Property(name="one", over=two, predicate=lambda a, b: {a.phase, b.phase} != using)]

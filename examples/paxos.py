@@ -12,7 +12,7 @@ PROPOSERS, ACCEPTORS, MAJORITY = (1, 2), (3, 4, 5), 2
 
 @dataclass(frozen=True)
 class Proposer:
-    """Its number is its only ballot, and the value that it would choose."""
+    """A proposer. Its process number is its only ballot, and also the value that it prefers."""
 
     value: int = 0
     promises: frozenset[tuple[int, int, int]] = frozenset()
@@ -22,7 +22,7 @@ class Proposer:
 
 @dataclass(frozen=True)
 class Acceptor:
-    """The highest ballot it has promised to, and the last that it has accepted, with its value."""
+    """An acceptor: the highest ballot promised, and the last ballot and value accepted."""
 
     promised: int = 0
     accepted: tuple[int, int] = (0, 0)
@@ -34,27 +34,26 @@ Chosen = tuple[int, int]  # a proposer learns that a majority has accepted a val
 
 
 class Paxos(Model[State, Message, str, Chosen]):
-    """Whatever is lost or late, one value is chosen."""
+    """At most one value is chosen, even if messages are lost or delayed."""
 
     name = "Paxos"
     processes = (*PROPOSERS, *ACCEPTORS)
 
     def initial_states(self) -> list[tuple[State, ...]]:
-        """Nothing has happened."""
         return [(*(Proposer() for _ in PROPOSERS), *(Acceptor() for _ in ACCEPTORS))]
 
     def actions(self, process: int, state: State) -> list[str]:
-        """A proposer begins."""
+        """Let a proposer start its ballot."""
         return ["prepare"] if state == Proposer() else []
 
     def act(self, process: int, state: State, action: str) -> Outcome[State, Message, Chosen]:
-        """Phase 1a."""
+        """Send a prepare request to every acceptor (phase 1a)."""
         return Outcome(state=state, sends=tuple((a, ("prepare", process)) for a in ACCEPTORS))
 
     def deliver(
         self, process: int, state: State, source: int, message: Message
     ) -> Outcome[State, Message, Chosen]:
-        """Phases 1b, 2a and 2b, and what is learned from them."""
+        """Run phases 1b, 2a and 2b, and record a chosen value as a fact."""
         match state, message:
             case Acceptor(), ("prepare", ballot) if ballot > state.promised:
                 promise = ("promise", *state.accepted)
@@ -75,6 +74,6 @@ class Paxos(Model[State, Message, str, Chosen]):
         return Outcome(state=state)
 
     def properties(self) -> list[Property]:
-        """Both proposers learn the same."""
+        """Require that both proposers learn the same value."""
         two = (AnyFact(tuple), AnyFact(tuple))
         return [Property(name="one_value", over=two, predicate=lambda a, b: a[1] == b[1])]

@@ -1,4 +1,4 @@
-"""A payment that is sent again: a step with several outcomes, and "there is a fact".
+"""A retried payment. It shows a step with several outcomes, and a property over all facts.
 
 python -m model_check --model examples/payment.py:Payment
 python -m model_check --model examples/payment.py:Payment --set remembers=False   (charged twice)
@@ -21,7 +21,7 @@ Step = Outcome[str | int, str, Charged]
 
 
 class Payment(Model[str | int, str, str, Charged]):
-    """The shop waits, or knows the answer. The bank counts how often it has charged."""
+    """The shop retries until it has a response. The bank counts its charges."""
 
     processes = (SHOP, BANK)
     remembers = True
@@ -36,7 +36,7 @@ class Payment(Model[str | int, str, str, Charged]):
         return Outcome(state=state, sends=((BANK, "charge"),))
 
     def deliver(self, process: int, state: str | int, source: int, message: str) -> list[Step]:
-        """A bank may be busy; it may charge and answer, or crash between both."""
+        """Let the bank be busy, charge and respond, or crash between charging and responding."""
         if isinstance(state, str):
             return [Outcome(state="paid" if message == "done" else state)]
         if state > (not self.remembers):

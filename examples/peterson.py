@@ -1,7 +1,7 @@
 """Mutual exclusion of two threads that share memory (Peterson 1981).
 
 python -m model_check --model examples/peterson.py:Peterson
-python -m model_check --model examples/peterson.py:Exchanged     (two of its lines exchanged)
+python -m model_check --model examples/peterson.py:Exchanged     (a bug: two lines swapped)
 """
 
 from dataclasses import dataclass, replace
@@ -11,23 +11,22 @@ from model_check import AnyState, Eventually, Property, Shared, Threads
 
 @dataclass(frozen=True)
 class Memory:
-    """Does each thread want to enter, and whose turn is it?"""
+    """Each thread's flag, and the turn."""
 
     wants: tuple[bool, ...] = (False, False)
     turn: int = 0
 
 
 class Peterson(Threads):
-    """The state of a thread is the line that it takes next. Each reads or writes one variable."""
+    """A thread's state is its program counter. Each line reads or writes one variable."""
 
     lines = ("outside", "write flag", "write turn", "read flag", "read turn", "inside")
 
     def begin(self) -> list[Shared]:
-        """Both are outside."""
         return [Shared(threads=("outside", "outside"), memory=Memory())]
 
     def step(self, me: int, line: str, memory: Memory, choice: str) -> tuple[str, Memory]:
-        """A thread that finds the flag and the turn of the other one reads them again."""
+        """Execute one line. A thread spins while the other one has its flag set and the turn."""
         other, after = 1 - me, self.lines[(self.lines.index(line) + 1) % len(self.lines)]
         match line:
             case "write flag" | "inside":
@@ -44,7 +43,7 @@ class Peterson(Threads):
         return after, memory
 
     def properties(self) -> list[Property]:
-        """Both are never inside."""
+        """Require mutual exclusion."""
 
         def one(shared: Shared) -> bool:
             return shared.threads != ("inside", "inside")
@@ -52,7 +51,7 @@ class Peterson(Threads):
         return [Property(name="one_inside", over=(AnyState(),), predicate=one)]
 
     def goals(self) -> list[Eventually]:
-        """The first thread enters once its flag is set, whatever the other one does."""
+        """Require that the first thread eventually enters once its flag is set."""
         enters = Eventually(
             name="enters",
             asked=lambda states: states[0].memory.wants[0],

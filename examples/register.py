@@ -1,4 +1,4 @@
-"""A chain of replicas is one register to its clients: a model that refines another one.
+"""Chain replication behaves like a single register: an example of refinement.
 
 python -m model_check --model examples/register.py:Chain
 python -m model_check --model examples/register.py:Chain --set in_order=False   (skips a write)
@@ -10,7 +10,7 @@ WRITES = 3
 
 
 class Register(Model[int, None, str, None]):
-    """What clients are promised: the writes take effect one after the other."""
+    """The specification: writes take effect one at a time, in order."""
 
     processes = (0,)
 
@@ -25,7 +25,7 @@ class Register(Model[int, None, str, None]):
 
 
 class Chain(Model[int, int, str, None]):
-    """The first replica takes the writes, each passes them on, and the last one answers reads."""
+    """The head accepts writes, each replica forwards them, and the tail serves reads."""
 
     processes = (0, 1, 2)
     in_order = True

@@ -1,4 +1,4 @@
-"""Dijkstra's ring of machines (1974) settles from any state: what must happen in the end.
+"""Dijkstra's self-stabilising ring (1974) converges from any state: a liveness property.
 
 python -m model_check --model examples/stabilising_ring.py:KState
 python -m model_check --model examples/stabilising_ring.py:KState --set values=2 --trace loop.svg
@@ -23,7 +23,7 @@ class KState(Model[Ring, None, int, None]):
         return [(ring,) for ring in product(range(self.values), repeat=self.machines)]
 
     def actions(self, process: int, ring: Ring) -> list[int]:
-        """The machines that have a token."""
+        """Return the machines that have a token."""
         return [i for i in range(self.machines) if (ring[i] == ring[i - 1]) == (i == 0)]
 
     def act(self, process: int, ring: Ring, i: int) -> Outcome[Ring, None, None]:

@@ -1,4 +1,4 @@
-"""Fischer's lock (Lamport 1987) rests on time: threads that share a clock.
+"""Fischer's lock (Lamport 1987), which relies on timing: threads that share a clock.
 
 python -m model_check --model examples/timed_lock.py:Fischer
 python -m model_check --model examples/timed_lock.py:Fischer --set waits=1    (both are inside)
@@ -8,7 +8,7 @@ from model_check import AnyState, Property, Shared, Threads
 
 CLOCK = 2
 Memory = tuple[int | None, tuple[int, ...], tuple[bool, ...]]
-"""Who wrote its name last; of each thread the ticks since its last step, and must it hurry?"""
+"""The last name written; each thread's ticks since its last step; whether each has a deadline."""
 
 
 class Fischer(Threads):
@@ -20,7 +20,7 @@ class Fischer(Threads):
         return [Shared(("outside", "outside", "clock"), (None, (0, 0), (False, False)))]
 
     def choices(self, me: int, line: str, memory: Memory) -> list[str]:
-        """The clock is a thread, too. It ticks unless a thread would be late."""
+        """Return the enabled steps. The clock thread ticks unless that would miss a deadline."""
         name, ticks, hurries = memory
         if me == CLOCK:
             return [] if (1, True) in zip(ticks, hurries, strict=True) else ["tick"]

@@ -1,17 +1,17 @@
-"""A token goes round a ring, and who has it may serve a request: claims about messages under way.
+"""A token ring whose holder may serve a request: a property of the messages in flight.
 
 python -m model_check --model examples/token_ring.py:TokenRing --set stations=8
-python -m model_check --model examples/token_ring.py:TokenRing --set loses=True    (it is gone)
+python -m model_check --model examples/token_ring.py:TokenRing --set loses=True    (token lost)
 """
 
 from model_check import AllMessages, AllStates, Channel, Model, Outcome, Property, Sent
 
 State = tuple[bool, bool]
-"""Has the station the token, and has it a request?"""
+"""Whether the station has the token, and whether it has a request."""
 
 
 class TokenRing(Model[State, str, str, None]):
-    """Requests come at any time."""
+    """Stations that pass one token around, and receive requests at any time."""
 
     def __init__(self, stations: int = 4, loses: bool = False) -> None:
         self.processes, self.loses = tuple(range(stations)), loses

@@ -11,7 +11,7 @@ from model_check import AnyState, Model, Outcome, Property, Witness
 
 @dataclass(frozen=True)
 class Manager:
-    """The transaction manager: who is prepared, and whether it has decided."""
+    """The transaction manager: the prepared resource managers, and whether it has decided."""
 
     prepared: frozenset[int] = frozenset()
     decided: bool = False
@@ -27,30 +27,28 @@ class TwoPhaseCommit(Model[State, str, str, None]):
     name = "two-phase commit"
 
     def __init__(self, managers: int = 3) -> None:
-        """Name the processes."""
         self.managers = tuple(range(1, managers + 1))
         self.processes = (0, *self.managers)
 
     def initial_states(self) -> list[tuple[State, ...]]:
-        """Nobody is prepared."""
         return [(Manager(), *("working" for _ in self.managers))]
 
     def actions(self, process: int, state: State) -> list[str]:
-        """A resource manager prepares or aborts; the transaction manager decides once."""
+        """Let a resource manager prepare or abort, and the transaction manager decide once."""
         if isinstance(state, Manager):
             everybody = state.prepared == set(self.managers)
             return [] if state.decided else ["aborted", *(["committed"] if everybody else [])]
         return ["prepared", "aborted"] if state == "working" else []
 
     def act(self, process: int, state: State, action: str) -> Step:
-        """Tell those whom it concerns."""
+        """Broadcast a decision, or report to the transaction manager after preparing."""
         if isinstance(state, Manager):
             everybody = tuple((manager, action) for manager in self.managers)
             return Outcome(state=replace(state, decided=True), sends=everybody)
         return Outcome(state=action, sends=((0, action),) if action == "prepared" else ())
 
     def deliver(self, process: int, state: State, source: int, message: str) -> Step:
-        """Resource managers obey; the transaction manager notes who is prepared."""
+        """Adopt the decision at a resource manager, or record a prepared one at the manager."""
         if not isinstance(state, Manager):
             return Outcome(state=message)
         if state.decided:
@@ -58,21 +56,21 @@ class TwoPhaseCommit(Model[State, str, str, None]):
         return Outcome(state=replace(state, prepared=state.prepared | {source}))
 
     def properties(self) -> Sequence[Property]:
-        """Nobody aborts what another one commits."""
+        """Require that no resource manager aborts while another commits."""
         conflict = {"committed", "aborted"}
         both = (AnyState(), AnyState())
         return [Property(name="consistent", over=both, predicate=lambda a, b: {a, b} != conflict)]
 
     def witnesses(self) -> Sequence[Witness]:
-        """Sometimes it works."""
+        """Require that a commit is reachable."""
         return [Witness(name="commits", over=(AnyState(),), predicate=lambda a: a == "committed")]
 
     def interchangeable(self) -> Sequence[Sequence[int]]:
-        """Resource managers may be renamed among each other; only ``prepared`` names them."""
+        """Declare the resource managers symmetric, for symmetry reduction."""
         return [self.managers]
 
     def rename_state(self, renaming: Mapping[int, int], state: State) -> State:
-        """Rename them there."""
+        """Permute the process numbers in a state. Only ``prepared`` contains any."""
         if not isinstance(state, Manager):
             return state
         return replace(state, prepared=frozenset(renaming[p] for p in state.prepared))

@@ -23,11 +23,11 @@ def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
     """
     for name in (*OF_RAFT, "mutant"):
         if getattr(options, name) is not None:
-            raise UsageError(f"--{name.replace('_', '-')} is about Raft; a --model has its own")
+            raise UsageError(f"--{name.replace('_', '-')} applies only to Raft, not to --model")
     if options.features:
-        raise UsageError("--with is about Raft; a --model has its own")
+        raise UsageError("--with applies only to Raft, not to --model")
     if options.refinement:
-        raise UsageError("--refinement is about Raft; a --model has no abstract protocol")
+        raise UsageError("--refinement applies only to Raft, not to --model")
     return loaded(options.model, options.set)
 
 
@@ -50,11 +50,11 @@ def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
     except FAULTS as error:  # the user's file may raise anything
         raise UsageError(f"--model {place}: {in_one_line(error)}") from None
     if model is None:
-        there = f"there is {', '.join(models)}" if models else "there is no model"
+        there = f"it defines {', '.join(models)}" if models else "it defines no model"
         missing = f"{path} has no {name}" if name else "name one, as in FILE.py:NAME"
         raise UsageError(f"--model {place}: {missing}; {there}")
     if not isinstance(model, Model):
-        raise UsageError(f"--model {place}: {name} is no model_check.Model")
+        raise UsageError(f"--model {place}: {name} is not a model_check.Model")
     refuse_malformed(model)
     return model
 

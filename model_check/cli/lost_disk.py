@@ -1,4 +1,4 @@
-"""``--with lost-disk`` without ``--scenario``: explore every scenario, one after the other."""
+"""``--with lost-disk`` without ``--scenario``: explore every scenario in turn."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def run_scenarios(
         if getattr(options, flag) not in (None, []):
             raise UsageError(f"--{flag} with lost-disk needs a --scenario")
     if not options.quiet:
-        print(f"Raft with lost disks, from the first start, in {len(models)} scenarios")
+        print(f"Raft with lost disks, from bootstrap, in {len(models)} scenarios")
         print(*(f"  {bound}" for bound in COMMON_BOUNDS), "", sep="\n")
     results: list[Result] = []
     for model in models:
@@ -50,7 +50,7 @@ def run_scenarios(
 def _explore(
     model: LostDiskModel, options: argparse.Namespace, workers: int, earlier: Sequence[Result]
 ) -> Result:
-    """Explore one scenario; the limits on states and time are for all of them together."""
+    """Explore one scenario. All scenarios share the limits on states and time."""
     if not options.quiet:
         print(
             model.name, *(f"  {bound}" for bound in model.scenario.bounds()), sep="\n", flush=True

@@ -15,7 +15,7 @@ from model_check.raft.mutants import Mutant, every, load, load_lost_disk
 from model_check.raft.setup import Setup
 
 HEADER = (
-    "| mutant | the bug | ends | by | servers / terms / log | steps | states | s |\n"
+    "| mutant | bug | result | killed by | servers / terms / log | steps | states | s |\n"
     "|---|---|---|---|---|---|---|---|"
 )
 
@@ -43,7 +43,7 @@ class Row:
 def run(mutant: Mutant, workers: int) -> Row:
     """Explore one mutant, unless it has no rule of ``spec`` to patch."""
     if mutant.not_in_spec:
-        ends = f"not expressible here: {mutant.not_in_spec}"
+        ends = f"not expressible in spec: {mutant.not_in_spec}"
         return Row(mutant=mutant, as_expected=True, ends=ends)
     model: AnyModel
     if scenario := mutant.scenario:
@@ -104,8 +104,8 @@ def run_all(workers: int, *, quiet: bool) -> int:
         if not row.as_expected:
             failed.append(row)
     for row in failed:
-        print(f"model_check: not as expected: {row}", file=sys.stderr)
-    print(f"\n{len(mutants) - len(failed)} of {len(mutants)} mutants end as expected")
+        print(f"model_check: unexpected result: {row}", file=sys.stderr)
+    print(f"\n{len(mutants) - len(failed)} of {len(mutants)} mutants give the expected result")
     return EXIT_MUTANTS if failed else EXIT_OK
 
 

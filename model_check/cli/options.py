@@ -29,7 +29,7 @@ def memory(text: str) -> int:
         return int(whole(1)(number)) * unit
     except argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no size: give bytes, or a number with K, M or G"
+            f"{text!r} is not a size: give bytes, or a number with K, M or G"
         ) from None
 
 
@@ -40,7 +40,7 @@ def reductions(text: str) -> Reductions:
     unknown = [name for name in names if name not in Reductions.NAMES]
     if unknown:
         raise argparse.ArgumentTypeError(
-            f"unknown reduction {unknown[0]!r}: give full, none, or a comma list of "
+            f"unknown reduction {unknown[0]!r}: give full, none, or a comma-separated list of "
             + ", ".join(Reductions.NAMES)
         )
     return Reductions(**{name: name in names for name in Reductions.NAMES})
@@ -48,27 +48,28 @@ def reductions(text: str) -> Reductions:
 
 def add_subject(parser: argparse.ArgumentParser) -> None:
     """Add the flags that select a mutant or a user's model instead of Raft."""
-    what = parser.add_argument_group("another model, or a mutant of Raft")
-    what.add_argument("--mutant", metavar="NAME", help="a mutant: Raft with a bug in one rule")
+    what = parser.add_argument_group("model selection (default: Raft)")
+    what.add_argument(
+        "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
+    )
     what.add_argument(
         "--model",
         metavar="FILE.py:NAME",
-        help="a model of your own, by its file alone if there is no other in it, or by its "
-        "module as in package.module:NAME; "
-        "python -m pydoc model_check.Model describes one",
+        help="use your own model: FILE.py:NAME, package.module:NAME, or FILE.py if it defines "
+        "only one; see python -m pydoc model_check.Model",
     )
     several(
         what,
         "--set",
         "NAME=VALUE",
-        "an argument of that model, or a constant of its class or file (repeatable)",
+        "set an argument, class attribute or module constant of the --model (repeatable)",
     )
 
 
 def add_judged(group: Any, what: str) -> None:
     """Add the flag that selects the properties to check."""
     tiers = "safety, supporting, conformance or progress"
-    text = f"check only this {what}, or for Raft a tier: {tiers} (repeatable)"
+    text = f"check only this {what}, or one tier of Raft's properties: {tiers} (repeatable)"
     several(group, "--property", "NAME", text)
 
 
@@ -77,7 +78,7 @@ def add_refinement(group: Any) -> None:
     switch(
         group,
         "--refinement",
-        "also demand that every step is one of the abstract protocol that `prove` is about",
+        "also check that every step refines the abstract protocol that `prove` verifies",
     )
 
 

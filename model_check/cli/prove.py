@@ -41,8 +41,8 @@ from model_check.proof.theory import PARTS, THEORIES, Theory, without_guard, wit
 from model_check.raft.flags import Parser, UsageError, several, switch, whole
 
 OF_ANYTHING: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
-    "quorums": ("quorums of finite sets share a server", quorums.obligations),
-    "reductions": ("dropping and merging messages loses nothing", reductions.obligations),
+    "quorums": ("quorums of finite sets intersect", quorums.obligations),
+    "reductions": ("dropping and merging messages is sound", reductions.obligations),
 }
 """Proofs that are independent of any protocol. They are selected like theories."""
 
@@ -58,65 +58,72 @@ def selected(theory: str, only: Sequence[str]) -> list[Obligation]:
 def flags() -> argparse.ArgumentParser:
     parser = Parser(
         prog="python -m model_check prove",
-        description="Prove that Raft is safe for any number of servers, any term and any length "
-        "of log: one query for each lemma and action, about the abstract protocol of "
-        "model_check/proof. --refinement of the explorer ties it to the rules of spec.",
-        epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 one stays open, 2 usage",
+        description="Prove that Raft is safe for any number of servers, terms and log entries, "
+        "by an inductive invariant of the abstract protocol in model_check/proof. Each pair of a "
+        "lemma and an action is one SMT query. --code proves that spec refines that protocol.",
+        epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 an obligation is "
+        "undecided, 2 invalid usage",
         allow_abbrev=False,
     )
-    several(parser, "--theory", "NAME", "only this proof (repeatable)")
+    several(parser, "--theory", "NAME", "prove only this theory (repeatable)")
     several(
         parser,
         "--only",
         "TEXT",
-        "only obligations whose name, theory/lemma/action, contains TEXT (repeatable)",
+        "prove only obligations whose name, theory/lemma/action, contains TEXT (repeatable)",
     )
     parser.add_argument(
-        "--solver", choices=["z3", "cvc5"], default="z3", help="which solver (default z3)"
+        "--solver", choices=["z3", "cvc5"], default="z3", help="SMT solver (default z3)"
     )
-    parser.add_argument("--seed", type=whole(0), default=0, metavar="S", help="of the solver")
+    parser.add_argument(
+        "--seed", type=whole(0), default=0, metavar="S", help="the solver's random seed"
+    )
     parser.add_argument(
         "--limit",
         type=seconds,
         default=60.0,
         metavar="S",
-        help="work for one query, as seconds of an idle machine (default 60)",
+        help="resource limit per query, in seconds on an idle machine (default 60)",
     )
     switch(
         parser,
         "--mutants",
-        "delete each guard and lemma in turn and print what is lost; with --code, put each "
-        "mutant into the rules and print which obligation fails",
+        "delete each guard and lemma in turn, and print which obligation fails; with --code, "
+        "apply each mutant to the rules instead",
     )
-    switch(parser, "--list", "list the lemmas, in words")
+    switch(parser, "--list", "list the lemmas and their statements")
     switch(
         parser,
         "--states",
-        "evaluate the lemmas in states of spec: all plain ones of two servers, random walks",
+        "evaluate the lemmas in concrete states of spec: exhaustively for small clusters, and on "
+        "random walks for larger ones",
     )
-    code = parser.add_argument_group("that the functions of spec take steps of this protocol")
+    code = parser.add_argument_group("refinement proof of spec")
     switch(
         code,
         "--code",
-        "prove it for any server and any event; --only names an event or a function of spec",
+        "prove by symbolic execution that spec refines the abstract protocol, for any server and "
+        "event; --only then names an event or a function of spec",
     )
     code.add_argument(
         "--profile",
         choices=["server", "paper", "any"],
-        help="with which options (default server); any: with all combinations of them",
+        help="the Raft options to assume (default server); any: every combination",
     )
-    code.add_argument("--mutant", metavar="NAME", help="a mutant: Raft with a bug in one rule")
-    parser.add_argument("--export", metavar="DIR", help="write the queries as SMT-LIB, prove none")
+    code.add_argument(
+        "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
+    )
+    parser.add_argument("--export", metavar="DIR", help="only write the queries, as SMT-LIB")
     parser.add_argument("--json", metavar="FILE", help="write the result as JSON")
     switch(parser, "--details", "also print a table of lemmas and actions")
-    switch(parser, "--quiet", "only the verdict, no progress")
+    switch(parser, "--quiet", "print only the verdict")
     return parser
 
 
 def main(options: argparse.Namespace) -> int:
     """Run what the flags request, and return the exit code."""
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
-        raise UsageError("--solver cvc5: it is not installed; run: pip install cvc5")
+        raise UsageError("--solver cvc5: cvc5 is not installed; run: pip install cvc5")
     refuse_unwritable(options.json)
     if options.code:
         return prove_code(options)
@@ -125,7 +132,7 @@ def main(options: argparse.Namespace) -> int:
             raise UsageError(f"--{flag} needs --code")
     for name in options.theory:
         if name not in theory_names():
-            raise UsageError(f"unknown theory {name!r}: there are {', '.join(theory_names())}")
+            raise UsageError(f"unknown theory {name!r}: choose from {', '.join(theory_names())}")
     if options.list:
         print(list_lemmas())
         return EXIT_OK
@@ -152,7 +159,7 @@ def prove_code(options: argparse.Namespace) -> int:
 
     for flag in ("theory", "list", "states", "export", "details"):
         if getattr(options, flag):
-            raise UsageError(f"--{flag} is not for --code")
+            raise UsageError(f"--{flag} cannot be combined with --code")
     if options.solver != "z3":
         raise UsageError("--code needs --solver z3")
     mutant_of(options)
@@ -254,7 +261,7 @@ def verdict(options: argparse.Namespace, answered: Answered, seconds: float) -> 
         [
             *lines,
             f"{proved} of {len(answered)} obligations proved by {solver_version(options.solver)}, "
-            f"seed {options.seed}, in {seconds:.1f} s of processor time; "
+            f"seed {options.seed}, in {seconds:.1f} s of CPU time; "
             f"the slowest took {slowest:.2f} s",
         ]
     )
@@ -281,22 +288,22 @@ def export(chosen: Chosen, directory: str) -> int:
     return len(queries)
 
 
-# --- What is proved, in words -------------------------------------------------------------------
+# --- The list of lemmas -------------------------------------------------------------------------
 
 GROUPS: dict[str, Sequence[Lemma]] = {
-    "taken for granted, and proved of finite sets": [*lemmas.AXIOMS, *membership.AXIOMS],
+    "axioms, proved for finite sets": [*lemmas.AXIOMS, *membership.AXIOMS],
     "basic Raft": lemmas.LEMMAS,
     "reads and membership": [*lemmas.FOR_READS, *lemmas.FOR_MEMBERSHIP],
     "snapshots": snapshots.LEMMAS,
     "membership": [*membership.ORIGINS, *membership.SPANS],
     "reads": [*reads.LEMMAS, *reads.FOR_MEMBERSHIP],
-    "what follows": [*membership.with_steps(lemmas.CONSEQUENCES), *reads.CONSEQUENCES],
+    "consequences": [*membership.with_steps(lemmas.CONSEQUENCES), *reads.CONSEQUENCES],
 }
 
 
 def list_lemmas() -> str:
     """Format a table of every lemma with its statement and source, by group."""
-    rows = ["| of | lemma | says | paper |", "|---|---|---|---|"]
+    rows = ["| group | lemma | statement | paper |", "|---|---|---|---|"]
     rows += [
         f"| {group} | `{lemma.name}` | {lemma.sentence} | {lemma.paper} |"
         for group, members in GROUPS.items()
@@ -305,7 +312,7 @@ def list_lemmas() -> str:
     return "\n".join(rows)
 
 
-# --- Deleting what the proof rests on -----------------------------------------------------------
+# --- Mutation testing of the proof --------------------------------------------------------------
 
 
 def first_lost(theory: Theory, action: str | None, solve: Solver) -> str | None:
@@ -343,7 +350,7 @@ def run_mutants(options: argparse.Namespace) -> int:
             print(
                 f"| {theory.name} | {deleted} | {f'`{lost}`' if lost else '**none**'} |", flush=True
             )
-    print(f"\n{survived} could be deleted without a loss")
+    print(f"\n{survived} could be deleted without breaking the proof")
     return EXIT_VIOLATED if survived else EXIT_OK
 
 

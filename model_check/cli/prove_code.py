@@ -66,7 +66,7 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
 
 def run_mutants(subject: Subject) -> int:
     """Try to prove each mutant that violates the theorem, and print why the proof fails."""
-    print("| mutant | the bug | fails at | evidence | reason | s |\n|---|---|---|---|---|---|")
+    print("| mutant | bug | fails at | evidence | reason | s |\n|---|---|---|---|---|---|")
     bugs, counts = [mutant for mutant in every() if must_be_refused(mutant)], Counter[str]()
     with ProcessPoolExecutor() as pool:
         subjects = [replace(subject, mutant=bug.name) for bug in bugs]
@@ -100,8 +100,8 @@ def chosen(only: Sequence[str]) -> list[str]:
         if not events:
             known = ", ".join(ALL)
             raise UsageError(
-                f"--only {name}: no event of this name, and none that uses such a function of "
-                f"spec; there are {known}"
+                f"--only {name}: no event has this name or uses such a function of spec; "
+                f"the events are {known}"
             )
         found += events
     return list(dict.fromkeys(found))
@@ -118,7 +118,7 @@ def verdict(subject: Subject, found: Sequence[Found]) -> str:
     paths, seconds = sum(e.paths for e in found), sum(e.seconds for e in found)
     return (
         f"{paths:,} paths, by {solver_version('z3')}, seed {subject.seed}, "
-        f"in {seconds:.1f} s of processor time"
+        f"in {seconds:.1f} s of CPU time"
     )
 
 

@@ -34,12 +34,12 @@ WALKS, WALK_LENGTH = 20, 300
 def run_states(seed: int) -> int:
     """Evaluate every lemma in unreduced states of small clusters, and print the table."""
     of = "servers / terms / log / changes / snapshots / rounds"
-    print(f"| {of} | which | states | steps | lemma evaluations | s |")
+    print(f"| {of} | coverage | states | steps | lemma evaluations | s |")
     print("|---|---|---|---|---|---|")
     try:
         for flags in EXHAUSTED:
             setup, started = parse_setup(flags), time.process_time()
-            _print_row(setup, "all plain states", Runs(setup).exhaust(), started)
+            _print_row(setup, "all unreduced states", Runs(setup).exhaust(), started)
         for flags in WALKED:
             setup, started = parse_setup(f"{flags} --profile server"), time.process_time()
             runs = Runs(setup)

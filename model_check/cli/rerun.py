@@ -17,7 +17,7 @@ from model_check.explorer.traces import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
 
 TEST = '''\
-"""A run that violated a property. This test passes when it cannot happen, or does no harm."""
+"""A regression test from a counterexample. It passes once this run is impossible or harmless."""
 
 from model_check import rerun
 

@@ -58,14 +58,14 @@ def mutant_of(options: argparse.Namespace) -> Mutant | None:
 def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bool) -> RaftModel:
     """Build Raft from the flags. A mutant defaults to the smallest bounds that show it."""
     if options.set:
-        raise UsageError("--set is about a --model of your own; Raft has flags")
+        raise UsageError("--set needs --model; configure Raft with flags such as --servers")
     mutant = mutant_of(options)
     setup = setup_of(joined(mutant.flags, options) if mutant else options)
     rules, bug = RULES, ""
     if mutant:
         from model_check.raft.mutants import load
 
-        rules, bug = load(mutant), f"the known bug {mutant.name}: {mutant.title}"
+        rules, bug = load(mutant), f"mutant {mutant.name}: {mutant.title}"
     return RaftModel(
         setup if reduced else setup.unreduced(),
         rules,
@@ -90,7 +90,7 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
         raise UsageError(f"mutant {mutant.name} does not apply to lost-disk")
     from model_check.raft.mutants import load_lost_disk
 
-    bug = f"the known bug {mutant.name}: {mutant.title}"
+    bug = f"mutant {mutant.name}: {mutant.title}"
     return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
 
 
@@ -112,7 +112,7 @@ def changed_rules() -> str:
     except (OSError, subprocess.TimeoutExpired):
         return ""
     names = re.findall(r"^@@ .* @@ (?:def|class) (\w+)", found.stdout, re.MULTILINE)
-    return f" with another rule in {', '.join(dict.fromkeys(names))}" if names else ""
+    return f" with uncommitted changes in {', '.join(dict.fromkeys(names))}" if names else ""
 
 
 def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
@@ -129,12 +129,16 @@ def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
 def _refinement(setup: Setup) -> tuple[Property, ...]:
     """Return the property that each server step refines the abstract protocol. Imports z3."""
     if setup.leases:
-        raise UsageError("--refinement is to a protocol without clocks, not to leases")
+        raise UsageError(
+            "--refinement does not support leases: the abstract protocol has no clocks"
+        )
     if setup.membership and setup.membership.one_server:
-        raise UsageError("--refinement is to joint consensus, not to single-server changes")
+        raise UsageError(
+            "--refinement does not support single-server changes, only joint consensus"
+        )
     if setup.parallel_write:
         raise UsageError(
-            "--refinement is to a protocol whose writes are durable at once, not to parallel-write"
+            "--refinement does not support parallel-write: abstract writes are durable at once"
         )
     from model_check.proof.abstraction import Abstraction
     from model_check.proof.refinement import refinement_of

@@ -44,7 +44,7 @@ def parse_value(name: str, text: str, default: object) -> Any:
         value = ast.literal_eval(tree)
     except (ValueError, SyntaxError, TypeError):
         if has_brackets:
-            raise UsageError(f"--set {name}={text}: cannot read it; quote its strings") from None
+            raise UsageError(f"--set {name}={text}: cannot parse it; quote its strings") from None
     try:
         return _converted(value, default)
     except TypeError:

@@ -1,18 +1,18 @@
-// Takes over from a story: the address has each step, and after an "x" what goes down or is cut.
+// The interactive explorer. The URL's path lists each step; an "x" part toggles a crash or a cut link.
 const Explorer = {
-  now: { path: "", choices: [] }, // what can happen at the step that is shown
+  now: { path: "", choices: [] }, // the steps enabled in the displayed state
 
   async open(query, isNew, flight) {
     const [answer] = await Promise.all([fetch(`/run?${query}`), flight]);
     if (!answer.ok) {
-      by("verdict").textContent = await answer.text();
+      byId("verdict").textContent = await answer.text();
       return;
     }
     if (isNew) history.pushState(null, "", `?${query}`);
     Run.data = this.now = await answer.json();
-    const tells = this.now.notes.length && !new URLSearchParams(query).has("path") && !location.hash;
-    Run.show(Run.data, tells ? 0 : location.hash ? Run.wanted() : undefined);
-    if (tells && !isStill) Run.play(true);
+    const autoplay = this.now.notes.length && !new URLSearchParams(query).has("path") && !location.hash;
+    Run.show(Run.data, autoplay ? 0 : location.hash ? Run.stepInUrl() : undefined);
+    if (autoplay && !reducedMotion) Run.play(true);
   },
 
   address(path, setup = Run.data.setup) {
@@ -23,7 +23,7 @@ const Explorer = {
     return this.open(this.address(path), true, flight);
   },
 
-  // Adds to the run that ends at the step that is shown.
+  // Returns the path to the displayed state, extended by these parts.
   add(...parts) {
     return [this.now.path, ...parts].filter((part) => part !== "").join(".");
   },
@@ -34,9 +34,9 @@ const Explorer = {
     return this.go(this.add(number, crash ? `x${process}` : ""), flight);
   },
 
-  // What was down or cut by an odd number of "x".
-  has(trouble) {
-    return this.now.path.split(".").filter((part) => part && part === trouble).length % 2 === 1;
+  // Returns whether a fault is active: its "x" part occurs an odd number of times.
+  has(fault) {
+    return this.now.path.split(".").filter((part) => part && part === fault).length % 2 === 1;
   },
 
   link(one, other) {
@@ -44,11 +44,11 @@ const Explorer = {
   },
 
   isOpen({ process, source }) {
-    const way = source === null ? "" : this.link(process, Run.data.lanes.indexOf(source));
-    return !this.has(`x${process}`) && !this.has(way);
+    const link = source === null ? "" : this.link(process, Run.data.lanes.indexOf(source));
+    return !this.has(`x${process}`) && !this.has(link);
   },
 
-  // The part of the address up to the step that is shown.
+  // Returns the prefix of the path that leads to the displayed state.
   path() {
     let left = Run.at - Run.data.begun;
     const parts = Run.data.path.split(".").filter(Boolean);
@@ -57,13 +57,13 @@ const Explorer = {
 
   async moved() {
     const { at, data } = Run;
-    const wrong = data.violated.filter((claim) => claim.at <= at);
-    by("verdict").textContent = wrong
-      .map((claim) => `✗ ${claim.title} is violated since step ${Run.name(claim.at)}`)
+    const violations = data.violated.filter((violation) => violation.at <= at);
+    byId("verdict").textContent = violations
+      .map((violation) => `✗ ${violation.title} was violated at step ${Run.name(violation.at)}`)
       .join("; ");
-    const all = data.claims.length;
-    claims.firstChild.textContent = `${all - wrong.length} of ${all} properties hold`;
-    claims.lastChild.replaceChildren(...data.claims.map((claim) => element("li", claim)));
+    const all = data.properties.length;
+    propertyList.firstChild.textContent = `${all - violations.length} of ${all} properties hold`;
+    propertyList.lastChild.replaceChildren(...data.properties.map((title) => element("li", title)));
     const path = this.path();
     if (path !== this.now.path || at < data.begun) {
       const answer = at < data.begun ? null : await fetch(`/run?${this.address(path)}`);
@@ -72,17 +72,17 @@ const Explorer = {
       this.now = answer ? await answer.json() : { path: "past", choices: [] };
       Run.cards();
     }
-    this.rest();
+    this.renderControls();
   },
 
-  // What a process can do now, in its card.
+  // Adds a button for each enabled step of a process to its card.
   offer(card, lane) {
     const offered = element("div", undefined, "steps");
-    const trouble = `x${lane}`;
-    if (this.has(trouble)) {
+    const fault = `x${lane}`;
+    if (this.has(fault)) {
       card.classList.add("down");
-      const start = element("button", "start it again");
-      start.onclick = () => this.go(this.add(trouble));
+      const start = element("button", "restart");
+      start.onclick = () => this.go(this.add(fault));
       offered.append(element("p", "is down"), start);
     }
     this.now.choices.forEach((choice, number) => {
@@ -101,21 +101,21 @@ const Explorer = {
     return button;
   },
 
-  // What can be done besides: cut links, take a step that changes nothing, begin otherwise.
-  rest() {
+  // Renders the other controls: links, steps that change nothing, and other initial states.
+  renderControls() {
     const { lanes, initial, steps } = Run.data;
     const links = lanes.flatMap((name, one) =>
       lanes.slice(one + 1).map((other, more) => {
-        const trouble = this.link(one, one + 1 + more);
+        const fault = this.link(one, one + 1 + more);
         const button = element("button", `${name}-${other}`);
-        button.setAttribute("aria-pressed", this.has(trouble));
-        button.onclick = () => this.go(this.add(trouble));
+        button.setAttribute("aria-pressed", this.has(fault));
+        button.onclick = () => this.go(this.add(fault));
         return button;
       }),
     );
     fill("links", links);
     const idle = element("details");
-    idle.append(element("summary", "messages that arrive again, steps that change nothing"));
+    idle.append(element("summary", "duplicate deliveries, and steps that change nothing"));
     this.now.choices.forEach((choice, number) => {
       if ((choice.idle || choice.again) && !choice.crash && this.isOpen(choice))
         idle.append(this.button(choice, number, ` to ${lanes[choice.process]}`));
@@ -128,31 +128,31 @@ const Explorer = {
     fill("rest", [idle, ...(steps.length ? [] : begin)]);
   },
 
-  // One of the steps that do something: messages come first, who leads acts more often.
-  async chance() {
+  // Takes a random step that changes something. Prefers deliveries, and then leaders' actions.
+  async randomStep() {
     const { looks, states, violated } = Run.data;
     const found = this.now.choices.flatMap((choice, number) =>
       choice.idle || choice.again || choice.crash || !this.isOpen(choice) ? [] : [{ ...choice, number }],
     );
     const sent = found.filter((choice) => choice.source !== null);
     const own = found.filter((choice) => choice.source === null);
-    const often = own.flatMap((choice) =>
+    const weighted = own.flatMap((choice) =>
       Array(looks[states.at(-1)[choice.process]].weight ** 3).fill(choice),
     );
-    const from = sent.length && (!own.length || Math.random() < 0.9) ? sent : often;
+    const from = sent.length && (!own.length || Math.random() < 0.9) ? sent : weighted;
     if (from.length) await this.take(from[Math.floor(Math.random() * from.length)].number);
-    else by("step").textContent = "Nothing new can happen within these bounds.";
+    else byId("step").textContent = "Nothing new can happen within these bounds.";
     return from.length > 0 && Run.data.violated.length === violated.length;
   },
 };
 
-const claims = element("details");
-claims.id = "claims";
-claims.append(element("summary"), element("ul"));
-by("keys").append(claims);
-Run.atEnd = "Let chance go on";
+const propertyList = element("details");
+propertyList.id = "properties";
+propertyList.append(element("summary"), element("ul"));
+byId("keys").append(propertyList);
+Run.atEnd = "Take random steps";
 Run.more = (card, lane) => Explorer.offer(card, lane);
 Run.moved = () => Explorer.moved();
-Run.goOn = () => Explorer.chance();
+Run.extend = () => Explorer.randomStep();
 addEventListener("popstate", () => Explorer.open(location.search.slice(1)));
 Explorer.open(location.search.slice(1));

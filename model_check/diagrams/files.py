@@ -110,7 +110,7 @@ def mermaid_of(timeline: Timeline) -> str:
     arrived = {arrow.arrived: arrow for arrow in timeline.arrows if arrow.arrived is not None}
     for at, row in enumerate(timeline.rows):
         if at == len(timeline.rows) - timeline.loop:
-            lines.append("    loop for ever")
+            lines.append("    loop forever")
         if arrow := arrived.get(at):
             way = f"P{arrow.source}{LINES[arrow.fate]}P{arrow.target}"
             lines.append(f"    {way}: {words(row.label + REMARKS.get(arrow.fate, ''))}")

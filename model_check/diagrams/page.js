@@ -1,4 +1,4 @@
-// Steps through a run or plays it: messages fly between processes, later steps are faded.
+// Steps through a run or plays it: animates messages between processes, and fades later steps.
 "use strict";
 const element = (name, text, className) => {
   const made = document.createElement(name);
@@ -6,46 +6,46 @@ const element = (name, text, className) => {
   if (className) made.className = className;
   return made;
 };
-const by = (id) => document.getElementById(id);
-// Who uses the keyboard alone goes on where the last key was pressed.
+const byId = (id) => document.getElementById(id);
+// Replaces an element's children, and keeps the keyboard focus in the same place.
 const fill = (id, parts) => {
   const used = document.activeElement;
-  const last = [...by(id).children].findIndex((part) => part.contains(used));
-  by(id).replaceChildren(...parts);
-  const part = by(id).children[last];
+  const last = [...byId(id).children].findIndex((part) => part.contains(used));
+  byId(id).replaceChildren(...parts);
+  const part = byId(id).children[last];
   const offered = part ? [part, ...part.querySelectorAll("*")].filter((one) => one.tabIndex === 0) : [];
   const same = offered.find((one) => one.textContent === used.textContent) ?? offered[0];
   same?.focus({ preventScroll: true });
 };
-// A button that is drawn anew while somebody presses it would not work.
+// Waits until no button is pressed: redrawing a pressed button would lose its click.
 const released = async () => {
   while (document.querySelector("button:active")) await new Promise((go) => setTimeout(go, 30));
 };
-const isStill = matchMedia("(prefers-reduced-motion: reduce)").matches;
+const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 const Run = {
   data: null,
   at: 0,
-  timer: 0, // of the next step, while the run plays
+  timer: 0, // the timeout for the next step, while playing
   speed: 1,
   open: new Set(), // processes whose whole state is shown
 
   show(data, at) {
     this.data = data;
     document.title = [data.verdict[0], data.name].filter(Boolean).join(" · ");
-    by("name").textContent = data.name;
-    const [title = "", ...why] = data.verdict; // the diagram has all of it: too wide for phones
-    by("verdict").replaceChildren(title, ...why.map((line) => element("span", line)));
-    by("diagram").innerHTML = data.svg; // made by the checker, which has escaped all texts
-    const names = by("diagram").querySelectorAll(".head"); // they stay in view, above the rest
+    byId("name").textContent = data.name;
+    const [title = "", ...why] = data.verdict; // repeated here: the diagram is too wide for phones
+    byId("verdict").replaceChildren(title, ...why.map((line) => element("span", line)));
+    byId("diagram").innerHTML = data.svg; // made by the checker, which has escaped all texts
+    const names = byId("diagram").querySelectorAll(".head"); // pinned above the scrolling diagram
     const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
-    by("diagram").firstChild.insertAdjacentHTML("beforeend", strip);
-    by("heads").append(...names);
+    byId("diagram").firstChild.insertAdjacentHTML("beforeend", strip);
+    byId("heads").append(...names);
     this.go(at ?? data.steps.length);
   },
 
-  // The place that an address names: "#step=3", or "#step=3+1" for a step that only sends.
-  wanted() {
+  // Returns the position that the URL names: "#step=3", or "#step=3+1" for a send-only step.
+  stepInUrl() {
     const name = /^#step=([\d+]+)$/.exec(location.hash)?.[1];
     return name && name !== "0" ? this.data.steps.findIndex((step) => step.name === name) + 1 : 0;
   },
@@ -58,9 +58,9 @@ const Run = {
     const steps = this.data.steps;
     this.at = Math.max(0, Math.min(at, steps.length));
     const step = steps[this.at - 1];
-    by("at").textContent = `step ${this.name(this.at)} of ${this.name(steps.length)}`;
-    by("step").textContent = this.data.notes?.[this.at - 1] ?? this.told(step);
-    for (const part of by("diagram").querySelectorAll("[data-step]")) {
+    byId("at").textContent = `step ${this.name(this.at)} of ${this.name(steps.length)}`;
+    byId("step").textContent = this.data.notes?.[this.at - 1] ?? this.describe(step);
+    for (const part of byId("diagram").querySelectorAll("[data-step]")) {
       const number = Number(part.dataset.step);
       part.classList.toggle("later", number >= this.at && this.at < steps.length);
       part.classList.toggle("now", part.classList.contains("step") && number === this.at - 1);
@@ -68,24 +68,24 @@ const Run = {
     history.replaceState(null, "", `#step=${this.name(this.at)}`);
     this.cards();
     for (const place of [".end-of-run:not(.later)", ".now"])
-      this.reveal(by("diagram").querySelector(place));
+      this.reveal(byId("diagram").querySelector(place));
     this.moved?.();
     this.label();
   },
 
-  told(step) {
+  describe(step) {
     if (!step) return "Nothing has happened yet.";
-    const from = step.source === null ? "" : ` hears from ${this.data.lanes[step.source]}`;
+    const from = step.source === null ? "" : ` receives from ${this.data.lanes[step.source]}`;
     const changes = step.changes.length ? ` → ${step.changes.join(", ")}` : "";
     return `${this.data.lanes[step.lane]}${from}: ${step.label}${changes}`;
   },
 
-  // Scrolls the diagram alone: on a small screen the processes stay in view.
+  // Scrolls only the diagram, so that the processes stay in view on a small screen.
   reveal(part) {
-    const outer = by("diagram").getBoundingClientRect();
+    const outer = byId("diagram").getBoundingClientRect();
     const inner = part?.getBoundingClientRect() ?? outer;
     const past = (from, to) => Math.min(from, 0) || Math.max(to, 0);
-    by("diagram").scrollBy(
+    byId("diagram").scrollBy(
       past(inner.left - outer.left - 50, inner.right - outer.right),
       past(inner.top - outer.top - 30, inner.bottom - outer.bottom + 10),
     );
@@ -121,22 +121,22 @@ const Run = {
     return card;
   },
 
-  // A message on its way from one card to another.
+  // Animates a message from one card to another.
   async fly({ source, lane, label }) {
-    if (source === null || isStill) return;
-    const letter = element("span", label, "letter");
+    if (source === null || reducedMotion) return;
+    const message = element("span", label, "letter");
     const transform = [source, lane].map((process) => {
-      const { x, y } = by("processes").children[process].firstChild.getBoundingClientRect();
+      const { x, y } = byId("processes").children[process].firstChild.getBoundingClientRect();
       return `translate(${x}px, ${y}px)`;
     });
-    document.body.append(letter);
-    const way = letter.animate({ transform }, { duration: 800 / this.speed, easing: "ease-in-out" });
-    await way.finished.finally(() => letter.remove());
+    document.body.append(message);
+    const animation = message.animate({ transform }, { duration: 800 / this.speed, easing: "ease-in-out" });
+    await animation.finished.finally(() => message.remove());
   },
 
   play(plays = !this.timer) {
     clearTimeout(this.timer);
-    const pause = (1000 + 35 * by("step").textContent.length) / this.speed;
+    const pause = (1000 + 35 * byId("step").textContent.length) / this.speed;
     this.timer = plays ? setTimeout(() => this.tick(), pause) : 0;
     this.label();
   },
@@ -144,19 +144,19 @@ const Run = {
   async tick() {
     const turn = this.timer;
     const { steps, loop } = this.data;
-    if (loop && this.at === steps.length) this.go(steps.length - loop); // it never ends
+    if (loop && this.at === steps.length) this.go(steps.length - loop); // a lasso repeats its cycle
     const step = steps[this.at];
     if (step) await this.fly(step);
     await released();
-    if (this.timer !== turn) return; // somebody has pressed a button meanwhile
+    if (this.timer !== turn) return; // the user has pressed a button meanwhile
     if (step) this.go(this.at + 1);
-    const isOver = step ? this.at === steps.length && !loop : !(await this.goOn?.());
+    const isOver = step ? this.at === steps.length && !loop : !(await this.extend?.());
     if (this.timer === turn) this.play(!isOver);
   },
 
   label() {
     const isOver = this.at === this.data.steps.length;
-    by("play").textContent = this.timer ? "Pause" : isOver ? this.atEnd ?? "Play again" : "Play";
+    byId("play").textContent = this.timer ? "Pause" : isOver ? this.atEnd ?? "Play again" : "Play";
   },
 
   step(at) {
@@ -176,28 +176,28 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   keys[event.key]();
 });
-by("first").onclick = keys.Home;
-by("back").onclick = keys.ArrowLeft;
-by("next").onclick = keys.ArrowRight;
-by("last").onclick = keys.End;
-by("play").onclick = () => {
+byId("first").onclick = keys.Home;
+byId("back").onclick = keys.ArrowLeft;
+byId("next").onclick = keys.ArrowRight;
+byId("last").onclick = keys.End;
+byId("play").onclick = () => {
   const isOver = Run.at === Run.data.steps.length;
-  if (!Run.timer && !Run.goOn && !Run.data.loop && isOver) Run.go(0);
+  if (!Run.timer && !Run.extend && !Run.data.loop && isOver) Run.go(0);
   Run.play();
 };
-by("speed").onclick = () => {
+byId("speed").onclick = () => {
   Run.speed = Run.speed === 4 ? 0.5 : Run.speed * 2;
-  by("speed").textContent = `speed ${Run.speed}`;
+  byId("speed").textContent = `speed ${Run.speed}`;
 };
-by("diagram").onscroll = () => {
-  by("heads").style.transform = `translateY(${Math.max(0, by("diagram").scrollTop - 24)}px)`;
+byId("diagram").onscroll = () => {
+  byId("heads").style.transform = `translateY(${Math.max(0, byId("diagram").scrollTop - 24)}px)`;
 };
-by("diagram").onclick = (event) => {
+byId("diagram").onclick = (event) => {
   const step = event.target.closest(".step");
   if (step) Run.step(Number(step.dataset.step) + 1);
 };
-const embedded = by("run").textContent.trim();
+const embedded = byId("run").textContent.trim();
 if (embedded) {
   Run.data = JSON.parse(embedded);
-  Run.show(Run.data, location.hash ? Run.wanted() : undefined);
+  Run.show(Run.data, location.hash ? Run.stepInUrl() : undefined);
 }

@@ -1,4 +1,4 @@
-"""Scenarios ("stories"): scripts of events, run by the rules, with commentary for each step.
+"""Scenarios: scripts of events, run by the rules, with commentary for each step.
 
 A scenario is a file in ``scenario_scripts/``::
 
@@ -6,7 +6,7 @@ A scenario is a file in ``scenario_scripts/``::
     setup: --servers 4 --terms 2
 
     S1: election timeout
-        S1 stands for election.
+        S1 starts an election.
     S1 -> S2: RequestVote
         ...
 
@@ -100,7 +100,7 @@ def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
 
 
 def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) -> int:
-    """Return the index of the step that an event names. Raises ``BadStory``."""
+    """Return the index of the step that an event names. Raises ``BadScenario``."""
     said = EVENT.fullmatch(event)
     if said is None:
         raise BadScenario(
@@ -117,6 +117,6 @@ def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) ->
         )
     ]
     if not fitting:
-        raise BadScenario(f"{event!r} cannot happen here")
+        raise BadScenario(f"{event!r} is not enabled at this point of the scenario")
     waiting = [number for number in fitting if not choices[number].has_arrived]
     return fitting[0] if said["source"] is None else (waiting or fitting)[-1]

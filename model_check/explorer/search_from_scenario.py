@@ -28,7 +28,7 @@ def explored(model: Model[Any, Any, Any, Any], story: str, **how: Any) -> Result
     selected = properties_to_check(plain, how.get("only", ()))
     run = play(parse("", story), lambda _: Path(plain, properties=selected))[0].trace()
     if run.violation:
-        raise BadScenario(f"the story itself violates {run.violation.property.name}")
+        raise BadScenario(f"the scenario itself violates {run.violation.property.name}")
     rest = copy(plain)
     vars(rest).update(
         initial_states=partial(tuple, [run.final]),
@@ -50,7 +50,7 @@ def shortest_to(model: Model[Any, Any, Any, Any], name: str) -> Trace | None:
     """Return a shortest run that reaches a witness, or ``None`` if the bounds exclude it."""
     known = {witness.name: witness for witness in model.witnesses()}
     if name not in known:
-        raise ModelError(f"unknown witness {name!r}: there are {', '.join(known)}")
+        raise ModelError(f"unknown witness {name!r}: choose from {', '.join(known)}")
     never = copy(model)
     prop = _never(known[name])
     setattr(never, "properties", lambda: [prop])  # noqa: B010 (mypy refuses to assign a method)

@@ -32,7 +32,7 @@ def text_of(file: File) -> str:
     except OSError as error:
         raise BadTrace(f"{file}: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise BadTrace(f"{file} is no trace file: it is not text in UTF-8") from None
+        raise BadTrace(f"{file} is not a trace file: it is not UTF-8 text") from None
 
 
 def read(file: File) -> tuple[str | None, list[str]]:
@@ -60,7 +60,7 @@ def _steps_in(text: str) -> tuple[str | None, list[str]]:
     if not text.lstrip().startswith("{"):
         steps = NUMBERED.findall(text)
         if not steps and " is violated." not in text:  # an initial state may violate
-            raise ValueError("this is no trace")
+            raise ValueError("not a trace")
         return None, steps
     found: dict[str, Any] = json.loads(text)
     if "#meta" in found:

@@ -1,8 +1,8 @@
 """Client processes, and the servers that respond to them.
 
-A client invokes operations and receives responses; the order of its own steps tells it what
-happened before what (see ``spec.clients``). The servers respond by the driver rules of
-``spec.clients``, which a mutant can replace with a patched copy.
+A client invokes operations and receives responses; the order of its own steps gives the real-time
+order (see ``spec.clients``). The servers respond by the driver rules of ``spec.clients``, which a
+mutant can replace with a patched copy.
 """
 
 from __future__ import annotations
@@ -127,7 +127,7 @@ class Clients(Part[Client]):
         return replace(client, known=new_client(client.client_id).known)
 
     def is_obsolete(self, process: int, state: Client, source: int, message: Anything) -> bool:
-        """Return whether a message is about a finished request, or is stale or unneeded news."""
+        """Return whether a message concerns a finished request, or is a needless notification."""
         match message:
             case Acknowledged(index=index):
                 return index <= state.known or state.reads == self.bounds.reads

@@ -36,7 +36,7 @@ def look(server: Server) -> Look:
         cells = [Cell(text=f"≤{base}", colour=term, is_settled=True, title=title)]
     for index, entry in enumerate(server.log.entries, start=base + 1):
         term, is_change = entry.term, isinstance(entry.payload, Configuration)
-        title = f"{'change of members' if is_change else 'entry'} of term {term}"
+        title = f"{'configuration change' if is_change else 'entry'} of term {term}"
         said = f"{term}{'*' * is_change}"
         is_settled = index <= server.commit_index
         cells.append(Cell(text=said, colour=term, is_settled=is_settled, title=title))

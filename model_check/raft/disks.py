@@ -33,7 +33,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
     """The servers of a cluster, each with its disk."""
 
     def __init__(self, servers: Servers, how: ParallelWrite, rules: ModuleType) -> None:
-        """Let ``servers`` write as the ``rules`` say, within the bounds of ``how``."""
+        """Give ``servers`` disks that follow ``rules``, within ``bounds``."""
         self.servers = servers
         self.how = how
         self.rules = rules
@@ -81,7 +81,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
             while after.disk.pending:
                 former = after
                 after, released, _ = self._completed(former)
-                assert after != former, "a write that completes begins itself again"
+                assert after != former, "completing a write must change the state"
                 sent += released
         elif len(disk.pending) > self.how.pending:
             return Outcome(state=state)  # at the bound: a write must complete first

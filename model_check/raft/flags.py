@@ -44,7 +44,7 @@ def whole(least: int, most: int | None = None) -> Any:  # a value for argparse's
         try:
             number = int(text)
         except ValueError:
-            raise argparse.ArgumentTypeError(f"{text!r} is not a whole number") from None
+            raise argparse.ArgumentTypeError(f"{text!r} is not an integer") from None
         if number < least or (most is not None and number > most):
             span = f"at least {least}" if most is None else f"from {least} to {most}"
             raise argparse.ArgumentTypeError(f"{number} is out of range: it must be {span}")
@@ -64,14 +64,14 @@ def several(group: Any, name: str, value: str, what: str) -> None:
 
 
 def add_bounds(parser: argparse.ArgumentParser) -> None:
-    bounds = parser.add_argument_group("bounds (each run says what they hide)")
+    bounds = parser.add_argument_group("bounds (--details explains what they hide)")
 
     def add(name: str, least: int, most: int, what: str) -> None:
         bounds.add_argument(f"--{name}", type=whole(least, most), metavar="N", help=what)
 
-    add("servers", 1, 9, "servers (default 3)")
-    add("terms", 1, 1000, "last term (default 3)")
-    add("log-length", 0, 1000, "entries in a log (default 2; server profile: as many as terms)")
+    add("servers", 1, 9, "number of servers (default 3)")
+    add("terms", 1, 1000, "highest term (default 3)")
+    add("log-length", 0, 1000, "maximum log length (default 2; server profile: same as --terms)")
     bounds.add_argument(
         "--with",
         dest="features",
@@ -79,44 +79,42 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
         type=_features,
         default=frozenset(),
         metavar="FEATURES",
-        help=f"what is beyond a profile, a comma list of {', '.join(FEATURES)}, or all: membership "
-        "and transfer are events, pre-vote is the rules of dissertation 9.6 and 6.2; single-server "
-        "is changes of the membership of all servers by one at a time, without a joint "
-        "configuration (4.1), leases are rules (6.4.1) and clocks that keep to them; or "
-        f"{LOST_DISK} alone: bootstrap, lost disks and stale copies, with fixed bounds",
+        help=f"features to add to the profile: a comma-separated list of {', '.join(FEATURES)}, "
+        "or all. membership and transfer add administrator requests; pre-vote includes "
+        "check-quorum (dissertation 9.6, 6.2); single-server adds or removes one server at a time, "
+        "without joint consensus (4.1); leases adds lease reads and well-behaved clocks (6.4.1). "
+        f"{LOST_DISK}, used alone, checks bootstrap, lost disks and stale copies with fixed bounds",
     )
     bounds.add_argument(
         "--scenario",
         choices=SCENARIOS,
         metavar="NAME",
-        help=f"only this scenario of {LOST_DISK}: {', '.join(SCENARIOS)}",
+        help=f"check only this scenario of {LOST_DISK}: {', '.join(SCENARIOS)}",
     )
-    add("config-changes", 1, 10, "membership changes begun in one log (default 1)")
+    add("config-changes", 1, 10, "membership changes per log (default 1)")
     bounds.add_argument(
         "--targets",
         type=_targets,
         metavar="LIST",
-        help="memberships asked for, as in '2,3,4;1,2' (default: replace any one member)",
+        help="memberships to request, such as '2,3,4;1,2' (default: replace any one member)",
     )
     add("clients", 1, 9, "clients that read or send commands (default 1)")
-    add("reads", 1, 9, "reads that each client begins (default 1)")
-    add("commands", 1, 9, "commands that each client begins (default 2)")
-    what = "rounds of heartbeats that a leader begins for reads in a term (default 1)"
+    add("reads", 1, 9, "reads per client (default 1)")
+    add("commands", 1, 9, "commands per client (default 2)")
+    what = "heartbeat rounds for reads, per leader and term (default 1)"
     add("rounds", 1, 9, what)
-    add("pending-writes", 1, 10, "writes of one server that are not durable yet (default 2)")
+    add("pending-writes", 1, 10, "writes per server that are not yet durable (default 2)")
     switch(
         bounds,
         "--pending-everywhere",
-        "writes wait at followers too, not only at leaders",
+        "allow pending writes at followers too, not only at leaders",
         default=None,
     )
     what = "a server takes a snapshot while its own covers fewer than N entries (default 1)"
     add("snapshots", 1, 10, what)
-    switch(
-        bounds, "--clocks-jump", "drop the assumption on clocks on which leases rest", default=None
-    )
+    switch(bounds, "--clocks-jump", "drop the clock assumption that leases rely on", default=None)
     bounds.add_argument(
-        "--profile", choices=sorted(PROFILES), help="which rules apply (default paper)"
+        "--profile", choices=sorted(PROFILES), help="the set of Raft options (default paper)"
     )
 
 
@@ -132,7 +130,7 @@ def _features(text: str) -> frozenset[str]:
     for name in names:
         if name not in (*FEATURES, LOST_DISK):
             raise argparse.ArgumentTypeError(
-                f"unknown feature {name!r}: there are {', '.join((*FEATURES, LOST_DISK))}, or all"
+                f"unknown feature {name!r}: choose from {', '.join((*FEATURES, LOST_DISK))}, or all"
             )
     return frozenset(names)
 
@@ -214,7 +212,7 @@ def setup_of(flags: argparse.Namespace) -> Setup:
             wanted = " or ".join(f"--with {feature}" for feature in those)
             raise UsageError(f"--{name.replace('_', '-')} needs {wanted}")
     if {"leases", "parallel-write"} <= features:
-        raise UsageError("--with leases and parallel-write: a server has a disk or a clock here")
+        raise UsageError("--with leases cannot be combined with parallel-write")
     profile, terms, servers = flags.profile or "paper", flags.terms or 3, flags.servers or 3
     length = flags.log_length
     if length is None:
@@ -245,7 +243,7 @@ def _membership(flags: argparse.Namespace, servers: int, length: int) -> Members
     if not flags.features & {"membership", "learners", "single-server"}:
         return None
     if servers < 2:
-        raise UsageError("--with membership needs --servers 2 or more: one is outside at first")
+        raise UsageError("--with membership needs --servers 2 or more: one starts as a non-member")
     for target in flags.targets or ():
         if not target or not all(1 <= i <= servers for i in target):
             raise UsageError(f"--targets: servers are numbered 1 to {servers}")
@@ -256,7 +254,7 @@ def _membership(flags: argparse.Namespace, servers: int, length: int) -> Members
         one_server="single-server" in flags.features,
     )
     if length < membership.changes + (not membership.one_server):
-        raise UsageError("--log-length must be larger than --config-changes: C_new needs a place")
+        raise UsageError("--log-length must be larger than --config-changes: C_new needs a slot")
     return membership
 
 

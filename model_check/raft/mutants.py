@@ -72,7 +72,7 @@ class UnknownMutant(KeyError):
 
 
 class Patch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Replace ``old``, which occurs exactly once in the source of ``module``, by ``new``."""
+    """A replacement of ``old``, which occurs exactly once in ``module``, by ``new``."""
 
     old: str
     new: str = ""
@@ -100,12 +100,12 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def flags(self) -> argparse.Namespace:
-        """The parsed flags of ``explore``."""
+        """Return the parsed flags of ``explore``."""
         return parse(self.explore)
 
     @property
     def setup(self) -> Setup:
-        """The smallest bounds that show the bug."""
+        """Return the smallest bounds that show the bug."""
         return parse_setup(self.explore)
 
     @property
@@ -123,7 +123,7 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def only(self) -> list[str]:
-        """The properties to check: one, all goals, or an empty list for all."""
+        """Return the properties to check: one, all goals, or an empty list for all."""
         goals = [goal.name for goal in GOALS]
         alone = goals if self.noticed_by in goals else [self.noticed_by]
         return alone if self.alone else []
@@ -140,7 +140,7 @@ def every() -> tuple[Mutant, ...]:
 @cache
 def find(name: str) -> Mutant:
     if name not in names():
-        raise UnknownMutant(f"no mutant {name}; there are {', '.join(names())}")
+        raise UnknownMutant(f"no mutant {name}; choose from {', '.join(names())}")
     try:
         content = msgspec.toml.decode((FILES / f"{name}.toml").read_bytes())
         mutant = msgspec.convert({**content, "file name": name}, Mutant)
@@ -171,7 +171,7 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
     if strange := {patch.module for patch in mutant.patches} - set(mutant.patchable):
-        raise BadMutant(mutant.name, f"{', '.join(sorted(strange))} holds no rules")
+        raise BadMutant(mutant.name, f"{', '.join(sorted(strange))} contains no rules to patch")
     copies: dict[str, ModuleType] = {}
 
     def import_(name: str, *more: Any, **named: Any) -> object:

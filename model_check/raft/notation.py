@@ -32,9 +32,9 @@ class Notation(Model[State, Any, Any, Any]):
     """A base class for models that format the values of ``spec``."""
 
     notation = (
-        "t1:1.3 is an entry of term 1 whose command was made in term 1 as entry 3; {1, 2}&{1, 3} "
-        "is C_old,new, which needs majorities of both; fields that are not shown have their first "
-        "value"
+        "t1:1.3 is an entry of term 1 whose command was created in term 1 at index 3; "
+        "{1, 2}&{1, 3} is C_old,new, which needs majorities of both; omitted fields have their "
+        "initial values"
     )
 
     def look(self, process: int, state: State) -> Look:

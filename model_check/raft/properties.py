@@ -97,7 +97,7 @@ SNAPSHOTS_REMEMBER = Property(
     name="snapshots_remember",
     over=(AnyFact(Committed), AnyState()),
     predicate=snapshots_remember,
-    title="Snapshots tell what was committed",
+    title="Snapshots match the committed log",
     sentence="A snapshot was made of the entries that were committed, each at its index.",
 )
 

@@ -215,7 +215,7 @@ class Servers(Part[Server]):
 
     def act(self, process: int, state: Server, action: Action) -> Outcome[Server, Any, Any]:
         """Apply an event to the server, with every write durable at once."""
-        assert not isinstance(action, OF_DISKS), "disks have a class of their own"
+        assert not isinstance(action, OF_DISKS), "ServersOnDisks handles disk events"
         after, effects = self.run(state, action)
         said, done = self.answers(state, action, after, effects)
         if after is state and not (effects or said or done):
@@ -281,7 +281,7 @@ class Servers(Part[Server]):
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
         is_answer = isinstance(message, (AppendEntriesSuccess, AppendEntriesMismatch))
         is_early = self.early_timeouts and not self.setup.transfer
-        if is_answer and is_early and isinstance(state.role, Leader):  # never counted here
+        if is_answer and is_early and isinstance(state.role, Leader):  # early timeouts discard it
             state = replace(state, role=replace(state.role, answered=None))
         return is_obsolete(state, ServerId(source), message, streaming=self.options.streaming)
 

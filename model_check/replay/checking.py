@@ -1,7 +1,8 @@
 """Check every property of ``spec`` along a recorded run.
 
-``Steps`` checks the action properties, and ``States`` the invariants. A ``Judge`` assumes that all
-earlier steps were correct, so it can start anywhere in a run and skip repeated steps.
+``StepChecker`` checks the action properties, and ``StateChecker`` the invariants. A ``RunChecker``
+assumes that all earlier steps were correct, so it can start anywhere in a run and skip repeated
+steps.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ class Judge:
     """Checks the steps of a run in order."""
 
     def __init__(self, servers: Mapping[ServerId, Server], right: int = 0) -> None:
-        """Start from the first recorded states, and skip the first ``right`` steps as correct."""
+        """Start from the first recorded states, and skip the first ``verified`` steps."""
         self._steps, self._states, self._repeats = Steps(), States(servers), Repeats(servers)
         self._right = right
 
@@ -74,7 +75,7 @@ class States:
     """Checks the state after each step, assuming that the state before it was correct."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
-        """Begin with the states in which the records begin."""
+        """Start from the first recorded states."""
         self._servers = dict(sorted(servers.items()))
         self._views = Views(self._servers)
         self._history = History(ALL_PROPERTIES, self._servers)

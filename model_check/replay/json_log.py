@@ -140,8 +140,8 @@ class Validation:
         except ValueError:
             values = None
         if not isinstance(values, dict):
-            what = f"line {number} of the log is no JSON object: {text.strip()[:80]}"
-            raise ModelError(f"{what} (--skip PATTERN leaves lines out)")
+            what = f"line {number} of the log is not a JSON object: {text.strip()[:80]}"
+            raise ModelError(f"{what} (--skip PATTERN ignores lines)")
         model, first = self.model, self.paths[0].states[0]
         who, what_keys, sources = (
             [key for key in keys if values.get(key) is not None]

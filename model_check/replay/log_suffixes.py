@@ -25,13 +25,12 @@ class Views:
         """Keep ``servers`` as a live mapping; the caller reports commits and crashes."""
         self._servers = servers
         self._floors: dict[tuple[ServerId, ServerId], tuple[Snapshot, Index]] = {}
-        """For each pair, the snapshot that hides the prefix, and the configuration index then.
-        """
+        """For each pair, the snapshot that hides the prefix, and its configuration index."""
         self._seen: dict[tuple[ServerId, ServerId], tuple[Server, Server]] = {}
         self._logs: dict[tuple[ServerId, ServerId], tuple[Log, Log]] = {}
 
     def of(self, one: ServerId, beside: ServerId) -> Server:
-        """Return the view of ``one`` for comparison with ``beside``, which may be itself."""
+        """Return the view of ``one`` for comparison with ``peer``, which may be itself."""
         place, server = (one, beside), self._servers[one]
         if place not in self._floors:
             return server

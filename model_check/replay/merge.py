@@ -131,7 +131,7 @@ class Member:
 
     @property
     def awaited(self) -> ServerId:
-        """The sender of the message that is its next event."""
+        """Return the sender of the message that is the node's next event."""
         assert self.waiting is not None
         assert isinstance(self.waiting.event, Receive)
         return self.waiting.event.source
@@ -180,12 +180,12 @@ class Cluster:
 
     @property
     def servers(self) -> dict[ServerId, Server]:
-        """The current state of each server."""
+        """Return the current state of each server."""
         return {i: member.server for i, member in self.members.items()}
 
     @property
     def gone(self) -> set[ServerId]:
-        """The servers that crashed and did not return, whose last steps are not recorded."""
+        """Return the servers that crashed for good, whose last steps are not recorded."""
         return {i for i, m in self.members.items() if m.is_gone}
 
     def steps(self, until_ns: float = inf) -> Iterator[Taken]:
@@ -251,7 +251,7 @@ class Cluster:
         for member in circle:
             if member.may_hear_a_gap_of(self.members[member.awaited]):
                 return member
-        raise Unexplained(f"{_place(circle[0])}: nobody has sent this message")
+        raise Unexplained(f"{_place(circle[0])}: no node sent this message")
 
     def _sharing(self, server: Server) -> Server:
         """Return an equal server whose log shares entry objects with the others, for speed."""

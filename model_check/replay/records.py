@@ -58,7 +58,7 @@ def find_recordings(directories: Sequence[Path]) -> list[Recording]:
     for ring in sorted({path.parent for path in paths if path.is_file()}):
         for server_id, files in _by_server(ring).items():
             if server_id in found:
-                raise NoRecords(f"{ring} has the records of {name_of(server_id)} again")
+                raise NoRecords(f"{ring} has a second recording of {name_of(server_id)}")
             found[server_id] = Recording(server_id, files)
     if not found:
         named = ", ".join(map(str, directories))
@@ -66,7 +66,7 @@ def find_recordings(directories: Sequence[Path]) -> list[Recording]:
     first, *others = (recording.files[0] for recording in found.values())
     for file in others:
         if file.cluster != first.cluster:
-            what = f"is of cluster {file.cluster}, others of {first.cluster}"
+            what = f"is from cluster {file.cluster}, but other records are from {first.cluster}"
             raise NoRecords(f"{file.path.parent} {what}")
     return [*found.values()]
 

@@ -9,7 +9,7 @@ A *form* is what such steps have in common: the step and all servers, with numbe
 offsets. An index that is ``NEAR`` or more below the highest committed one stays absolute: the entry
 there never changes, and no comparison depends on how many committed entries follow it.
 
-Steps have forms only where the log is *even*: servers only append commands of one term, one leader
+Steps have forms only in the *steady state*: servers only append commands of one term, one leader
 commits them, and nothing else changes except their indices and role state. Anything earlier, such
 as an election, a snapshot or a membership change, soon lies far below.
 """
@@ -51,7 +51,7 @@ lasting = attrgetter(
     *("first_configuration", "configuration", "configuration_index"),
     *("current_term", "voted_for", "log.snapshot"),
 )
-"""The fields that no step changes while the log is even."""
+"""The fields that no step changes in the steady state."""
 
 
 class Formless(Exception):
@@ -62,7 +62,7 @@ class Repeats:
     """Computes the form of each step, and remembers the forms that were checked."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
-        """Begin with the states in which the records begin."""
+        """Start from the first recorded states."""
         self._servers = dict(servers)
         self._forms: dict[ServerId, object] = {}
         """The cached forms of the servers."""
@@ -80,7 +80,7 @@ class Repeats:
         self._begin_again()
 
     def _begin_again(self) -> None:
-        """Forget all forms: the log can be even only after the last entry of any server."""
+        """Forget all forms: a steady state can start only after the last entry of any server."""
         self._log = max((server.log for server in self._servers.values()), key=last_index)
         """The longest log of any server."""
         self._even_after = last_index(self._log)
@@ -135,7 +135,7 @@ class Repeats:
                 self._forms.clear()
 
     def _goes_on(self, taken: Taken) -> bool:
-        """Return whether the log stays even in a step, and reset the forms if it does not."""
+        """Return whether a step keeps the steady state, and reset the forms if it does not."""
         before, after = taken.before, taken.after
         if taken.then is before:
             return True
@@ -200,7 +200,7 @@ Form = Callable[[Any, int, Repeats], object]
 def _form_of_kind(kind: type) -> Form:
     """Return a function that computes the form of a record class. It is generated, for speed.
 
-    Its arguments are the record, the highest index that stays absolute, and the ``Repeats``.
+    Its arguments are the record, the highest index that stays absolute, and the ``StepDedup``.
     """
     hints = get_type_hints(kind)
     if Snapshot in hints.values():

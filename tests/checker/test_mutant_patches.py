@@ -138,7 +138,7 @@ MALFORMED = {
     'title = "a"': "missing required field `seen_in`",
     'title = "a"\nseen_in = "b"': "give one of noticed_by, harmless and not_in_spec",
     'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nold = "d"': "unknown field `old`",
-    'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nexplore = "--terms x"': "not a whole number",
+    'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nexplore = "--terms x"': "not an integer",
     'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nexplore = "--rounds 2"': "--rounds needs --with",
 }
 

@@ -158,5 +158,5 @@ def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
 def test_a_scenario_that_violates_a_property_is_rejected() -> None:
     mutant = find("B28")
     whole = mutant.schedule + "S1: heartbeat\nS1 -> S2: AppendEntries t3\n"
-    with pytest.raises(BadScenario, match="the story itself violates match_index_truthful"):
+    with pytest.raises(BadScenario, match="the scenario itself violates match_index_truthful"):
         explored(RaftModel(mutant.setup, load(mutant)), whole)

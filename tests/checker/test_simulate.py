@@ -50,7 +50,7 @@ def test_the_command_prints_the_seed_first_and_a_histogram(
     assert main(["simulate", "--servers", "3", "--runs", "4", "--depth", "30", "--seed", "5"]) == 0
     out = capsys.readouterr().out
     assert out.splitlines()[0].endswith("seed 5")
-    assert "nothing is exhausted" in out
+    assert "the search is not exhaustive" in out
     assert "steps in a walk  walks" in out
     assert main(["simulate", "--mutant", "B03", "--servers", "3", "--runs", "500"]) == 12
     assert "minimised" in capsys.readouterr().out

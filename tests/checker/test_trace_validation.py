@@ -65,9 +65,9 @@ def test_details_that_a_line_omits_match_any_value(replay):
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("granted to 2", "line 1 of the log is no JSON object: granted to 2"),
+        ("granted to 2", "line 1 of the log is not a JSON object: granted to 2"),
         ("", "the log is empty"),
-        ("[1]", "line 1 of the log is no JSON object"),
+        ("[1]", "line 1 of the log is not a JSON object"),
         ('{"level": "info"}', "line 1 of the log names neither a process nor a step"),
     ],
 )

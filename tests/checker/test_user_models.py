@@ -407,7 +407,7 @@ def test_values_derived_from_a_constant_follow_its_setting(tmp_path, capsys, pla
 
 def test_settings_apply_only_to_user_models(capsys):
     assert main(["--set", "servers=3"]) == 2
-    assert "Raft has flags" in capsys.readouterr().err
+    assert "configure Raft with flags" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("place", ["ON = True", ""])
@@ -466,4 +466,6 @@ def test_a_growing_channel_is_reported():
             return []
 
     found = check(Floods(), limits=Limits(states=50))
-    assert f"under way: {found.states - 1}; Channel(capacity" in summary(found, last=True)
+    assert f"in flight: {found.states - 1}; bound it with Channel(capacity" in summary(
+        found, last=True
+    )

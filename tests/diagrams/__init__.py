@@ -1,1 +1,1 @@
-"""Pictures of runs, and the explorer."""
+"""Tests of trace diagrams, trace files and the explorer."""

@@ -49,7 +49,7 @@ def browser(tmp_path_factory):
     options.binary_location = CHROMIUM
     for argument in (*QUIET, f"--user-data-dir={tmp_path_factory.mktemp('browser')}"):
         options.add_argument(argument)
-    if os.geteuid() == 0:  # it does not start for root otherwise
+    if os.geteuid() == 0:  # Chromium does not start as root otherwise
         options.add_argument("--no-sandbox")
     driver = Chrome(options=options, service=Service(DRIVER))
     driver.set_window_size(1300, 900)
@@ -92,7 +92,7 @@ def choose(browser, process, words):
 EMPTY = "?setup=--servers+3+--terms+2&path="
 
 
-def test_the_page_opens_with_a_story_that_plays_until_somebody_steps(browser, address):
+def test_default_scenario_plays_until_the_user_steps(browser, address):
     browser.get(address)
     browser.execute_script("Run.speed = 50")
     wait_for(browser, "#processes", ": leader, term ")
@@ -103,8 +103,8 @@ def test_the_page_opens_with_a_story_that_plays_until_somebody_steps(browser, ad
     wait_for(browser, "#at", at)
 
 
-def test_a_crashed_leader_stays_down_in_the_address_while_chance_goes_on(browser, address):
-    browser.get(f"{address}?story=election#step=7")
+def test_faults_survive_a_reload_and_random_steps_elect_a_new_leader(browser, address):
+    browser.get(f"{address}?scenario=election#step=7")
     wait_for(browser, "#processes", "S1: leader, term 1")
     browser.execute_script("Run.speed = 50")
     choose(browser, 1, "crash")
@@ -115,14 +115,14 @@ def test_a_crashed_leader_stays_down_in_the_address_while_chance_goes_on(browser
     wait_for(browser, "#processes", "is down")
     cut = browser.find_elements(By.CSS_SELECTOR, "#links [aria-pressed=true]")
     assert [link.text for link in cut] == ["S1-S2"]
-    wait_for(browser, "#play", "Let chance go on")
-    # Real chance may take long to elect anybody.
+    wait_for(browser, "#play", "Take random steps")
+    # Truly random steps may take long to elect a leader.
     browser.execute_script("Run.speed = 50; Math.random = () => 0")
     browser.find_element(By.ID, "play").click()
     WebDriverWait(browser, 60).until(
         lambda _: re.search("S[23]: leader, term [2-9]", text_of(browser, "#processes"))
     )
-    assert re.match(r"(\d+) of \1 properties hold", text_of(browser, "#claims"))
+    assert re.match(r"(\d+) of \1 properties hold", text_of(browser, "#properties"))
     browser.find_element(By.ID, "play").click()
 
 
@@ -140,7 +140,7 @@ def test_a_leader_is_elected_by_clicks_and_a_reload_shows_it_again(browser, addr
     wait_for(browser, "#processes", "S1: candidate, term 1")
 
 
-def test_steps_are_chosen_by_keys_alone(browser, address):
+def test_steps_can_be_chosen_with_the_keyboard(browser, address):
     browser.get(address + EMPTY)
     wait_for(browser, "#step", "Nothing has happened yet")
     press = ActionChains(browser)
@@ -155,8 +155,8 @@ def test_steps_are_chosen_by_keys_alone(browser, address):
     assert text_of(browser, "#at") == "step 0 of 1"
 
 
-def test_a_broken_rule_is_named(browser, address):
-    browser.get(f"{address}?story=forgotten-vote#step=7")
+def test_page_names_the_violated_property(browser, address):
+    browser.get(f"{address}?scenario=forgotten-vote#step=7")
     wait_for(browser, "#verdict", "Election Safety")
 
 
@@ -166,13 +166,13 @@ def test_a_crashed_server_does_nothing_until_it_is_started_again(browser, addres
     choose(browser, 1, "election timeout")
     choose(browser, 1, "crash")
     offered = browser.find_elements(By.CSS_SELECTOR, ".card.down .steps button")
-    assert [button.text for button in offered] == ["start it again"]
+    assert [button.text for button in offered] == ["restart"]
     offered[0].click()
     WebDriverWait(browser, 60).until(lambda _: "is down" not in text_of(browser, "#processes"))
     choose(browser, 1, "election timeout")
 
 
-def test_a_live_cluster_is_followed_while_its_leader_is_stopped(browser, tmp_path):
+def test_live_cluster_page_shows_a_failover(browser, tmp_path):
     cluster = LocalCluster.open(tmp_path, size=3, port=free_port())
     try:
         list(cluster.start())
@@ -197,7 +197,7 @@ def test_a_live_cluster_is_followed_while_its_leader_is_stopped(browser, tmp_pat
         cluster.stop()
 
 
-def test_long_names_and_long_runs_fit(browser, tmp_path):
+def test_long_names_and_long_runs_fit_the_screen_and_the_printed_page(browser, tmp_path):
     class Long(Odd):
         def name_of(self, process):
             return f"{process}_{'long' * 20}"
@@ -232,7 +232,7 @@ def test_long_names_and_long_runs_fit(browser, tmp_path):
     assert len(re.findall(rb"/Type /Page\b", printed)) == 2  # it begins below the heading
 
 
-def test_a_saved_page_is_read_by_keys_alone(browser, tmp_path):
+def test_saved_page_can_be_navigated_with_the_keyboard(browser, tmp_path):
     trace = play(stories()["figure-8"], begin_run)[0].trace()
     write(trace, tmp_path / "figure8.html")
     browser.get(f"{(tmp_path / 'figure8.html').as_uri()}#step=3")

@@ -1,4 +1,4 @@
-"""A run as files: whatever its texts contain, each format is whole and says the same."""
+"""Trace files: every format stays well-formed and complete, whatever text the model contains."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HOSTILE = "</script><script>alert(1)</script> & \x07 ]]> #; " + "long " * 40
 
 
 class Odd(Model):
-    """Seven processes that pass numbers round, with names that a page must not believe."""
+    """Seven processes that pass numbers around, with names that must be escaped."""
 
     name = HOSTILE
     processes = tuple(range(1, 8))
@@ -70,8 +70,8 @@ def saved(trace, directory, name):
 
 @pytest.mark.parametrize("name", ["run.txt", "run.json", "run.svg", "run.html"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_a_file_can_be_opened_again_whatever_has_saved_it(trace, tmp_path, name, encoding):
-    """Editors and shells on Windows end lines otherwise, and may choose another encoding."""
+def test_trace_file_is_read_in_any_encoding_with_crlf(trace, tmp_path, name, encoding):
+    """Editors and shells on Windows write CRLF, and may change the encoding."""
     text = saved(trace, tmp_path, name)
     (tmp_path / name).write_text(text, encoding=encoding, newline="\r\n")
     path = Path(Odd())
@@ -79,7 +79,7 @@ def test_a_file_can_be_opened_again_whatever_has_saved_it(trace, tmp_path, name,
     assert path.trace().steps == trace.steps[:60]
 
 
-def test_svg_is_xml_with_every_step_and_the_clash(trace, tmp_path):
+def test_svg_is_xml_with_every_step_and_the_violation(trace, tmp_path):
     root = ElementTree.fromstring(saved(trace, tmp_path, "run.svg"))
     found = {element.get("data-step") for element in root.iter() if element.get("class") == "step"}
     steps = [e for e in root.iter() if (e.get("class") or "").startswith("step ")]
@@ -106,7 +106,7 @@ def test_itf_is_read_back(trace, tmp_path):
     assert found.states[-1].values["processes"][Odd().name_of(7)] == short.final[6]
 
 
-def test_mermaid_has_nothing_that_ends_a_line_early(trace, tmp_path):
+def test_mermaid_output_escapes_special_characters(trace, tmp_path):
     lines = saved(trace, tmp_path, "run.mmd").splitlines()
     assert lines[0] == "sequenceDiagram"
     said = re.compile(r"    (participant P\d as|Note over P\d(,P\d)?:|P\dx?-?->>P\d:) \S.*")
@@ -114,12 +114,12 @@ def test_mermaid_has_nothing_that_ends_a_line_early(trace, tmp_path):
     assert not any("<script" in line for line in lines)
 
 
-def test_text_and_json(trace, tmp_path):
+def test_text_and_json_files_contain_every_step(trace, tmp_path):
     assert saved(trace, tmp_path, "run.txt") == as_text(trace) + "\n"
     assert len(json.loads(saved(trace, tmp_path, "run.json"))["steps"]) == 200
 
 
-def test_of_a_long_value_that_changes_the_part_that_differs_is_drawn():
+def test_diagram_shows_only_the_changed_part_of_a_long_value():
     class Sides(Odd):
         def initial_states(self):
             return [(("left",) * 30,) * 7]
@@ -138,7 +138,7 @@ def test_of_a_long_value_that_changes_the_part_that_differs_is_drawn():
 
 
 def crossed(drawn):
-    """Which texts beside steps an arrow crosses."""
+    """Return the step labels that an arrow crosses."""
     lines = [
         [tuple(map(float, point.split())) for point in way.split("L")]
         for way in re.findall(r'class="arrow \w+" d="M([^"]*)"', drawn)
@@ -162,15 +162,15 @@ def test_no_arrow_crosses_a_text(trace):
     } == set()
 
 
-def test_a_loop_leads_back_to_where_it_begins(trace):
+def test_lasso_is_drawn_with_an_arrow_back_to_the_start_of_its_cycle(trace):
     drawn = svg_of(timeline_of(replace(trace, steps=trace.steps[:9], loop=4)))
     ((bottom, top),) = re.findall(r'd="M46 (\d+)L6 \1L6 (\d+)L14 \2"', drawn)
     rows = [int(y) for y in re.findall(r'x="40" y="(\d+)">\d', drawn)]
     assert (int(bottom) - 4, int(top) + 4) == (rows[-1], rows[-4])
-    assert ">again and again</text>" in drawn
+    assert ">repeats forever</text>" in drawn
 
 
-def test_every_sign_is_explained():
+def test_legend_explains_every_symbol():
     run = play(list_of_stories()["election"], begin_run)[0].trace()
     legend = svg_of(timeline_of(run)).rpartition("</g></g>")[2]
     for said in (
@@ -180,7 +180,7 @@ def test_every_sign_is_explained():
         assert f">{said}" in legend
 
 
-def test_processes_with_long_names_are_told_apart():
+def test_shortened_process_names_stay_distinct():
     assert told_apart(["node-1.example.org", "node-2.example.org"], 9) == ["node-1.e…", "node-2.e…"]
     assert told_apart(["example.org/node-1", "example.org/node-2", "c"], 9) == [
         "exa…ode-1",
@@ -189,7 +189,7 @@ def test_processes_with_long_names_are_told_apart():
     ]
 
 
-def test_late_repeated_and_lost_messages_are_told_apart():
+def test_timeline_distinguishes_reordered_duplicated_and_lost_messages():
     path = Path(Odd())
 
     def take(number):

@@ -1,4 +1,4 @@
-"""The stories are played by the rules, and end as they are told."""
+"""The explorer's scenarios run under the rules, and end as their commentary says."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ LEADS = {
     "single-server-changes": [1, 2],
     "snapshot": [1],
 }
-"""Who leads its own term at the end."""
+"""The servers that are leaders at the end of each scenario."""
 BROKEN = {
     "forgotten-vote": {"election_safety", "one_vote_per_term"},
     "single-server-changes": {"leader_completeness"},
@@ -40,12 +40,12 @@ def played():
     return {name: play(story, begin_run)[0] for name, story in stories().items()}
 
 
-def test_there_are_ten_stories(played):
+def test_every_scenario_has_an_expected_result(played):
     assert set(played) == set(LEADS)
 
 
 @pytest.mark.parametrize("name", LEADS)
-def test_story_ends_as_told(played, name):
+def test_scenario_ends_with_the_expected_leaders_and_violations(played, name):
     path = played[name]
     roles = [getattr(state, "role", None) for state in path.states]
     terms = [getattr(state, "current_term", 0) for state in path.states]
@@ -56,7 +56,7 @@ def test_story_ends_as_told(played, name):
     assert bool(path.violations) == (name in BROKEN)
 
 
-def test_a_sentence_stands_at_every_step():
+def test_every_step_has_commentary():
     for story in stories().values():
         assert all(sentence.endswith(".") for _, sentence in story.events), story.title
 
@@ -74,25 +74,25 @@ def test_joint_consensus_ends_with_the_new_members(played):
     assert first.commit_index == 3
 
 
-def test_the_disturbed_leader_follows(played):
+def test_disruptive_server_makes_the_leader_step_down(played):
     assert isinstance(played["disruptive-server"].states[0].role, Follower)
 
 
-def test_an_event_that_cannot_happen_is_refused():
+def test_event_that_is_not_enabled_is_rejected():
     path = begin_run("--servers 3")
     for event in ("S1: sleep", "S1 -> S2: RequestVote", "S9: election timeout", "S1 sleeps"):
         with pytest.raises(BadScenario, match=event.split(":")[0]):
             find(path.model, path.choices(), event)
 
 
-def test_a_story_is_read_from_text():
+def test_scenario_is_parsed_from_text():
     story = parse("03-name", "# Title\nsetup: --terms 1\n\nS1: a b\n    One.\n    Two.\nS2: c\n")
     assert (story.name, story.title, story.setup) == ("name", "Title", "--terms 1")
     assert story.events == (("S1: a b", "One. Two."), ("S2: c", ""))
 
 
 @pytest.mark.parametrize("name", ["run.txt", "run.json", "run.itf.json", "run.svg", "run.html"])
-def test_every_file_of_a_run_can_be_opened_again(played, tmp_path, name):
+def test_every_trace_format_can_be_replayed(played, tmp_path, name):
     path = played["figure-8"]
     write(path.trace(), tmp_path / name, setup=stories()["figure-8"].setup)
     setup, steps = read(tmp_path / name)
@@ -103,7 +103,7 @@ def test_every_file_of_a_run_can_be_opened_again(played, tmp_path, name):
         follow(begin_run("--servers 5 --terms 1 --log-length 0"), steps[5:])
 
 
-def test_a_file_without_a_run_is_refused(tmp_path):
+def test_file_without_a_trace_is_rejected(tmp_path):
     (tmp_path / "notes.txt").write_text("nothing", encoding="utf-8")
     for name in ("notes.txt", "absent.json"):
         with pytest.raises(BadTrace, match=name):
@@ -111,8 +111,8 @@ def test_a_file_without_a_run_is_refused(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["figure-8", "forgotten-vote"])
-def test_pictures_in_the_pages_are_what_the_rules_do(played, pytestconfig, name):
-    """``pytest tests/diagrams --rewrite-figures`` draws them anew."""
+def test_diagrams_in_the_docs_are_up_to_date(played, pytestconfig, name):
+    """``pytest tests/diagrams --rewrite-figures`` regenerates them."""
     path = PICTURES / f"{name}.svg"
     drawn = svg_of(timeline_of(played[name].trace())) + "\n"
     if pytestconfig.getoption("--rewrite-figures"):

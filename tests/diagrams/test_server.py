@@ -1,4 +1,4 @@
-"""The explorer's server: one address is one state, and only this machine's pages may ask."""
+"""The explorer's HTTP server: a URL determines the state, and cross-origin requests fail."""
 
 from __future__ import annotations
 
@@ -64,33 +64,34 @@ def test_a_leader_is_elected_in_three_steps(server):
     assert found["violated"] == []
     assert run(server, setup=found["setup"], path=found["path"]) == found
     troubled = run(server, setup=found["setup"], path=f"x0-1.{found['path']}.x2")
-    assert troubled == {**found, "path": troubled["path"]}, "what is down or cut is the page's"
+    assert troubled == {**found, "path": troubled["path"]}, "only the page interprets faults"
 
 
-def test_a_broken_rule_is_named(server):
-    found = run(server, story="forgotten-vote")
+def test_response_names_the_violated_property(server):
+    found = run(server, scenario="forgotten-vote")
+    assert run(server, story="forgotten-vote") == found, "links of earlier releases still work"
     assert "Election Safety (election_safety)" in {prop["title"] for prop in found["violated"]}
     assert len(found["notes"]) == len(found["steps"])
 
 
 @pytest.mark.parametrize(
     "query",
-    [{"path": "999"}, {"path": "x"}, {"path": "0", "setup": "--terms x"}, {"story": "no"}],
+    [{"path": "999"}, {"path": "x"}, {"path": "0", "setup": "--terms x"}, {"scenario": "no"}],
 )
-def test_an_address_that_names_nothing_is_refused_in_one_line(server, query):
+def test_invalid_url_is_rejected_with_one_line(server, query):
     status, text = ask(server, f"/run?{urlencode(query)}")
     assert status == 400
     assert text
     assert len(text.splitlines()) == 1
 
 
-def test_no_file_is_read_for_an_address(server):
+def test_url_cannot_load_a_model_file(server):
     status, text = ask(server, f"/run?{urlencode({'path': '', 'setup': '--model x.py:X'})}")
     assert status == 400
     assert "--model" in text
 
 
-def test_other_sites_may_not_ask(server):
+def test_cross_origin_requests_are_rejected(server):
     assert ask(server, "/", Host="example.org")[0] == 403
     assert ask(server, "/run", Origin="http://example.org")[0] == 403
     assert ask(server, "/", Origin=server.url.rstrip("/"))[0] == 200
@@ -98,8 +99,8 @@ def test_other_sites_may_not_ask(server):
 
 
 @pytest.mark.parametrize("kind", ["model", "records"])
-def test_runs_without_flags_can_be_gone_on_with(tmp_path, kind):
-    """A user's model, and what nodes have recorded; the stories are not about them."""
+def test_user_models_and_recorded_runs_can_be_continued(tmp_path, kind):
+    """The built-in scenarios are not offered for a user's model or for recorded steps."""
     live(tmp_path)
     begun = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
     explorer = explorer_of(flags().parse_args(begun), "")

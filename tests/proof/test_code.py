@@ -132,7 +132,7 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
 
 def test_an_unknown_rule_is_a_usage_error(capsys) -> None:
     assert main(["prove", "--code", "--only", "on_request_votes"]) == 2
-    assert "none that uses such a function" in capsys.readouterr().err
+    assert "no event has this name or uses such a function" in capsys.readouterr().err
 
 
 def test_a_batch_of_commands_equals_consecutive_requests() -> None:

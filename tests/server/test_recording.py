@@ -197,7 +197,7 @@ def test_an_altered_message_is_found_where_it_arrives(tmp_path, capsys):
     assert main(["replay", str(tmp_path), "--trace", str(tmp_path / "run.html")]) == 12
     last = capsys.readouterr().out.splitlines()[-1]
     assert last.startswith("unexplained: n2 at ")
-    assert last.endswith("AppendEntries from n1: nobody has sent this message")
+    assert last.endswith("AppendEntries from n1: no node sent this message")
     assert (tmp_path / "run.html").exists()
 
 
@@ -239,7 +239,7 @@ def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broke
     live(tmp_path, rules=rules)
     monkeypatch.setattr("model_check.replay.merge.step", rules)
     monkeypatch.setattr("model_check.replay.model.step", rules)
-    monkeypatch.setattr("model_check.replay.checking.CLAIMS", among)
+    monkeypatch.setattr("model_check.replay.checking.ALL_PROPERTIES", among)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation.property.name) == ("", broken)
 
@@ -362,7 +362,7 @@ def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeyp
     live(tmp_path, go_on)
     rewrite(tmp_path / "n1", lives(3))
     rewrite(tmp_path / "n2", with_more)
-    assert replay([tmp_path]).unexplained.endswith("from n1: nobody has sent this message")
+    assert replay([tmp_path]).unexplained.endswith("from n1: no node sent this message")
 
 
 def commit_by_two(cluster):

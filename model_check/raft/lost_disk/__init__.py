@@ -1,4 +1,4 @@
-"""``--with lost-disk``: Raft with cluster identity, fencing and replacement, from the first start.
+"""``--with lost-disk``: Raft with cluster identity, fencing and replacement, from bootstrap.
 
 A process is a machine, which runs one data directory after another. ``scenarios`` lists the bounded
 state spaces, and ``nodes`` defines their states, actions and messages. ``driver`` calls the rules

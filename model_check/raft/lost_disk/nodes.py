@@ -34,13 +34,13 @@ class Node:
     identity: Identity
     server: Server
     evidence: Evidence
-    """It keeps its first value in scenarios that exchange no evidence."""
+    """It keeps its initial value in scenarios that exchange no evidence."""
     may_bootstrap: bool = True
     losses: int = 0
     is_restored: bool = False
     """Whether this machine has ever been started from a backup."""
     has_heard: bool = False
-    """History variable: was this directory, while empty, connected to an existing cluster?"""
+    """History variable: whether this directory, while empty, contacted an existing cluster."""
     committed: bytes = b""
     """History variable: the terms of all entries that this directory has known to be committed."""
     observed: frozenset[Progress] = frozenset()
@@ -99,7 +99,7 @@ class Report:
     def is_current(self, receiver: Node) -> bool:
         """Return whether its connection still exists: restoring a backup closes all of them.
 
-        The new connection to a restored copy begins when the peer has heard from that copy.
+        A new connection to a restored copy starts when the peer has heard from that copy.
         """
         own, sender = receiver.identity.incarnation, self.own
         if sender is None:
@@ -126,7 +126,7 @@ class Connected:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Envelope:
-    """A Raft message for server ``to``, with what precedes it on its connection."""
+    """A Raft message for server ``to``, with the introduction and evidence that precede it."""
 
     to: ServerId
     message: Message
@@ -145,7 +145,7 @@ Packet = Connected | Envelope | Backup
 Sends = tuple[tuple[int, Packet], ...]
 
 
-# --- What properties are about ------------------------------------------------------------------
+# --- Facts and steps, for the properties --------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)

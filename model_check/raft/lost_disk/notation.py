@@ -1,4 +1,4 @@
-"""How values of the lost-disk model are written in traces."""
+"""Format the values of the lost-disk model for traces."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class NodeNotation(Notation):
         return super().look(process, state.server)
 
     def label(self, value: Any) -> str:
-        """Label a step in a picture."""
+        """Label a step in a diagram."""
         if isinstance(value, Envelope):
             return _named(super().label(value.message))
         return self.show(value)
