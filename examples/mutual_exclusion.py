@@ -57,8 +57,8 @@ class MutualExclusion(Model[Process, Message, str, None]):
             return Outcome(state=replace(state, phase="using"))
         now, phase = state.clock + 1, "waiting" if action == "request" else "done"
         requests = put(state.requests, process, now if action == "request" else 0)
-        everybody = tuple((p, (action, now)) for p in self.processes if p != process)
-        return Outcome(state=Process(requests, state.heard, phase, now), sends=everybody)
+        broadcast = tuple((p, (action, now)) for p in self.processes if p != process)
+        return Outcome(state=Process(requests, state.heard, phase, now), sends=broadcast)
 
     def deliver(
         self, process: int, state: Process, source: int, message: Message
@@ -69,8 +69,8 @@ class MutualExclusion(Model[Process, Message, str, None]):
         if kind == "acknowledge":
             return Outcome(state=after)
         after = replace(after, requests=put(state.requests, source, time * (kind == "request")))
-        answer = ((source, ("acknowledge", now)),) if kind == "request" else ()
-        return Outcome(state=after, sends=answer)
+        reply = ((source, ("acknowledge", now)),) if kind == "request" else ()
+        return Outcome(state=after, sends=reply)
 
     def properties(self) -> list[Property]:
         """Require that no two processes use the resource at once."""

@@ -38,9 +38,9 @@ class PrimaryBackup(Model[State, Message, str, int]):
         role, writes = state
         match role, *message:
             case "primary", "write", write:
-                answered = () if self.waits_for_backup else (write,)
+                acknowledged = () if self.waits_for_backup else (write,)
                 copy = ((BACKUP, ("copy", write)),)
-                return Outcome(state=(role, writes | {write}), sends=copy, facts=answered)
+                return Outcome(state=(role, writes | {write}), sends=copy, facts=acknowledged)
             case "primary", "copied", write:
                 return Outcome(state=state, facts=(write,))
             case "backup", "copy", write:

@@ -36,15 +36,15 @@ class TwoPhaseCommit(Model[State, str, str, None]):
     def actions(self, process: int, state: State) -> list[str]:
         """Let a resource manager prepare or abort, and the transaction manager decide once."""
         if isinstance(state, Manager):
-            everybody = state.prepared == set(self.managers)
-            return [] if state.decided else ["aborted", *(["committed"] if everybody else [])]
+            all_prepared = state.prepared == set(self.managers)
+            return [] if state.decided else ["aborted", *(["committed"] if all_prepared else [])]
         return ["prepared", "aborted"] if state == "working" else []
 
     def act(self, process: int, state: State, action: str) -> Step:
         """Broadcast a decision, or report to the transaction manager after preparing."""
         if isinstance(state, Manager):
-            everybody = tuple((manager, action) for manager in self.managers)
-            return Outcome(state=replace(state, decided=True), sends=everybody)
+            decision = tuple((manager, action) for manager in self.managers)
+            return Outcome(state=replace(state, decided=True), sends=decision)
         return Outcome(state=action, sends=((0, action),) if action == "prepared" else ())
 
     def deliver(self, process: int, state: State, source: int, message: str) -> Step:

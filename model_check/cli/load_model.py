@@ -13,70 +13,70 @@ from model_check.cli.settings import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.validation import refuse_malformed
 from model_check.model import Model
-from model_check.raft.flags import OF_RAFT, UsageError
+from model_check.raft.flags import RAFT_FLAGS, UsageError
 
 
-def foreign_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
+def user_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
     """Load NAME from FILE.py: a model, or a class or function that returns one.
 
     The name may be left out if the file has one model.
     """
-    for name in (*OF_RAFT, "mutant"):
+    for name in (*RAFT_FLAGS, "mutant"):
         if getattr(options, name) is not None:
             raise UsageError(f"--{name.replace('_', '-')} applies only to Raft, not to --model")
     if options.features:
         raise UsageError("--with applies only to Raft, not to --model")
     if options.refinement:
         raise UsageError("--refinement applies only to Raft, not to --model")
-    return loaded(options.model, options.set)
+    return load_model(options.model, options.set)
 
 
-def loaded(place: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
+def load_model(location: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
     """Load the model at ``FILE.py`` or ``FILE.py:NAME``, with these settings."""
-    path, colon, name = place.rpartition(":")
-    if place.endswith(".py"):
-        path, name = place, ""
+    path, colon, name = location.rpartition(":")
+    if location.endswith(".py"):
+        path, name = location, ""
     elif not colon or not path or not name:
-        raise UsageError(f"--model {place}: give a file and a name, as in FILE.py:NAME")
+        raise UsageError(f"--model {location}: give a file and a name, as in FILE.py:NAME")
     try:
         module = read(path, values := split_settings(settings))
         if module is None:
-            raise UsageError(f"--model {place}: there is no Python file {path}")
+            raise UsageError(f"--model {location}: there is no Python file {path}")
         models = [n for n, value in vars(module).items() if _is_own_model(value, module)]
         name = name or (models[0] if len(models) == 1 else "")
-        model = _made(module, getattr(module, name, None), values)
+        model = _instantiate(module, getattr(module, name, None), values)
     except UsageError:
         raise
     except FAULTS as error:  # the user's file may raise anything
-        raise UsageError(f"--model {place}: {in_one_line(error)}") from None
+        raise UsageError(f"--model {location}: {in_one_line(error)}") from None
     if model is None:
-        there = f"it defines {', '.join(models)}" if models else "it defines no model"
+        hint = f"it defines {', '.join(models)}" if models else "it defines no model"
         missing = f"{path} has no {name}" if name else "name one, as in FILE.py:NAME"
-        raise UsageError(f"--model {place}: {missing}; {there}")
+        raise UsageError(f"--model {location}: {missing}; {hint}")
     if not isinstance(model, Model):
-        raise UsageError(f"--model {place}: {name} is not a model_check.Model")
+        raise UsageError(f"--model {location}: {name} is not a model_check.Model")
     refuse_malformed(model)
     return model
 
 
-def _made(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
+def _instantiate(module: ModuleType, found: Any, settings: dict[str, str]) -> Any:
     """Instantiate a model. Each setting is an argument, a class attribute or a module constant."""
-    is_maker = callable(found) and not isinstance(found, Model)
-    known = inspect.signature(found).parameters if is_maker else {}
+    is_factory = callable(found) and not isinstance(found, Model)
+    parameters = inspect.signature(found).parameters if is_factory else {}
     parsed = {}
     for name, text in settings.items():
         owner = next((owner for owner in (found, module) if hasattr(owner, name)), None)
-        if name in known:
-            parsed[name] = parse_value(name, text, known[name].default)
+        if name in parameters:
+            parsed[name] = parse_value(name, text, parameters[name].default)
         elif owner is None or found is None:
-            there = f"; its arguments are {', '.join(known)}" if known else ""
-            wrong = f"the model has no such argument, attribute or constant{there}"
-            raise UsageError(f"--set {name}: {wrong}")
+            hint = f"; its arguments are {', '.join(parameters)}" if parameters else ""
+            problem = f"the model has no such argument, attribute or constant{hint}"
+            raise UsageError(f"--set {name}: {problem}")
         else:
             parsed[name] = parse_value(name, text, getattr(owner, name))
             setattr(owner, name, parsed[name])
-    arguments = {name: value for name, value in parsed.items() if name in known}
-    model = found(**arguments) if is_maker else found
+    arguments = {name: value for name, value in parsed.items() if name in parameters}
+    model = found(**arguments) if is_factory else found
     if settings and isinstance(model, Model):
         values = ", ".join(f"{name}={value!r}" for name, value in parsed.items())
         described = f"{model.description()}, {values}"

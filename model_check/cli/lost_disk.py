@@ -15,7 +15,7 @@ from model_check.raft.flags import UsageError
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
 
-OF_ONE_SEARCH = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
+SINGLE_SEARCH_FLAGS = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
 """Flags that need a ``--scenario``."""
 
 
@@ -23,7 +23,7 @@ def run_scenarios(
     models: Sequence[LostDiskModel], options: argparse.Namespace, workers: int
 ) -> int:
     """Explore the models until one fails, and return the exit code of the last."""
-    for flag in OF_ONE_SEARCH:
+    for flag in SINGLE_SEARCH_FLAGS:
         if getattr(options, flag) not in (None, []):
             raise UsageError(f"--{flag} with lost-disk needs a --scenario")
     if not options.quiet:

@@ -22,11 +22,13 @@ from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"
 """The last component of the module name of a file that is loaded by its path."""
-OURS = tuple(f"{Path(__file__).parents[2] / name}{os.sep}" for name in ("model_check", "spec"))
+PROJECT_PATHS = tuple(
+    f"{Path(__file__).parents[2] / name}{os.sep}" for name in ("model_check", "spec")
+)
 """The path prefixes of this project's own files."""
-READ: dict[str, ModuleType | None] = {}
+LOADED: dict[str, ModuleType | None] = {}
 """The module of each user file; ``None`` while it is being loaded for the first time."""
-EDITED: dict[str, int] = {}
+MTIMES: dict[str, int] = {}
 """The modification time of each file of the model when it was loaded."""
 SETTINGS: dict[str, str] = {}
 """The constants that ``--set`` overrides."""
@@ -58,11 +60,11 @@ class _Loader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         """Execute the file, or alias its name to the module that was already loaded from it."""
         name, file = module.__name__, os.path.realpath(self.path)
-        if READ.setdefault(file, None) is None:
-            EDITED[file] = os.stat(file).st_mtime_ns
+        if LOADED.setdefault(file, None) is None:
+            MTIMES[file] = os.stat(file).st_mtime_ns
             super().exec_module(module)
-            READ[file] = READ[file] or module  # a circular import may have loaded it
-        sys.modules[name] = READ[file] or module
+            LOADED[file] = LOADED[file] or module  # a circular import may have loaded it
+        sys.modules[name] = LOADED[file] or module
 
 
 class _Finder:
@@ -74,17 +76,21 @@ class _Finder:
     ) -> ModuleSpec | None:
         """Find a module as Python does, but only among the user's files."""
         spec = PathFinder.find_spec(name, path, target)
-        if not spec or type(spec.loader) is not SourceFileLoader or not _is_own(spec.loader.path):
+        if (
+            not spec
+            or type(spec.loader) is not SourceFileLoader
+            or not _is_user_file(spec.loader.path)
+        ):
             return None
         spec.loader = _Loader(name, spec.loader.path)
         return spec
 
 
-def _is_own(file: str) -> bool:
-    return not file.startswith((*OURS, *LIBRARIES))
+def _is_user_file(file: str) -> bool:
+    return not file.startswith((*PROJECT_PATHS, *LIBRARIES))
 
 
-def _forget() -> None:
+def _unload() -> None:
     """Unload the modules that earlier models imported; keep the program's other modules."""
     for name, module in sorted(sys.modules.items(), reverse=True):  # packages come last
         loader = getattr(module, "__loader__", None)
@@ -95,16 +101,16 @@ def _forget() -> None:
             if package in sys.modules:
                 vars(sys.modules[package]).pop(last, None)
             del sys.modules[name]
-    EDITED.clear()
-    READ.clear()
+    MTIMES.clear()
+    LOADED.clear()
     for module in [*sys.modules.values()]:
-        if (file := getattr(module, "__file__", None)) and _is_own(file):
-            READ[os.path.realpath(file)] = module
+        if (file := getattr(module, "__file__", None)) and _is_user_file(file):
+            LOADED[os.path.realpath(file)] = module
 
 
 def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
     """Load a module by its path or its import name; return ``None`` if there is none."""
-    _forget()
+    _unload()
     SETTINGS.clear()
     SETTINGS.update(settings)
     if _Finder not in sys.meta_path:
@@ -115,7 +121,7 @@ def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
     elif model.endswith(".py"):
         return None
     else:
-        _look_in([os.getcwd()])
+        _prepend_to_path([os.getcwd()])
         found = find_spec(model)
         file, package = (found.origin, found.parent or "") if found else (None, "")
     spec = spec_from_file_location(f"{package}.{NAME}".lstrip("."), file) if file else None
@@ -124,7 +130,7 @@ def read(model: str, settings: Mapping[str, str]) -> ModuleType | None:
     if isinstance(spec.loader, SourceFileLoader):
         spec.loader = _Loader(spec.name, spec.loader.path)
         if settings:  # the program may have imported it without them
-            READ.pop(os.path.realpath(spec.loader.path), None)
+            LOADED.pop(os.path.realpath(spec.loader.path), None)
     module = sys.modules[spec.name] = module_from_spec(spec)
     spec.loader.exec_module(module)
     return sys.modules[spec.name]
@@ -135,14 +141,14 @@ def _package_of(file: Path) -> str:
     root = file.parent
     while (root / "__init__.py").is_file():
         root = root.parent
-    _look_in([str(file.parent), str(root)])
+    _prepend_to_path([str(file.parent), str(root)])
     if root == file.parent:  # a namespace package has no ``__init__.py``
         root = Path.cwd() if Path.cwd() in root.parents else root.parent
         sys.path.append(str(root))
     return ".".join(file.parent.relative_to(root).parts)
 
 
-def _look_in(folders: Sequence[str]) -> None:
+def _prepend_to_path(folders: Sequence[str]) -> None:
     """Put these folders first on the import path, after the standard library."""
     sys.path[:] = dict.fromkeys([*folders, *sys.path])
     prefer_python()
@@ -150,4 +156,4 @@ def _look_in(folders: Sequence[str]) -> None:
 
 def is_edited() -> bool:
     """Return whether a file of the last loaded model has been edited since."""
-    return any(not os.path.exists(f) or os.stat(f).st_mtime_ns != t for f, t in EDITED.items())
+    return any(not os.path.exists(f) or os.stat(f).st_mtime_ns != t for f, t in MTIMES.items())

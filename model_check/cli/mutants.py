@@ -7,7 +7,7 @@ import textwrap
 from dataclasses import dataclass
 
 from model_check.core.result import EXIT_MUTANTS, EXIT_OK
-from model_check.explorer.search_from_scenario import explored
+from model_check.explorer.search_from_scenario import check_after
 from model_check.model import AnyModel
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
@@ -50,8 +50,8 @@ def run(mutant: Mutant, workers: int) -> Row:
         model = LostDiskModel(scenario, load_lost_disk(mutant))
         bounds = f"lost-disk {scenario.name}"
     else:
-        model, bounds = RaftModel(mutant.setup, load(mutant)), in_short(mutant.setup)
-    result = explored(model, mutant.schedule, workers=workers, only=mutant.only)
+        model, bounds = RaftModel(mutant.setup, load(mutant)), format_bounds(mutant.setup)
+    result = check_after(model, mutant.schedule, workers=workers, only=mutant.only)
     found = ", ".join(result.missing_witnesses)
     ends = "killed: the witness is not reached"
     if result.trace and result.trace.violation:
@@ -76,7 +76,7 @@ def run(mutant: Mutant, workers: int) -> Row:
     )
 
 
-def in_short(setup: Setup) -> str:
+def format_bounds(setup: Setup) -> str:
     """Format the bounds for the table."""
     disks = setup.parallel_write
     return (
@@ -87,7 +87,7 @@ def in_short(setup: Setup) -> str:
         + (" not settled" if disks and not disks.settled else "")
         + (f" snapshots {setup.snapshots.count}" if setup.snapshots else "")
         + "".join(f" {feature}" for feature in setup.extensions)
-        + (f" {setup.clients.in_short()}" if setup.clients else "")
+        + (f" {setup.clients.summary()}" if setup.clients else "")
     )
 
 

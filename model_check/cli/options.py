@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from model_check.core.reductions import Reductions
-from model_check.raft.flags import UsageError, several, switch, whole
+from model_check.raft.flags import UsageError, integer, repeatable, switch
 
 
 def seconds(text: str) -> float:
@@ -26,7 +26,7 @@ def memory(text: str) -> int:
     units = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
     number, unit = (text[:-1], units[text[-1].upper()]) if text[-1:].upper() in units else (text, 1)
     try:
-        return int(whole(1)(number)) * unit
+        return int(integer(1)(number)) * unit
     except argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a size: give bytes, or a number with K, M or G"
@@ -46,31 +46,31 @@ def reductions(text: str) -> Reductions:
     return Reductions(**{name: name in names for name in Reductions.NAMES})
 
 
-def add_subject(parser: argparse.ArgumentParser) -> None:
+def add_model_flags(parser: argparse.ArgumentParser) -> None:
     """Add the flags that select a mutant or a user's model instead of Raft."""
-    what = parser.add_argument_group("model selection (default: Raft)")
-    what.add_argument(
+    group = parser.add_argument_group("model selection (default: Raft)")
+    group.add_argument(
         "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
     )
-    what.add_argument(
+    group.add_argument(
         "--model",
         metavar="FILE.py:NAME",
         help="use your own model: FILE.py:NAME, package.module:NAME, or FILE.py if it defines "
         "only one; see python -m pydoc model_check.Model",
     )
-    several(
-        what,
+    repeatable(
+        group,
         "--set",
         "NAME=VALUE",
         "set an argument, class attribute or module constant of the --model (repeatable)",
     )
 
 
-def add_judged(group: Any, what: str) -> None:
+def add_property_flag(group: Any, subject: str) -> None:
     """Add the flag that selects the properties to check."""
     tiers = "safety, supporting, conformance or progress"
-    text = f"check only this {what}, or one tier of Raft's properties: {tiers} (repeatable)"
-    several(group, "--property", "NAME", text)
+    text = f"check only this {subject}, or one tier of Raft's properties: {tiers} (repeatable)"
+    repeatable(group, "--property", "NAME", text)
 
 
 def add_refinement(group: Any) -> None:
@@ -82,7 +82,7 @@ def add_refinement(group: Any) -> None:
     )
 
 
-def refuse_unwritable(path: str | None) -> None:
+def require_writable(path: str | None) -> None:
     """Raise ``UsageError`` if an output file is not writable, before any work is done."""
     if path is None:
         return

@@ -11,9 +11,9 @@ from dataclasses import replace
 from pathlib import Path
 from string import ascii_lowercase
 
-from model_check.cli.options import refuse_unwritable, seconds
+from model_check.cli.options import require_writable, seconds
 from model_check.cli.prove_states import run_states
-from model_check.cli.report import Line
+from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
 from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof import (
@@ -38,9 +38,9 @@ from model_check.proof.prover import (
     with_z3,
 )
 from model_check.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
-from model_check.raft.flags import Parser, UsageError, several, switch, whole
+from model_check.raft.flags import Parser, UsageError, integer, repeatable, switch
 
-OF_ANYTHING: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
+GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets intersect", quorums.obligations),
     "reductions": ("dropping and merging messages is sound", reductions.obligations),
 }
@@ -51,7 +51,9 @@ SOLVERS: dict[str, Callable[[int, float], Solver]] = {"z3": with_z3, "cvc5": wit
 
 def selected(theory: str, only: Sequence[str]) -> list[Obligation]:
     """Return the obligations of a theory whose name (theory/lemma/action) has all these parts."""
-    all_ = OF_ANYTHING[theory][1]() if theory in OF_ANYTHING else obligations(THEORIES[theory])
+    all_ = (
+        GENERIC_PROOFS[theory][1]() if theory in GENERIC_PROOFS else obligations(THEORIES[theory])
+    )
     return [o for o in all_ if all(part in o.name for part in only)]
 
 
@@ -65,8 +67,8 @@ def flags() -> argparse.ArgumentParser:
         "undecided, 2 invalid usage",
         allow_abbrev=False,
     )
-    several(parser, "--theory", "NAME", "prove only this theory (repeatable)")
-    several(
+    repeatable(parser, "--theory", "NAME", "prove only this theory (repeatable)")
+    repeatable(
         parser,
         "--only",
         "TEXT",
@@ -76,7 +78,7 @@ def flags() -> argparse.ArgumentParser:
         "--solver", choices=["z3", "cvc5"], default="z3", help="SMT solver (default z3)"
     )
     parser.add_argument(
-        "--seed", type=whole(0), default=0, metavar="S", help="the solver's random seed"
+        "--seed", type=integer(0), default=0, metavar="S", help="the solver's random seed"
     )
     parser.add_argument(
         "--limit",
@@ -124,7 +126,7 @@ def main(options: argparse.Namespace) -> int:
     """Run what the flags request, and return the exit code."""
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
         raise UsageError("--solver cvc5: cvc5 is not installed; run: pip install cvc5")
-    refuse_unwritable(options.json)
+    require_writable(options.json)
     if options.code:
         return prove_code(options)
     for flag in ("profile", "mutant"):
@@ -177,22 +179,22 @@ Answered = list[tuple[Obligation, Answer]]
 def run(options: argparse.Namespace, chosen: Chosen) -> int:
     """Prove everything, print a line for each theory and the verdict, return the exit code."""
     started = time.process_time()
-    line = Line()
-    ask = SOLVERS[options.solver](options.seed, options.limit)
+    line = StatusLine()
+    solve = SOLVERS[options.solver](options.seed, options.limit)
     total = sum(map(len, chosen.values()))
     answered: Answered = []
     for theory, obligations_ in chosen.items():
         found: Answered = []
         for obligation in obligations_:
-            found.append((obligation, answer(obligation, ask, options.limit)))
+            found.append((obligation, answer(obligation, solve, options.limit)))
             if not options.quiet and line.is_due():
                 open_ = sum(a.status != "proved" for _, a in (*answered, *found))
                 left = f", {open_} open" if open_ else ""
                 done = len(answered) + len(found)
-                line.tell(f"{theory}: {done} of {total} obligations{left}")
+                line.show(f"{theory}: {done} of {total} obligations{left}")
         line.close()
         if not options.quiet and found:
-            print(in_one_line(theory, found))
+            print(summary_line(theory, found))
             if options.details:
                 print(f"\n{table(found)}\n")
         answered += found
@@ -203,24 +205,26 @@ def run(options: argparse.Namespace, chosen: Chosen) -> int:
     return exit_code(answered)
 
 
-def in_one_line(theory: str, found: Answered) -> str:
+def summary_line(theory: str, found: Answered) -> str:
     """Summarise a theory: how many obligations are proved, and its title."""
     proved = sum(answer.status == "proved" for _, answer in found)
     return f"{theory:<12} {proved:>4} of {len(found):<4} {title(theory)}"
 
 
-def answer(obligation: Obligation, ask: Solver, limit_s: float) -> Answer:
+def answer(obligation: Obligation, solve: Solver, limit_s: float) -> Answer:
     """Run the solver. If it gives up, search for a small state that refutes the obligation."""
-    said = ask(obligation)
-    if said.status != "unknown" or obligation.theory not in THEORIES:
-        return said
+    result = solve(obligation)
+    if result.status != "unknown" or obligation.theory not in THEORIES:
+        return result
     found = counterexample.find(THEORIES[obligation.theory], obligation, limit_s)
-    return said if found is None else replace(said, status="refuted", counterexample=tuple(found))
+    return (
+        result if found is None else replace(result, status="refuted", counterexample=tuple(found))
+    )
 
 
 def title(theory: str) -> str:
     """Return the title of a theory."""
-    return OF_ANYTHING[theory][0] if theory in OF_ANYTHING else THEORIES[theory].title
+    return GENERIC_PROOFS[theory][0] if theory in GENERIC_PROOFS else THEORIES[theory].title
 
 
 def exit_code(answered: Answered) -> int:
@@ -274,8 +278,10 @@ def to_json(options: argparse.Namespace, answered: Answered, seconds: float) -> 
         | {"status": a.status, "seconds": round(a.seconds, 4)}
         for o, a in answered
     ]
-    told = {"solver": solver_version(options.solver), "seed": options.seed}
-    return json.dumps({**told, "seconds": round(seconds, 3), "obligations": asked}, indent=2) + "\n"
+    header = {"solver": solver_version(options.solver), "seed": options.seed}
+    return (
+        json.dumps({**header, "seconds": round(seconds, 3), "obligations": asked}, indent=2) + "\n"
+    )
 
 
 def export(chosen: Chosen, directory: str) -> int:
@@ -315,7 +321,7 @@ def list_lemmas() -> str:
 # --- Mutation testing of the proof --------------------------------------------------------------
 
 
-def first_lost(theory: Theory, action: str | None, solve: Solver) -> str | None:
+def first_unproved(theory: Theory, action: str | None, solve: Solver) -> str | None:
     """Return the first obligation that is not proved, of one action or of all."""
     lost = (f"{o.lemma}, {o.action}" for o in obligations(theory, action) if not proved(o, solve))
     return next(lost, None)
@@ -345,7 +351,7 @@ def run_mutants(options: argparse.Namespace) -> int:
             for lemma in (*theory.axioms, *theory.lemmas)
         ]
         for deleted, weak, action in deletions:
-            lost = first_lost(weak, action, solve)
+            lost = first_unproved(weak, action, solve)
             survived += lost is None
             print(
                 f"| {theory.name} | {deleted} | {f'`{lost}`' if lost else '**none**'} |", flush=True
@@ -355,4 +361,4 @@ def run_mutants(options: argparse.Namespace) -> int:
 
 
 def theory_names() -> tuple[str, ...]:
-    return (*THEORIES, *OF_ANYTHING)
+    return (*THEORIES, *GENERIC_PROOFS)

@@ -23,7 +23,7 @@ from model_check.proof.symbolic.scope import (
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
 
-SHOWN = 2
+MAX_SHOWN_PATHS = 2
 """The number of unproved paths that are shown for each event."""
 EVIDENCE = {
     "counterexample": "are refuted by a real step",
@@ -48,8 +48,8 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
     for event in prove(subject, events, os.cpu_count() or 1):
         found.append(event)
         if not quiet:
-            print(in_one_line(event), flush=True)
-        for why in [*dict.fromkeys(event.doubts)][:SHOWN]:
+            print(format_row(event), flush=True)
+        for why in [*dict.fromkeys(event.doubts)][:MAX_SHOWN_PATHS]:
             print("    " + why.replace("\n", "\n      "), flush=True)
         if subject.mutant and event.refuted:
             break
@@ -71,7 +71,7 @@ def run_mutants(subject: Subject) -> int:
     with ProcessPoolExecutor() as pool:
         subjects = [replace(subject, mutant=bug.name) for bug in bugs]
         events = map(events_touched_by, bugs)
-        for bug, found in zip(bugs, pool.map(refused, subjects, events), strict=True):
+        for bug, found in zip(bugs, pool.map(first_failure, subjects, events), strict=True):
             counts[found.evidence if found else "survives"] += 1
             cells = ("**none**", "", "", "")
             if found is not None:
@@ -84,7 +84,7 @@ def run_mutants(subject: Subject) -> int:
     return EXIT_VIOLATED if counts["survives"] else EXIT_OK
 
 
-def refused(subject: Subject, events: list[str]) -> Found | None:
+def first_failure(subject: Subject, events: list[str]) -> Found | None:
     """Return the event at which a mutant's proof fails, in this profile or the paper's."""
     paper = replace(subject, profile="paper")
     return first_refused(subject, events) or first_refused(paper, events)
@@ -107,7 +107,7 @@ def chosen(only: Sequence[str]) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def in_one_line(event: Found) -> str:
+def format_row(event: Found) -> str:
     """Format an event's row: its paths, queries, time and status."""
     status = event.status.replace("unknown", "open")
     return f"{event.event:<24}{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}  {status}"
@@ -135,5 +135,5 @@ def to_json(subject: Subject, found: Sequence[Found]) -> str:
         }
         for event in found
     ]
-    told = {"profile": subject.profile, "mutant": subject.mutant, "seed": subject.seed}
-    return json.dumps({**told, "events": events}, indent=2) + "\n"
+    header = {"profile": subject.profile, "mutant": subject.mutant, "seed": subject.seed}
+    return json.dumps({**header, "events": events}, indent=2) + "\n"

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from model_check.channels.stepper import Path
-from model_check.cli.options import add_refinement, add_subject
-from model_check.cli.select_model import plain_model
+from model_check.cli.options import add_model_flags, add_refinement
+from model_check.cli.select_model import unreduced_model
 from model_check.core.trace import Trace
 from model_check.core.trace_text import title_of
 from model_check.explorer.traces import BadTrace, follow
@@ -56,10 +56,10 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     """
     parser = Parser(prog="rerun", allow_abbrev=False, add_help=False)
     add_bounds(parser)
-    add_subject(parser)
+    add_model_flags(parser)
     add_refinement(parser)
     options = parser.parse_args(shlex.split(flags))
-    model = plain_model(options)
+    model = unreduced_model(options)
     paths = [Path(model, initial) for initial in model.initial_states()]
     for path in paths:
         with suppress(BadTrace):

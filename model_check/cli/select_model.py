@@ -10,9 +10,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import spec
-from model_check.cli.load_model import foreign_model
+from model_check.cli.load_model import user_model
 from model_check.model import AnyStep, Model, Property
-from model_check.raft.flags import Parser, UsageError, add_bounds, joined, scenarios_of, setup_of
+from model_check.raft.flags import (
+    Parser,
+    UsageError,
+    add_bounds,
+    merge_flags,
+    scenarios_of,
+    setup_of,
+)
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.properties import of_steps
@@ -24,7 +31,7 @@ if TYPE_CHECKING:
     from model_check.raft.mutants import Mutant
 
 
-def subject_of(given: Sequence[str]) -> list[str]:
+def model_arguments(given: Sequence[str]) -> list[str]:
     """Return the arguments that describe the model: bounds, features and a mutant."""
     parser = Parser(allow_abbrev=False, add_help=False)
     add_bounds(parser)
@@ -60,7 +67,7 @@ def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bo
     if options.set:
         raise UsageError("--set needs --model; configure Raft with flags such as --servers")
     mutant = mutant_of(options)
-    setup = setup_of(joined(mutant.flags, options) if mutant else options)
+    setup = setup_of(merge_flags(mutant.flags, options) if mutant else options)
     rules, bug = RULES, ""
     if mutant:
         from model_check.raft.mutants import load
@@ -78,7 +85,7 @@ def raft_model(options: argparse.Namespace, *, reduced: bool, early_timeouts: bo
 def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
     """Return a model for each scenario that the flags or their mutant select, if any."""
     mutant = None if options.model else mutant_of(options)
-    scenarios = scenarios_of(joined(mutant.flags, options) if mutant else options)
+    scenarios = scenarios_of(merge_flags(mutant.flags, options) if mutant else options)
     if not scenarios or options.model:
         return []
     for flag in ("set", "refinement"):
@@ -115,10 +122,10 @@ def changed_rules() -> str:
     return f" with uncommitted changes in {', '.join(dict.fromkeys(names))}" if names else ""
 
 
-def plain_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
+def unreduced_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
     """Build the model without reductions, for runs that are taken step by step."""
     if options.model:
-        return foreign_model(options)
+        return user_model(options)
     if models := lost_disk_models(options):
         if len(models) > 1:
             raise UsageError("--with lost-disk needs a --scenario here")

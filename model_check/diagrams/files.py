@@ -25,16 +25,18 @@ from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_o
 def write(trace: Trace, path: Path, *, setup: str = "") -> None:
     """Write a trace. ``setup`` holds the flags of its model, so that the file can be reopened."""
     name = path.name.lower()
-    form = next((form for ending, form in FORMATS.items() if name.endswith(ending)), None)
-    text = form(trace, setup) if form else as_text(trace) + "\n"
+    formatter = next(
+        (formatter for ending, formatter in FORMATS.items() if name.endswith(ending)), None
+    )
+    text = formatter(trace, setup) if formatter else as_text(trace) + "\n"
     path.write_text(text, encoding="utf-8")
 
 
 def json_of(trace: Trace, setup: str) -> str:
     """Format a trace as JSON: each step's changes and messages, and the violated property."""
     steps = [
-        {"title": title_of(trace.model, step), **told}
-        for step, told in zip(trace.steps, as_json(trace), strict=True)
+        {"title": title_of(trace.model, step), **details}
+        for step, details in zip(trace.steps, as_json(trace), strict=True)
     ]
     run = {
         "model": trace.model.description(),
@@ -58,7 +60,7 @@ def itf_of(trace: Trace) -> str:
         processes = zip(trace.model.processes, now, strict=True)
         messages = [
             {"source": name_of(source), "target": name_of(to), "message": value_of(message)}
-            for source, to, message in (letter.value for letter in sent)
+            for source, to, message in (message_key.value for message_key in sent)
         ]
         states.append(
             {
@@ -105,28 +107,28 @@ REMARKS = {Fate.LATE: " (late)", Fate.REPEATED: " (again)"}
 
 def mermaid_of(timeline: Timeline) -> str:
     """Format a sequence diagram. Messages appear where they arrive; lost ones are omitted."""
-    names = [f"    participant P{i} as {words(n)}" for i, n in enumerate(timeline.lanes)]
+    names = [f"    participant P{i} as {escape_mermaid(n)}" for i, n in enumerate(timeline.lanes)]
     lines = ["sequenceDiagram", *names]
     arrived = {arrow.arrived: arrow for arrow in timeline.arrows if arrow.arrived is not None}
     for at, row in enumerate(timeline.rows):
         if at == len(timeline.rows) - timeline.loop:
             lines.append("    loop forever")
         if arrow := arrived.get(at):
-            way = f"P{arrow.source}{LINES[arrow.fate]}P{arrow.target}"
-            lines.append(f"    {way}: {words(row.label + REMARKS.get(arrow.fate, ''))}")
+            route = f"P{arrow.source}{LINES[arrow.fate]}P{arrow.target}"
+            lines.append(f"    {route}: {escape_mermaid(row.label + REMARKS.get(arrow.fate, ''))}")
         else:
-            lines.append(f"    Note over P{row.lane}: {words(row.label)}")
-        told = (f"fails: {row.error}",) if row.error else row.changes
-        if told:
-            lines.append(f"    Note over P{row.lane}: {'<br/>'.join(map(words, told))}")
+            lines.append(f"    Note over P{row.lane}: {escape_mermaid(row.label)}")
+        details = (f"fails: {row.error}",) if row.error else row.changes
+        if details:
+            lines.append(f"    Note over P{row.lane}: {'<br/>'.join(map(escape_mermaid, details))}")
     lines += ["    end"] * bool(timeline.loop)
     if timeline.verdict:
         last = f"P0,P{len(timeline.lanes) - 1}" if len(timeline.lanes) > 1 else "P0"
-        lines.append(f"    Note over {last}: {words(timeline.verdict[0])}")
+        lines.append(f"    Note over {last}: {escape_mermaid(timeline.verdict[0])}")
     return "\n".join(lines) + "\n"
 
 
-def words(value: str) -> str:
+def escape_mermaid(value: str) -> str:
     """Escape a text so that Mermaid reads none of it as syntax."""
     line = " ".join(value.split())
     return re.sub(r"[^\w .,:=()\[\]{}@→≤'-]", lambda found: f"#{ord(found[0])};", line)

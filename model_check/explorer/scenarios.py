@@ -39,7 +39,7 @@ class BadScenario(ModelError):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Story:
+class Scenario:
     """A parsed scenario."""
 
     name: str
@@ -51,20 +51,20 @@ class Story:
 
 
 @cache
-def stories() -> dict[str, Story]:
+def scenarios() -> dict[str, Scenario]:
     """Return all scenarios by name, in reading order."""
     folder = files(__package__).joinpath("scenario_scripts")
     texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
-    found: dict[str, Story] = {}
+    found: dict[str, Scenario] = {}
     for name, text in texts:
-        story = parse(name.removesuffix(".txt"), text, found)
-        found[story.name] = story
+        scenario = parse(name.removesuffix(".txt"), text, found)
+        found[scenario.name] = scenario
     return found
 
 
-def parse(name: str, text: str, others: Mapping[str, Story] = MappingProxyType({})) -> Story:
+def parse(name: str, text: str, others: Mapping[str, Scenario] = MappingProxyType({})) -> Scenario:
     """Parse a scenario, which may include the beginning of one of the ``others``."""
-    title, setup, events, alike = "", "", list[tuple[str, str]](), 1
+    title, setup, events, group_size = "", "", list[tuple[str, str]](), 1
     for line in filter(str.strip, text.splitlines()):
         if line.startswith("#"):
             title = title or line.removeprefix("#").strip()
@@ -74,24 +74,27 @@ def parse(name: str, text: str, others: Mapping[str, Story] = MappingProxyType({
             _, other, count = line.split()
             events += others[other].events[: int(count)]
         elif line[0].isspace() and events:
-            told = [(event, f"{said} {line.strip()}".strip()) for event, said in events[-alike:]]
-            events[-alike:] = told
+            commented = [
+                (event, f"{comment} {line.strip()}".strip())
+                for event, comment in events[-group_size:]
+            ]
+            events[-group_size:] = commented
         else:
-            who, colon, words = line.strip().partition(": ")
-            sources, arrow, targets = (part.split(", ") for part in who.partition(" -> "))
-            ways = [f"{s}{arrow[0]}{t}{colon}{words}" for s in sources for t in targets]
-            events += [(way, "") for way in ways]
-            alike = len(ways)
-    return Story(
+            route, colon, words = line.strip().partition(": ")
+            sources, arrow, targets = (part.split(", ") for part in route.partition(" -> "))
+            group = [f"{s}{arrow[0]}{t}{colon}{words}" for s in sources for t in targets]
+            events += [(way, "") for way in group]
+            group_size = len(group)
+    return Scenario(
         name=name.partition("-")[2] or name, title=title, setup=setup, events=tuple(events)
     )
 
 
-def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
+def play(scenario: Scenario, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
     """Play a scenario. Return the run, and the index of each event among the enabled steps."""
-    path = begin(story.setup)
+    path = begin(scenario.setup)
     taken = []
-    for event, _ in story.events:
+    for event, _ in scenario.events:
         choices = path.choices()
         number = find(path.model, choices, event)
         taken.append(number)
@@ -101,22 +104,22 @@ def play(story: Story, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
 
 def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) -> int:
     """Return the index of the step that an event names. Raises ``BadScenario``."""
-    said = EVENT.fullmatch(event)
-    if said is None:
+    parsed = EVENT.fullmatch(event)
+    if parsed is None:
         raise BadScenario(
             f"{event!r} is neither 'process: action' nor 'source -> process: message'"
         )
-    fitting = [
+    matching = [
         number
         for number, (step, _) in enumerate(choices)
-        if model.name_of(step.process) == said["process"]
-        and (None if step.source is None else model.name_of(step.source)) == said["source"]
+        if model.name_of(step.process) == parsed["process"]
+        and (None if step.source is None else model.name_of(step.source)) == parsed["source"]
         and any(
-            (name + which(step)).lower().startswith(said["words"].lower())
+            (name + which(step)).lower().startswith(parsed["words"].lower())
             for name in (model.label(step.what), model.show(step.what))
         )
     ]
-    if not fitting:
+    if not matching:
         raise BadScenario(f"{event!r} is not enabled at this point of the scenario")
-    waiting = [number for number in fitting if not choices[number].has_arrived]
-    return fitting[0] if said["source"] is None else (waiting or fitting)[-1]
+    undelivered = [number for number in matching if not choices[number].has_arrived]
+    return matching[0] if parsed["source"] is None else (undelivered or matching)[-1]

@@ -16,34 +16,34 @@ from model_check.explorer.scenarios import BadScenario, parse, play
 from model_check.model import Model, Property, Witness
 
 
-def explored(model: Model[Any, Any, Any, Any], story: str, **how: Any) -> Result:
+def check_after(model: Model[Any, Any, Any, Any], scenario: str, **options: Any) -> Result:
     """Run ``check``, from the end of the scenario if there is one, with all its messages lost.
 
     This reaches states that are too deep for a search from the initial state. A counterexample
     begins with the scenario. Witnesses are not checked, since the scenario may have passed them.
     """
-    if not story:
-        return check(model, **how)
-    plain = model.without_shortcuts() or model
-    selected = properties_to_check(plain, how.get("only", ()))
-    run = play(parse("", story), lambda _: Path(plain, properties=selected))[0].trace()
+    if not scenario:
+        return check(model, **options)
+    unreduced = model.without_shortcuts() or model
+    selected = properties_to_check(unreduced, options.get("only", ()))
+    run = play(parse("", scenario), lambda _: Path(unreduced, properties=selected))[0].trace()
     if run.violation:
         raise BadScenario(f"the scenario itself violates {run.violation.property.name}")
-    rest = copy(plain)
+    rest = copy(unreduced)
     vars(rest).update(
         initial_states=partial(tuple, [run.final]),
         initial_messages=lambda _: (),
         witnesses=tuple,
-        description=partial(str, f"{plain.description()}, after {story}"),
+        description=partial(str, f"{unreduced.description()}, after {scenario}"),
     )
-    found = check(rest, **how)
+    found = check(rest, **options)
     if found.trace is None:
         return found
     steps = run.steps + found.trace.steps
-    whole = replace(found.trace, model=plain, initial=run.initial, steps=steps)
-    if whole.asked_after is not None:
-        whole = replace(whole, asked_after=len(run.steps) + whole.asked_after)
-    return replace(found, trace=whole, depth=whole.length)
+    combined = replace(found.trace, model=unreduced, initial=run.initial, steps=steps)
+    if combined.asked_after is not None:
+        combined = replace(combined, asked_after=len(run.steps) + combined.asked_after)
+    return replace(found, trace=combined, depth=combined.length)
 
 
 def shortest_to(model: Model[Any, Any, Any, Any], name: str) -> Trace | None:

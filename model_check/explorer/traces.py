@@ -26,8 +26,8 @@ class BadTrace(ModelError):
 def text_of(file: File) -> str:
     """Return the text of a file. Raises ``BadTrace``."""
     try:
-        with file.open("rb") as begun:
-            is_wide = begun.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE)  # PowerShell writes UTF-16
+        with file.open("rb") as stream:
+            is_wide = stream.read(2) in (BOM_UTF16_LE, BOM_UTF16_BE)  # PowerShell writes UTF-16
         return file.read_text(encoding="utf-16" if is_wide else "utf-8-sig")
     except OSError as error:
         raise BadTrace(f"{file}: {error.strerror}") from None
@@ -74,17 +74,17 @@ def follow(path: Path, steps: Sequence[str]) -> tuple[int, ...]:
     taken = []
     for at, step in enumerate(steps, start=1):
         choices = path.choices()
-        fitting = [
+        matching = [
             number
             for number, choice in enumerate(choices)
             if any(show(step) == title_of(path.model, choice.step, again=a) for a in (False, True))
         ]
-        if not fitting:
+        if not matching:
             raise BadTrace(
                 f"step {at} is not possible here ({step}): give the flags of the run, as in "
                 "--model, --mutant or --servers"
             )
-        number = next((n for n in fitting if not choices[n].has_arrived), fitting[0])
+        number = next((n for n in matching if not choices[n].has_arrived), matching[0])
         taken.append(number)
         path.take(choices[number].step)
     return tuple(taken)

@@ -14,7 +14,7 @@ from typing import cast
 
 import spec.clients
 from model_check.model import Outcome
-from model_check.raft.servers import Answers, Part, Rules, Servers
+from model_check.raft.servers import Part, Responses, Rules, Servers
 from model_check.raft.setup import ClientBounds, Setup
 from spec.clients import (
     Acknowledged,
@@ -51,7 +51,7 @@ class BeginCommand:
 
 
 ClientAction = BeginRead | BeginCommand
-Anything = Message | ClientMessage
+AnyMessage = Message | ClientMessage
 Facts = Fact | ClientFact
 
 
@@ -82,7 +82,7 @@ class Clients(Part[Client]):
 
     def act(
         self, process: int, state: Client, action: ClientAction
-    ) -> Outcome[Client, Anything, Facts]:
+    ) -> Outcome[Client, AnyMessage, Facts]:
         """Send the request to all servers; the network may deliver it to any subset."""
         after, message = (
             self.rules.begin_read(state)
@@ -90,15 +90,15 @@ class Clients(Part[Client]):
             else self.rules.begin_command(state)
         )
         return Outcome(
-            state=self._without_use(after), sends=tuple((p, message) for p in self.servers)
+            state=self._drop_unused(after), sends=tuple((p, message) for p in self.servers)
         )
 
     def deliver(
-        self, process: int, state: Client, source: int, message: Anything
-    ) -> Outcome[Client, Anything, Facts]:
-        heard = cast(spec.clients.ToClient, message)
-        after: Client = self.rules.hear(state, heard)
-        sends: tuple[tuple[int, Anything], ...] = ()
+        self, process: int, state: Client, source: int, message: AnyMessage
+    ) -> Outcome[Client, AnyMessage, Facts]:
+        response = cast(spec.clients.ToClient, message)
+        after: Client = self.rules.hear(state, response)
+        sends: tuple[tuple[int, AnyMessage], ...] = ()
         match message:
             case CommandAccepted() if is_awaited(state, message):
                 sends = ((source, _wait_for(message)),)
@@ -111,8 +111,8 @@ class Clients(Part[Client]):
                 pass
         if self._has_begun_all(state):
             after = state  # no later request could depend on the response
-        after = self._without_use(after)
-        return Outcome(state=after, sends=sends, step=(state, heard, after))
+        after = self._drop_unused(after)
+        return Outcome(state=after, sends=sends, step=(state, response, after))
 
     def _may_read(self, client: Client) -> bool:
         return client.floor is None and client.reads < self.bounds.reads
@@ -120,13 +120,13 @@ class Clients(Part[Client]):
     def _has_begun_all(self, client: Client) -> bool:
         return client.reads == self.bounds.reads and client.commands == self.bounds.commands
 
-    def _without_use(self, client: Client) -> Client:
+    def _drop_unused(self, client: Client) -> Client:
         """Reset ``known`` once the client's last read has begun, since nothing uses it then."""
         if client.reads < self.bounds.reads:
             return client
         return replace(client, known=new_client(client.client_id).known)
 
-    def is_obsolete(self, process: int, state: Client, source: int, message: Anything) -> bool:
+    def is_obsolete(self, process: int, state: Client, source: int, message: AnyMessage) -> bool:
         """Return whether a message concerns a finished request, or is a needless notification."""
         match message:
             case Acknowledged(index=index):
@@ -177,41 +177,41 @@ class ServersOfClients(Servers):
         state: bytes = self.rules.clients.state_at(server, index)
         return state
 
-    def answers(self, before: Server, event: Event, after: Server, effects: Effects) -> Answers:
+    def responses(self, before: Server, event: Event, after: Server, effects: Effects) -> Responses:
         """Return the responses that the driver sends to clients after a step, and their facts."""
-        said: list[tuple[int, Anything]] = []
+        replies: list[tuple[int, AnyMessage]] = []
         for effect in effects:
             if isinstance(effect, ReadReady):
                 answer = self.rules.clients.answer_to_read(after, effect)
-                said += [(effect.read_id.client_id, answer)] if answer else []
+                replies += [(effect.read_id.client_id, answer)] if answer else []
             if isinstance(effect, ClientRequestAccepted) and isinstance(event, ClientRequest):
-                said += _accepted(effect, event)
-        done: tuple[ClientFact, ...] = ()
+                replies += _accepted(effect, event)
+        client_facts: tuple[ClientFact, ...] = ()
         if after.commit_index > before.commit_index and led(before, after):
             if self.clients.commands:
-                done = self.rules.clients.effects_of(before, after)
+                client_facts = self.rules.clients.effects_of(before, after)
             else:
-                news = Acknowledged(index=after.commit_index)
-                said += [(client, news) for client in self._observers]
-        return tuple(said), done
+                notification = Acknowledged(index=after.commit_index)
+                replies += [(client, notification) for client in self._observers]
+        return tuple(replies), client_facts
 
     def deliver(
-        self, process: int, state: Server, source: int, message: Anything
-    ) -> Outcome[Server, Anything, Facts]:
+        self, process: int, state: Server, source: int, message: AnyMessage
+    ) -> Outcome[Server, AnyMessage, Facts]:
         """Deliver a message. The driver answers a query at once, without a Raft step."""
-        found = self.looked_up(state, message)
+        found = self.direct_response(state, message)
         if found is None:
             return super().deliver(process, state, source, message)
         return Outcome(state=state, sends=found[0], facts=found[1])
 
-    def event_of(self, state: Server, source: int, message: Anything) -> Event | None:
+    def event_of(self, state: Server, source: int, message: AnyMessage) -> Event | None:
         """Convert a message or a client request to an event; ``None`` if it is ignored."""
         match message:
             case InvokeRead(read_id=read_id):
-                used_up = self._rounds_are_used_up(state)
+                used_up = self._is_out_of_rounds(state)
                 return None if used_up else ReadRequest(read_id=read_id)
             case ReadIndexRequest(term=term) if (
-                term == state.current_term and self._rounds_are_used_up(state)
+                term == state.current_term and self._is_out_of_rounds(state)
             ):
                 return None
             case InvokeCommand(request_id=request_id):
@@ -220,20 +220,20 @@ class ServersOfClients(Servers):
             case _:
                 return super().event_of(state, source, message)
 
-    def looked_up(self, state: Server, message: Anything) -> Answers | None:
+    def direct_response(self, state: Server, message: AnyMessage) -> Responses | None:
         """Respond to a client that waits for a command, if the outcome is known yet."""
         if not isinstance(message, AwaitCommand):
             return None
         match self.rules.clients.answer_to_command(state, message):
             case CommandAnswer() as answer:
-                told = Answered(request_id=answer.request_id, result=answer.result)
-                return ((message.request_id.client_id, answer),), (told,)
+                fact = Answered(request_id=answer.request_id, result=answer.result)
+                return ((message.request_id.client_id, answer),), (fact,)
             case Failed() as failed:
                 return (), (failed,)
             case _:
                 return (), ()
 
-    def _rounds_are_used_up(self, server: Server) -> bool:
+    def _is_out_of_rounds(self, server: Server) -> bool:
         """Return whether a leader has begun all the read rounds that the bounds allow in a term.
 
         A leader that holds a lease needs no round.
@@ -244,7 +244,7 @@ class ServersOfClients(Servers):
             and not holds_lease(server)
         )
 
-    def is_obsolete(self, process: int, state: Server, source: int, message: Anything) -> bool:
+    def is_obsolete(self, process: int, state: Server, source: int, message: AnyMessage) -> bool:
         """Return whether a message is obsolete; a client's message never is."""
         if isinstance(message, ToServer):
             return False
@@ -265,7 +265,7 @@ def _request(request_id: RequestId) -> ClientRequest:
     return ClientRequest(commands=(ClientCommand(data=b"command", request_id=request_id),))
 
 
-def _accepted(effect: ClientRequestAccepted, action: ClientRequest) -> list[tuple[int, Anything]]:
+def _accepted(effect: ClientRequestAccepted, action: ClientRequest) -> list[tuple[int, AnyMessage]]:
     """Return the messages that give each client the term and index of its command."""
     return [
         (

@@ -37,9 +37,9 @@ def look(server: Server) -> Look:
     for index, entry in enumerate(server.log.entries, start=base + 1):
         term, is_change = entry.term, isinstance(entry.payload, Configuration)
         title = f"{'configuration change' if is_change else 'entry'} of term {term}"
-        said = f"{term}{'*' * is_change}"
+        text = f"{term}{'*' * is_change}"
         is_settled = index <= server.commit_index
-        cells.append(Cell(text=said, colour=term, is_settled=is_settled, title=title))
+        cells.append(Cell(text=text, colour=term, is_settled=is_settled, title=title))
     return Look(
         title=f"{role.lower()}, term {server.current_term}",
         badge=f"{role[0]}{server.current_term}",
@@ -51,30 +51,30 @@ def look(server: Server) -> Look:
 
 def changes(before: Server, after: Server, show: Any) -> list[str]:
     """Describe how a server changed, in the paper's terms."""
-    told = []
+    lines = []
     if type(after.role) is not type(before.role):
         role = type(after.role).__name__.lower()
-        told.append(f"becomes {role} of term {after.current_term}")
+        lines.append(f"becomes {role} of term {after.current_term}")
     elif after.current_term != before.current_term:
-        told.append(f"enters term {after.current_term}")
+        lines.append(f"enters term {after.current_term}")
     if after.voted_for not in (None, before.voted_for) or (
         after.voted_for and after.current_term != before.current_term
     ):
         itself = after.voted_for == after.server_id
-        told.append("votes for itself" if itself else f"votes for S{after.voted_for}")
+        lines.append("votes for itself" if itself else f"votes for S{after.voted_for}")
     match before.role, after.role:
         case Candidate(votes_granted=old), Candidate(votes_granted=new) if old < new:
-            told.append(f"has the votes of {', '.join(f'S{i}' for i in sorted(new))}")
-    told += _log_changes(before, after, show)
+            lines.append(f"has the votes of {', '.join(f'S{i}' for i in sorted(new))}")
+    lines += _log_changes(before, after, show)
     if after.commit_index != before.commit_index:
-        told.append(f"commits up to {after.commit_index}")
+        lines.append(f"commits up to {after.commit_index}")
     if isinstance(before.role, Leader) and isinstance(after.role, Leader):
         for name in ("next_index", "match_index"):
             old, new = getattr(before.role, name), getattr(after.role, name)
-            told += [f"{name}[S{i}] = {new[i]}" for i in new if i in old and new[i] != old[i]]
+            lines += [f"{name}[S{i}] = {new[i]}" for i in new if i in old and new[i] != old[i]]
     if after.configuration != before.configuration:
-        told.append(f"members {show(after.configuration)}")
-    return told
+        lines.append(f"members {show(after.configuration)}")
+    return lines
 
 
 def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
@@ -83,12 +83,12 @@ def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
         return [f"has a snapshot up to {base_index(after.log)}"]
     kept = next((i for i, (a, b) in enumerate(zip(old, new, strict=False)) if a != b), None)
     kept = min(len(old), len(new)) if kept is None else kept
-    told = []
+    lines = []
     if kept < len(old):
-        told.append(f"removes {show(old[kept:])}")
+        lines.append(f"removes {show(old[kept:])}")
     if kept < len(new):
-        told.append(f"appends {show(new[kept:])}")
-    return told
+        lines.append(f"appends {show(new[kept:])}")
+    return lines
 
 
 def label(value: Any, show: Any) -> str:
@@ -123,8 +123,8 @@ def label(value: Any, show: Any) -> str:
         case TakeSnapshot(last_included_index=index):
             return f"take a snapshot up to {index}"
         case _:
-            whole, name = show(value), type(value).__name__
-            return re.sub("(?<=[a-z])(?=[A-Z])", " ", name).lower() if whole == name else whole
+            text, name = show(value), type(value).__name__
+            return re.sub("(?<=[a-z])(?=[A-Z])", " ", name).lower() if text == name else text
 
 
 def is_crash(action: Any) -> bool:

@@ -32,10 +32,10 @@ Result = Outcome[ServerOnDisk, Any, Any]
 class ServersOnDisks(Part[ServerOnDisk]):
     """The servers of a cluster, each with its disk."""
 
-    def __init__(self, servers: Servers, how: ParallelWrite, rules: ModuleType) -> None:
+    def __init__(self, servers: Servers, bounds: ParallelWrite, rules: ModuleType) -> None:
         """Give ``servers`` disks that follow ``rules``, within ``bounds``."""
         self.servers = servers
-        self.how = how
+        self.bounds = bounds
         self.rules = rules
 
     def initial_state(self, process: int) -> ServerOnDisk:
@@ -66,7 +66,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
 
     def deliver(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Result:
         """Deliver a message. The driver's own responses do not wait for pending writes."""
-        found = self.servers.looked_up(state.server, message)
+        found = self.servers.direct_response(state.server, message)
         if found is not None:
             return Outcome(state=state, sends=found[0], facts=found[1])
         event = self.servers.event_of(state.server, source, message)
@@ -74,24 +74,28 @@ class ServersOnDisks(Part[ServerOnDisk]):
 
     def _step(self, state: ServerOnDisk, event: Event) -> Result:
         server, effects = self.servers.take(state.server, event)
-        disk, at_once = self.rules.write(state.disk, effects)
-        after = in_any_order(ServerOnDisk(server=server, disk=disk))
-        sent = [effect for effect in at_once if isinstance(effect, Send)]
-        if self.how.settled and not isinstance(server.role, Leader) and not (sent and disk.pending):
+        disk, immediate = self.rules.write(state.disk, effects)
+        after = normalised(ServerOnDisk(server=server, disk=disk))
+        sent = [effect for effect in immediate if isinstance(effect, Send)]
+        if (
+            self.bounds.settled
+            and not isinstance(server.role, Leader)
+            and not (sent and disk.pending)
+        ):
             while after.disk.pending:
-                former = after
-                after, released, _ = self._completed(former)
-                assert after != former, "completing a write must change the state"
+                previous = after
+                after, released, _ = self._completed(previous)
+                assert after != previous, "completing a write must change the state"
                 sent += released
-        elif len(disk.pending) > self.how.pending:
+        elif len(disk.pending) > self.bounds.pending:
             return Outcome(state=state)  # at the bound: a write must complete first
         return self._outcome(state, event, after, effects, sent)
 
     def _complete(self, state: ServerOnDisk) -> Result:
-        after, sent, (told, effects) = self._completed(state)
-        if told is None:
+        after, sent, (notification, effects) = self._completed(state)
+        if notification is None:
             return Outcome(state=after, sends=tuple((e.to, e.message) for e in sent))
-        return self._outcome(state, told, after, effects, sent)
+        return self._outcome(state, notification, after, effects, sent)
 
     def _outcome(
         self,
@@ -101,11 +105,11 @@ class ServersOnDisks(Part[ServerOnDisk]):
         effects: Effects,
         sent: Sequence[Send],
     ) -> Result:
-        said, done = self.servers.answers(before.server, event, after.server, effects)
+        replies, client_facts = self.servers.responses(before.server, event, after.server, effects)
         return Outcome(
             state=after,
-            sends=(*((effect.to, effect.message) for effect in sent), *said),
-            facts=(*facts(before.server, after.server, effects), *done),
+            sends=(*((effect.to, effect.message) for effect in sent), *replies),
+            facts=(*facts(before.server, after.server, effects), *client_facts),
             step=(before, event, after, effects),
         )
 
@@ -113,30 +117,30 @@ class ServersOnDisks(Part[ServerOnDisk]):
         self, state: ServerOnDisk
     ) -> tuple[ServerOnDisk, Sequence[Send], tuple[DurableUpTo | None, Effects]]:
         """Complete the oldest write: notify the server, and send the messages that waited."""
-        disk, told, released = self.rules.complete(state.disk)
+        disk, notification, released = self.rules.complete(state.disk)
         server = state.server
         effects: Effects = ()
-        if told is not None:
-            server, effects = self.servers.take(server, told)
-        disk, at_once = self.rules.write(disk, effects)
-        sent = [*released, *(effect for effect in at_once if isinstance(effect, Send))]
-        return ServerOnDisk(server=server, disk=disk), sent, (told, effects)
+        if notification is not None:
+            server, effects = self.servers.take(server, notification)
+        disk, immediate = self.rules.write(disk, effects)
+        sent = [*released, *(effect for effect in immediate if isinstance(effect, Send))]
+        return ServerOnDisk(server=server, disk=disk), sent, (notification, effects)
 
     # A message is obsolete only if it is obsolete both now and after any crash.
 
     def is_obsolete(self, process: int, state: ServerOnDisk, source: int, message: Any) -> bool:
-        possible = self._possible(state)
+        possible = self._crash_variants(state)
         return all(self.servers.is_obsolete(process, s, source, message) for s in possible)
 
     def representative(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Any:
         """Return the representative for the lowest term that the server may be in after a crash."""
-        lowest = min(self._possible(state), key=lambda server: server.current_term)
+        lowest = min(self._crash_variants(state), key=lambda server: server.current_term)
         return self.servers.representative(process, lowest, source, message)
 
     def is_past(self, process: int, state: ServerOnDisk, fact: Any) -> bool:
-        return all(self.servers.is_past(process, s, fact) for s in self._possible(state))
+        return all(self.servers.is_past(process, s, fact) for s in self._crash_variants(state))
 
-    def _possible(self, state: ServerOnDisk) -> Sequence[Server]:
+    def _crash_variants(self, state: ServerOnDisk) -> Sequence[Server]:
         """Return the server as it is now, and as it would be after each crash that loses writes."""
         return [
             state.server,
@@ -147,7 +151,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
         ]
 
 
-def in_any_order(state: ServerOnDisk) -> ServerOnDisk:
+def normalised(state: ServerOnDisk) -> ServerOnDisk:
     """Normalise a state: sort and deduplicate the messages that wait for each write."""
     if all(len(batch.waiting) < 2 for batch in state.disk.pending):
         return state

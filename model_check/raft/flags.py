@@ -9,9 +9,9 @@ from typing import Any, NoReturn
 from model_check.core.errors import ModelError
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
 from model_check.raft.setup import (
+    ALL_FEATURES,
     FEATURES,
     PROFILES,
-    TOGETHER,
     ClientBounds,
     Leases,
     Membership,
@@ -37,7 +37,7 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(message)
 
 
-def whole(least: int, most: int | None = None) -> Any:  # a value for argparse's ``type``
+def integer(minimum: int, maximum: int | None = None) -> Any:  # a value for argparse's ``type``
     """Return a parser for an integer in this range."""
 
     def parse(text: str) -> int:
@@ -45,29 +45,31 @@ def whole(least: int, most: int | None = None) -> Any:  # a value for argparse's
             number = int(text)
         except ValueError:
             raise argparse.ArgumentTypeError(f"{text!r} is not an integer") from None
-        if number < least or (most is not None and number > most):
-            span = f"at least {least}" if most is None else f"from {least} to {most}"
+        if number < minimum or (maximum is not None and number > maximum):
+            span = f"at least {minimum}" if maximum is None else f"from {minimum} to {maximum}"
             raise argparse.ArgumentTypeError(f"{number} is out of range: it must be {span}")
         return number
 
     return parse
 
 
-def switch(group: Any, name: str, what: str, *, default: bool | None = False) -> None:
+def switch(group: Any, name: str, help_text: str, *, default: bool | None = False) -> None:
     """Add a flag that has no value."""
-    group.add_argument(name, action="store_true", default=default, help=what)
+    group.add_argument(name, action="store_true", default=default, help=help_text)
 
 
-def several(group: Any, name: str, value: str, what: str) -> None:
+def repeatable(group: Any, name: str, value: str, help_text: str) -> None:
     """Add a flag that can be repeated."""
-    group.add_argument(name, action="append", default=[], metavar=value, help=what)
+    group.add_argument(name, action="append", default=[], metavar=value, help=help_text)
 
 
 def add_bounds(parser: argparse.ArgumentParser) -> None:
     bounds = parser.add_argument_group("bounds (--details explains what they hide)")
 
-    def add(name: str, least: int, most: int, what: str) -> None:
-        bounds.add_argument(f"--{name}", type=whole(least, most), metavar="N", help=what)
+    def add(name: str, minimum: int, maximum: int, help_text: str) -> None:
+        bounds.add_argument(
+            f"--{name}", type=integer(minimum, maximum), metavar="N", help=help_text
+        )
 
     add("servers", 1, 9, "number of servers (default 3)")
     add("terms", 1, 1000, "highest term (default 3)")
@@ -101,8 +103,8 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
     add("clients", 1, 9, "clients that read or send commands (default 1)")
     add("reads", 1, 9, "reads per client (default 1)")
     add("commands", 1, 9, "commands per client (default 2)")
-    what = "heartbeat rounds for reads, per leader and term (default 1)"
-    add("rounds", 1, 9, what)
+    help_text = "heartbeat rounds for reads, per leader and term (default 1)"
+    add("rounds", 1, 9, help_text)
     add("pending-writes", 1, 10, "writes per server that are not yet durable (default 2)")
     switch(
         bounds,
@@ -110,8 +112,8 @@ def add_bounds(parser: argparse.ArgumentParser) -> None:
         "allow pending writes at followers too, not only at leaders",
         default=None,
     )
-    what = "a server takes a snapshot while its own covers fewer than N entries (default 1)"
-    add("snapshots", 1, 10, what)
+    help_text = "a server takes a snapshot while its own covers fewer than N entries (default 1)"
+    add("snapshots", 1, 10, help_text)
     switch(bounds, "--clocks-jump", "drop the clock assumption that leases rely on", default=None)
     bounds.add_argument(
         "--profile", choices=sorted(PROFILES), help="the set of Raft options (default paper)"
@@ -126,7 +128,7 @@ class _Add(argparse.Action):
 
 
 def _features(text: str) -> frozenset[str]:
-    names = TOGETHER if text == "all" else tuple(part.strip() for part in text.split(","))
+    names = ALL_FEATURES if text == "all" else tuple(part.strip() for part in text.split(","))
     for name in names:
         if name not in (*FEATURES, LOST_DISK):
             raise argparse.ArgumentTypeError(
@@ -146,7 +148,7 @@ def _targets(text: str) -> tuple[frozenset[ServerId], ...]:
         ) from None
 
 
-NEEDS = {
+REQUIRED_FEATURES = {
     "config_changes": ("membership", "learners", "single-server"),
     "targets": ("membership", "learners", "single-server"),
     "clients": ("reads", "sessions"),
@@ -160,7 +162,7 @@ NEEDS = {
     "scenario": (LOST_DISK,),
 }
 """For each feature-specific flag, the features of which at least one must be enabled."""
-OF_RAFT = ("servers", "terms", "log_length", "profile", *NEEDS)
+RAFT_FLAGS = ("servers", "terms", "log_length", "profile", *REQUIRED_FEATURES)
 """All flags of ``add_bounds`` except ``--with``. Each is ``None`` unless it is given."""
 
 
@@ -181,11 +183,11 @@ def _parser() -> Parser:
     return parser
 
 
-def joined(known: argparse.Namespace, given: argparse.Namespace) -> argparse.Namespace:
+def merge_flags(defaults: argparse.Namespace, given: argparse.Namespace) -> argparse.Namespace:
     """Merge two sets of flags. ``given`` takes precedence, and features are combined."""
-    values = {name: getattr(given, name) for name in OF_RAFT}
-    values = {name: getattr(known, name) if v is None else v for name, v in values.items()}
-    return argparse.Namespace(**values, features=known.features | given.features)
+    values = {name: getattr(given, name) for name in RAFT_FLAGS}
+    values = {name: getattr(defaults, name) if v is None else v for name, v in values.items()}
+    return argparse.Namespace(**values, features=defaults.features | given.features)
 
 
 def scenarios_of(flags: argparse.Namespace) -> tuple[Scenario, ...]:
@@ -194,7 +196,7 @@ def scenarios_of(flags: argparse.Namespace) -> tuple[Scenario, ...]:
         return ()
     if others := sorted(flags.features - {LOST_DISK}):
         raise UsageError(f"--with {LOST_DISK} cannot be combined with {', '.join(others)}")
-    for name in OF_RAFT:
+    for name in RAFT_FLAGS:
         if name != "scenario" and getattr(flags, name) is not None:
             flag = f"--{name.replace('_', '-')}"
             raise UsageError(
@@ -207,9 +209,9 @@ def setup_of(flags: argparse.Namespace) -> Setup:
     features: frozenset[str] = flags.features
     if LOST_DISK in features:
         raise UsageError(f"--with {LOST_DISK} does not apply here")
-    for name, those in NEEDS.items():
-        if getattr(flags, name) is not None and not features & set(those):
-            wanted = " or ".join(f"--with {feature}" for feature in those)
+    for name, required in REQUIRED_FEATURES.items():
+        if getattr(flags, name) is not None and not features & set(required):
+            wanted = " or ".join(f"--with {feature}" for feature in required)
             raise UsageError(f"--{name.replace('_', '-')} needs {wanted}")
     if {"leases", "parallel-write"} <= features:
         raise UsageError("--with leases cannot be combined with parallel-write")

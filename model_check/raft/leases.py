@@ -39,9 +39,9 @@ class ServerWithClock(Server):
 class ServersWithClocks(Part[Server]):
     """Servers that time out no earlier than the clock assumption allows."""
 
-    def __init__(self, servers: Servers, how: Leases) -> None:
+    def __init__(self, servers: Servers, bounds: Leases) -> None:
         self.servers = servers
-        self.how = how
+        self.bounds = bounds
 
     def initial_state(self, process: int) -> Server:
         return _with_clock(self.servers.initial_state(process), None)
@@ -56,7 +56,7 @@ class ServersWithClocks(Part[Server]):
         return offered
 
     def act(self, process: int, state: Server, action: Action) -> Outcome[Server, Any, Any]:
-        return self._timed(process, state, self.servers.act(process, state, action))
+        return self._apply_clock(process, state, self.servers.act(process, state, action))
 
     def deliver(
         self, process: int, state: Server, source: int, message: Any
@@ -70,14 +70,16 @@ class ServersWithClocks(Part[Server]):
             if ElectionTimeout() not in self.servers.actions(process, free):
                 return Outcome(state=free)
             return self.act(process, free, ElectionTimeout())
-        return self._timed(process, state, self.servers.deliver(process, state, source, message))
+        return self._apply_clock(
+            process, state, self.servers.deliver(process, state, source, message)
+        )
 
-    def _timed(
+    def _apply_clock(
         self, process: int, before: Server, outcome: Outcome[Server, Any, Any]
     ) -> Outcome[Server, Any, Any]:
         """Add the effect of the clocks to the outcome of a step."""
-        if self.how.clocks_jump or not outcome.step:
-            return replace(outcome, state=self._within(outcome.state))
+        if self.bounds.clocks_jump or not outcome.step:
+            return replace(outcome, state=self._bounded(outcome.state))
         _, event, _, effects = cast(tuple[Server, Event, Server, Effects], outcome.step)
         since, after = _runs_since(before), outcome.state
         match event:
@@ -87,15 +89,15 @@ class ServersWithClocks(Part[Server]):
             case _:
                 pass
         sends = outcome.sends
-        if passed := _has_passed(before, event, after):
+        if passed := _expiry_message(before, event, after):
             others = (p for p in self.servers.processes if p != process)
             sends += tuple((p, passed) for p in others)
-        return replace(outcome, state=_with_clock(self._within(after), since), sends=sends)
+        return replace(outcome, state=_with_clock(self._bounded(after), since), sends=sends)
 
-    def _within(self, server: Server) -> Server:
+    def _bounded(self, server: Server) -> Server:
         """Apply the bound: after the last round a leader gets no new lease in its term."""
         match server.role:
-            case Leader(reads=reads) if reads.round >= self.how.rounds and not reads.lease_runs:
+            case Leader(reads=reads) if reads.round >= self.bounds.rounds and not reads.lease_runs:
                 reads = replace(reads, lease_runs=None)
                 return replace(server, role=replace(server.role, reads=reads))
             case _:
@@ -126,7 +128,7 @@ def _runs_since(server: Server) -> TimeHasPassed | None:
     return server.runs_since if isinstance(server, ServerWithClock) else None
 
 
-def _has_passed(before: Server, event: Event, after: Server) -> TimeHasPassed | None:
+def _expiry_message(before: Server, event: Event, after: Server) -> TimeHasPassed | None:
     """Return the message to send if this step ended the lease of further rounds."""
     if not isinstance(before.role, Leader):
         return None
@@ -135,13 +137,13 @@ def _has_passed(before: Server, event: Event, after: Server) -> TimeHasPassed | 
         case Leader(reads=reads) if (
             after.current_term == before.current_term and event != LeaseTimeout()
         ):
-            last = _over(reads)
+            last = _last_expired_round(reads)
         case _:
             pass
-    is_new = last > _over(before.role.reads)
+    is_new = last > _last_expired_round(before.role.reads)
     return TimeHasPassed(before.current_term, last) if is_new else None
 
 
-def _over(reads: Reads) -> Round:
+def _last_expired_round(reads: Reads) -> Round:
     """Return the last round that can no longer give a current leader a lease."""
     return Round(reads.round - 1) if reads.lease_runs else reads.round

@@ -51,7 +51,7 @@ PATCHED = (
     *("spec.disk", "spec.sessions", "spec.clients"),
 )
 """The modules that contain rules, in import order."""
-OF_LOST_DISK = ("spec.identity", "spec.fencing", "spec.replacement")
+LOST_DISK_MODULES = ("spec.identity", "spec.fencing", "spec.replacement")
 """The modules that a mutant of the lost-disk model patches instead."""
 _compiled = lru_cache(4 * len(PATCHED))(compile)
 
@@ -59,10 +59,10 @@ _compiled = lru_cache(4 * len(PATCHED))(compile)
 class BadMutant(ModelError):
     """A mutant's file is malformed, or one of its patches no longer applies."""
 
-    def __init__(self, name: str, what: str) -> None:
+    def __init__(self, name: str, problem: str) -> None:
         """Name the file, and the command that tests it again."""
         super().__init__(
-            f"model_check/mutants/{name}.toml: {what} "
+            f"model_check/mutants/{name}.toml: {problem} "
             f"(to test it again: python -m model_check --mutant {name})"
         )
 
@@ -119,7 +119,7 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     @property
     def patchable(self) -> tuple[str, ...]:
         """Return the modules that it may patch, in import order."""
-        return OF_LOST_DISK if self.scenario else PATCHED
+        return LOST_DISK_MODULES if self.scenario else PATCHED
 
     @property
     def only(self) -> list[str]:
@@ -170,8 +170,8 @@ def modules(mutant: Mutant) -> dict[str, ModuleType]:
     """
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
-    if strange := {patch.module for patch in mutant.patches} - set(mutant.patchable):
-        raise BadMutant(mutant.name, f"{', '.join(sorted(strange))} contains no rules to patch")
+    if unknown := {patch.module for patch in mutant.patches} - set(mutant.patchable):
+        raise BadMutant(mutant.name, f"{', '.join(sorted(unknown))} contains no rules to patch")
     copies: dict[str, ModuleType] = {}
 
     def import_(name: str, *more: Any, **named: Any) -> object:

@@ -108,7 +108,7 @@ def properties(setup: Setup, *, plain: bool) -> list[Property]:
     ``plain`` means that every process is a bare ``Server``.
     """
     return [
-        Property(**_as_in_spec(prop, plain))
+        Property(**_arguments_of(prop, plain))
         for prop in PROPERTIES
         if prop.in_force(setup.options)
         and not (plain and ServerOnDisk in _kinds(prop))
@@ -119,13 +119,13 @@ def properties(setup: Setup, *, plain: bool) -> list[Property]:
 def witnesses(setup: Setup, *, plain: bool) -> list[Witness]:
     """Return the witnesses (reachability properties) whose features the setup enables."""
     return [
-        Witness(**_as_in_spec(prop, plain), expected=is_expected)
+        Witness(**_arguments_of(prop, plain), expected=is_expected)
         for prop in WITNESSES
         if (is_expected := setup.reaches(prop)) is not None
     ]
 
 
-def _as_in_spec(prop: SpecProperty, plain: bool) -> dict[str, Any]:
+def _arguments_of(prop: SpecProperty, plain: bool) -> dict[str, Any]:
     """Return the arguments that build a ``Property`` or ``Witness`` from a property of ``spec``."""
     first_paragraph = (prop.predicate.__doc__ or "").split("\n\n")[0]
     return {
@@ -140,7 +140,7 @@ def _as_in_spec(prop: SpecProperty, plain: bool) -> dict[str, Any]:
 def quantifiers(prop: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, ...]:
     """Derive the quantifiers of a property from the signature of its predicate."""
     kinds = _kinds(prop)
-    if _speaks_of_steps(prop):
+    if _is_action_property(prop):
         return (AnyStep(),)
     found: list[Quantifier] = []
     for kind in kinds:
@@ -149,8 +149,10 @@ def quantifiers(prop: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, 
         elif kind in FACTS:
             found.append(AnyFact(kind))
         elif get_origin(kind) is Annotated:
-            relation, *how = kind.__metadata__
-            found.append(AllWhere(relation if plain else _seen(relation, DURABLY in how)))
+            relation, *markers = kind.__metadata__
+            found.append(
+                AllWhere(relation if plain else _lift_relation(relation, DURABLY in markers))
+            )
         else:
             raise TypeError(f"{prop.name}: cannot quantify over {kind}")
     return tuple(found)
@@ -158,16 +160,16 @@ def quantifiers(prop: SpecProperty, *, plain: bool = True) -> tuple[Quantifier, 
 
 def predicate_of(prop: SpecProperty, *, plain: bool) -> Predicate:
     """Return the predicate of a property, restricted to the processes that it is about."""
-    if _speaks_of_steps(prop):
+    if _is_action_property(prop):
         return of_steps(prop.predicate, _kinds(prop)[0])
     if plain and Log not in _kinds(prop):
         return prop.predicate
-    return _of_values(prop.predicate, [VIEWS.get(kind) for kind in _kinds(prop)])
+    return _with_views(prop.predicate, [VIEWS.get(kind) for kind in _kinds(prop)])
 
 
 make_step = maker(Step)
 """A fast constructor for ``Step``."""
-_made: list[Any] = [(), []]
+_last_batch: list[Any] = [(), []]
 """The last batch of steps and their ``Step`` objects, cached because every property needs them."""
 
 
@@ -177,13 +179,13 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
         return wraps(predicate)(lambda *s: predicate(*s) if isinstance(s[0], kind) else None)
 
     def apply(*step: Any) -> bool | None:
-        made = _of_a_server(step)
+        made = _server_step(step)
         return None if made is None else predicate(made)
 
     def at_once(steps: Sequence[Any]) -> list[bool | None]:
-        last, made = _made
+        last, made = _last_batch
         if last is not steps:
-            _, made = _made[:] = steps, [*map(_of_a_server, steps)]
+            _, made = _last_batch[:] = steps, [*map(_server_step, steps)]
         return [None if step is None else predicate(step) for step in made]
 
     vars(apply)["at_once"] = at_once
@@ -191,7 +193,7 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
     return apply
 
 
-def _of_a_server(step: Sequence[Any]) -> Any:
+def _server_step(step: Sequence[Any]) -> Any:
     """Return a server's ``Step``, else ``None``. A crash step starts from the recovered state."""
     if isinstance(step[0], Server):
         return make_step(*step)
@@ -203,7 +205,7 @@ def _of_a_server(step: Sequence[Any]) -> Any:
     return make_step(before, event, after.server, effects)
 
 
-def _of_values(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:
+def _with_views(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:
     """Wrap a predicate to apply a view to each argument. Facts and sets pass unchanged."""
 
     @wraps(predicate)  # a trace labels the values with the parameter names
@@ -214,15 +216,17 @@ def _of_values(predicate: Predicate, views: list[Callable[[object], object] | No
     return apply
 
 
-def _seen(relation: Callable[..., bool], durably: bool) -> Callable[[object, object], bool]:
+def _lift_relation(
+    relation: Callable[..., bool], durably: bool
+) -> Callable[[object, object], bool]:
     """Lift a relation on servers to process states; it is false for other kinds of process."""
     view = durable_in if durably else server_in
 
-    def stands(first: object, state: object) -> bool:
+    def related(first: object, state: object) -> bool:
         one, other = first if isinstance(first, FACTS) else server_in(first), view(state)
         return one is not None and other is not None and relation(one, other)
 
-    return stands
+    return related
 
 
 def _kinds(prop: SpecProperty) -> list[Any]:
@@ -230,7 +234,7 @@ def _kinds(prop: SpecProperty) -> list[Any]:
     return [kind for name, kind in _hints(prop.predicate).items() if name != "return"]
 
 
-def _speaks_of_steps(prop: SpecProperty) -> bool:
+def _is_action_property(prop: SpecProperty) -> bool:
     hints = _hints(prop.predicate)
     return "step" in hints or "before" in hints
 
@@ -269,8 +273,8 @@ def _allows(goal: progress.Goal, action: Action) -> bool:
     return isinstance(action, goal.events) or action == WriteCompletes()
 
 
-def _asked(goal: progress.Goal, room: progress.Headroom, seen: Sequence[Server | None]) -> object:
-    return goal.asked([server for server in seen if server is not None], room)
+def _asked(goal: progress.Goal, bounds: progress.Headroom, seen: Sequence[Server | None]) -> object:
+    return goal.asked([server for server in seen if server is not None], bounds)
 
 
 def _reached(goal: progress.Goal, seen: Sequence[Server | None]) -> object:

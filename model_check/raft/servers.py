@@ -46,13 +46,13 @@ from spec.reduction_hints import after_timeout, is_obsolete, is_past, representa
 from spec.state import Command, Follower, Index, Leader, Log, Server, ServerId, Term
 
 Action = Event | DiskEvent
-Answers = tuple[tuple[tuple[int, Any], ...], tuple[Any, ...]]
+Responses = tuple[tuple[tuple[int, Any], ...], tuple[Any, ...]]
 """Messages to clients, and facts."""
 S = TypeVar("S")
 make_outcome: Callable[..., Outcome[Any, Any, Any]] = maker(Outcome)
 make_receive: Callable[..., Receive] = maker(Receive)
 """Fast constructors: most deliveries change nothing, so building these dominates their cost."""
-OF_DISKS = (WriteCompletes, Crash)
+DISK_EVENTS = (WriteCompletes, Crash)
 STEPS_IN_A_TERM = 4
 """A rough count of a server's steps in one term, for ``rank``."""
 
@@ -137,25 +137,25 @@ class Servers(Part[Server]):
                 if self.membership and self.membership.learners and not learners:
                     offered += self._learners(state)
                 if self.options.streaming:
-                    offered += self._room(state, leader)
+                    offered += self._replications(state, leader)
                 if self.options.check_quorum or leader.transferring_to is not None:
                     offered.append(ElectionTimeout())
-                is_room = not self._is_full(state) or (
+                has_space = not self._is_full(state) or (
                     self.membership is not None and self.membership.one_server
                 )
-                if self.membership and (is_room or target is not None):
+                if self.membership and (has_space or target is not None):
                     offered += self._changes(self.membership, state)
                 if self.setup.transfer and leader.transferring_to is None:
                     offered += self._transfers(state)
                 if not self._is_full(state):
-                    made = f"{state.current_term}.{last_index(state.log) + 1}".encode()
-                    offered.append(ClientRequest(commands=(Command(data=made),)))
+                    data = f"{state.current_term}.{last_index(state.log) + 1}".encode()
+                    offered.append(ClientRequest(commands=(Command(data=data),)))
             case _:
                 if state.current_term < self.setup.terms or hears_leader(state):
                     offered.append(ElectionTimeout())
         return offered
 
-    def _room(self, server: Server, leader: Leader) -> Sequence[Event]:
+    def _replications(self, server: Server, leader: Leader) -> Sequence[Event]:
         """Offer a ``Replicate`` event for every slice of the log that the leader may send."""
         end = last_index(server.log)
         return [
@@ -186,8 +186,8 @@ class Servers(Part[Server]):
         return remembered(server.log, index)
 
     def _changes(self, membership: Membership, leader: Server) -> Sequence[Event]:
-        carried = _carried(leader.log)
-        begun = carried.count(C_OLD_NEW) + membership.one_server * carried.count(C_NEW)
+        summaries = _entry_summaries(leader.log)
+        begun = summaries.count(C_OLD_NEW) + membership.one_server * summaries.count(C_NEW)
         if begun >= membership.changes or leader.configuration.new is not None:
             return ()
         now = leader.configuration.old
@@ -206,25 +206,25 @@ class Servers(Part[Server]):
         asked = isinstance(server.role, Leader) and server.role.target is not None
         if self.membership and self.membership.one_server:
             asked = False  # it appends only a C_new, whose slot is reserved
-        return self._length(server.log) + asked >= self.setup.places
+        return self._length(server.log) + asked >= self.setup.free_slots
 
     def _length(self, log: Log) -> int:
         """Return the length of a log without its C_new entries, whose slots are reserved."""
-        kept = _carried(log).count(C_NEW) if self.membership else 0
+        kept = _entry_summaries(log).count(C_NEW) if self.membership else 0
         return last_index(log) - kept
 
     def act(self, process: int, state: Server, action: Action) -> Outcome[Server, Any, Any]:
         """Apply an event to the server, with every write durable at once."""
-        assert not isinstance(action, OF_DISKS), "ServersOnDisks handles disk events"
+        assert not isinstance(action, DISK_EVENTS), "ServersOnDisks handles disk events"
         after, effects = self.run(state, action)
-        said, done = self.answers(state, action, after, effects)
-        if after is state and not (effects or said or done):
+        replies, client_facts = self.responses(state, action, after, effects)
+        if after is state and not (effects or replies or client_facts):
             return make_outcome(state, (), (), (state, action, state, ()))
         sent = tuple([(e.to, e.message) for e in effects if isinstance(e, Send)])
         return make_outcome(
             after_timeout(after) if self.early_timeouts and after is not state else after,
-            (*sent, *said),
-            (*facts(state, after, effects), *done),
+            (*sent, *replies),
+            (*facts(state, after, effects), *client_facts),
             (state, action, after, effects),
         )
 
@@ -270,18 +270,18 @@ class Servers(Part[Server]):
         is_last = isinstance(message, TimeoutNow) and message.term == self.setup.terms
         return None if is_last else make_receive(source, message)
 
-    def answers(self, before: Server, event: Event, after: Server, effects: Effects) -> Answers:
+    def responses(self, before: Server, event: Event, after: Server, effects: Effects) -> Responses:
         """Return the responses to clients after a step, and the facts about them."""
         return (), ()
 
-    def looked_up(self, state: Server, message: Any) -> Answers | None:
+    def direct_response(self, state: Server, message: Any) -> Responses | None:
         """Return the responses that need no event, or ``None`` if the message needs one."""
         return None
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
-        is_answer = isinstance(message, (AppendEntriesSuccess, AppendEntriesMismatch))
+        is_response = isinstance(message, (AppendEntriesSuccess, AppendEntriesMismatch))
         is_early = self.early_timeouts and not self.setup.transfer
-        if is_answer and is_early and isinstance(state.role, Leader):  # early timeouts discard it
+        if is_response and is_early and isinstance(state.role, Leader):  # early timeouts discard it
             state = replace(state, role=replace(state.role, answered=None))
         return is_obsolete(state, ServerId(source), message, streaming=self.options.streaming)
 
@@ -306,14 +306,14 @@ class Servers(Part[Server]):
     def within_bounds(self, state: Server) -> bool:
         """Return whether the term, the log length and the membership changes are within bounds."""
         changes = self.membership.changes if self.membership else 0
-        carried = _carried(state.log)
+        summaries = _entry_summaries(state.log)
         return (
             state.current_term <= self.setup.terms
-            and self._length(state.log) <= self.setup.places
-            and carried.count(C_OLD_NEW) + carried.count(C_NEW) <= 2 * changes
+            and self._length(state.log) <= self.setup.free_slots
+            and summaries.count(C_OLD_NEW) + summaries.count(C_NEW) <= 2 * changes
         )
 
-    def refuses_requests(self, state: Server) -> bool:
+    def rejects_requests(self, state: Server) -> bool:
         """Return whether the server rejects every invalid request without changing its state.
 
         A non-leader rejects all requests. A leader rejects a transfer to itself, to a non-member,
@@ -354,6 +354,6 @@ class Servers(Part[Server]):
         return not self._is_full(leader)
 
 
-def _carried(log: Log) -> list[bytes]:
+def _entry_summaries(log: Log) -> list[bytes]:
     """Return a summary of each entry of the log, including those that its snapshot covers."""
     return remembered(log, last_index(log)).split()

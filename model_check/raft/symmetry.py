@@ -51,7 +51,7 @@ def _make_renamer(kind: Any) -> Renamer | None:
             if type(value) is not kind:  # a rule stored the wrong type; a property will report it
                 return rename(renaming, type(value), value)
             changes = {name: renamer(renaming, getattr(value, name)) for name, renamer in affected}
-            return _kept(value, replace(value, **changes))
+            return _reuse_if_equal(value, replace(value, **changes))
 
         return renamed_record
     arguments = get_args(kind)
@@ -69,12 +69,16 @@ def _make_renamer(kind: Any) -> Renamer | None:
         )
     renamed = _renamer(arguments[0]) if arguments else None
     if renamed is not None and get_origin(kind) is frozenset:
-        return lambda renaming, value: _kept(value, frozenset(renamed(renaming, v) for v in value))
+        return lambda renaming, value: _reuse_if_equal(
+            value, frozenset(renamed(renaming, v) for v in value)
+        )
     if renamed is not None and get_origin(kind) is tuple:
-        return lambda renaming, value: _kept(value, tuple(renamed(renaming, v) for v in value))
+        return lambda renaming, value: _reuse_if_equal(
+            value, tuple(renamed(renaming, v) for v in value)
+        )
     return None
 
 
-def _kept(before: T, after: T) -> T:
+def _reuse_if_equal(before: T, after: T) -> T:
     """Return ``before`` if renaming changed nothing, since identical objects compare fastest."""
     return before if after == before else after

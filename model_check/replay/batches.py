@@ -13,14 +13,14 @@ from multiprocessing.process import BaseProcess
 from types import TracebackType
 
 from model_check.core.trace import Violation
-from model_check.replay.checking import Judge
-from model_check.replay.merge import Taken
+from model_check.replay.checking import RunChecker
+from model_check.replay.merge import ReplayedStep
 
 BATCH = 8000
 """The number of steps that one process checks."""
 
 
-class WrongAfter(Exception):
+class BatchFailed(Exception):
     """A batch contains a violation; the first ``steps`` steps, before that batch, are correct."""
 
     def __init__(self, steps: int) -> None:
@@ -34,10 +34,10 @@ class Batches:
     The first quarter of a batch is checked here, so that the forks can skip most steps as repeats.
     """
 
-    def __init__(self, judge: Judge) -> None:
-        self._judge = judge
-        self._steps: list[Taken] = []
-        self._given = 0
+    def __init__(self, checker: RunChecker) -> None:
+        self._checker = checker
+        self._steps: list[ReplayedStep] = []
+        self._submitted = 0
         """The number of steps that were checked here or passed to a process."""
         self._running: deque[tuple[int, BaseProcess]] = deque()
         """The running processes, each with the number of steps before its batch."""
@@ -57,45 +57,47 @@ class Batches:
             process.kill()
             process.join()
 
-    def violations(self, taken: Taken) -> Sequence[Violation]:
+    def violations(self, taken: ReplayedStep) -> Sequence[Violation]:
         """Submit a step. Violations are returned only for the first steps, which are checked here.
 
-        Raises ``WrongAfter`` if a batch has failed.
+        Raises ``BatchFailed`` if a batch has failed.
         """
-        if self._given < BATCH // 4:
-            self._given += 1
-            return self._judge.violations(taken)
+        if self._submitted < BATCH // 4:
+            self._submitted += 1
+            return self._checker.violations(taken)
         self._steps.append(taken)
         if len(self._steps) == BATCH:
-            self._hand_over()
+            self._fork_batch()
         return ()
 
     def end(self) -> None:
-        """Submit the last batch, and wait for all of them. Raises ``WrongAfter``."""
+        """Submit the last batch, and wait for all of them. Raises ``BatchFailed``."""
         if self._steps:
-            self._hand_over()
+            self._fork_batch()
         while self._running:
             self._wait()
 
-    def _hand_over(self) -> None:
+    def _fork_batch(self) -> None:
         if len(self._running) == os.cpu_count():
             self._wait()
-        process = get_context("fork").Process(target=_judge, args=(self._judge, self._steps))
+        process = get_context("fork").Process(
+            target=_check_batch, args=(self._checker, self._steps)
+        )
         process.start()
-        self._running.append((self._given, process))
-        self._judge.skip(self._steps)
-        self._given += len(self._steps)
+        self._running.append((self._submitted, process))
+        self._checker.skip(self._steps)
+        self._submitted += len(self._steps)
         self._steps = []
 
     def _wait(self) -> None:
         steps, process = self._running[0]
         process.join()
         if process.exitcode:
-            raise WrongAfter(steps)
+            raise BatchFailed(steps)
         self._running.popleft()
 
 
-def _judge(judge: Judge, steps: Sequence[Taken]) -> None:
+def _check_batch(checker: RunChecker, steps: Sequence[ReplayedStep]) -> None:
     """Check a batch, and exit with a non-zero code if a step violates a property."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent kills this process
-    sys.exit(any(judge.violations(taken) for taken in steps))
+    sys.exit(any(checker.violations(taken) for taken in steps))

@@ -14,11 +14,11 @@ from model_check.core.errors import FAULTS
 from model_check.core.trace import Violation
 from model_check.model import AnyState, AnyStep, Property
 from model_check.raft.properties import make_step
-from model_check.replay.history import History, false_of
-from model_check.replay.log_suffixes import Views
-from model_check.replay.merge import Taken, joined
+from model_check.replay.history import History, check_each
+from model_check.replay.log_suffixes import LogViews
+from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.model import ALL_PROPERTIES
-from model_check.replay.step_dedup import Repeats
+from model_check.replay.step_dedup import StepDedup
 from spec.cluster import Fact
 from spec.properties.catalog import PROPERTIES
 from spec.state import Server, ServerId
@@ -26,37 +26,41 @@ from spec.state import Server, ServerId
 Predicate = Callable[..., bool | None]
 
 
-class Judge:
+class RunChecker:
     """Checks the steps of a run in order."""
 
-    def __init__(self, servers: Mapping[ServerId, Server], right: int = 0) -> None:
+    def __init__(self, servers: Mapping[ServerId, Server], verified: int = 0) -> None:
         """Start from the first recorded states, and skip the first ``verified`` steps."""
-        self._steps, self._states, self._repeats = Steps(), States(servers), Repeats(servers)
-        self._right = right
+        self._steps, self._states, self._dedup = (
+            StepChecker(),
+            StateChecker(servers),
+            StepDedup(servers),
+        )
+        self._verified = verified
 
-    def violations(self, taken: Taken) -> list[Violation]:
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
         """Return the violations in a step, or in the state after it."""
-        if self._right:
-            self._right -= 1
+        if self._verified:
+            self._verified -= 1
             self.skip([taken])
             return []
-        form, right = self._repeats.form(taken), self._repeats.right
-        if form in right:
+        form, verified = self._dedup.form(taken), self._dedup.verified
+        if form in verified:
             self._states.skip(taken)
             return []
         found = self._steps.violations(taken) or self._states.violations(taken)
         if form is not None and not found:
-            right.add(form)
+            verified.add(form)
         return found
 
-    def skip(self, steps: Iterable[Taken]) -> None:
+    def skip(self, steps: Iterable[ReplayedStep]) -> None:
         """Advance over these steps without checking them."""
-        for taken in joined(steps):
-            self._repeats.skip(taken)
+        for taken in merge_steps(steps):
+            self._dedup.skip(taken)
             self._states.skip(taken)
 
 
-class Steps:
+class StepChecker:
     """Checks the action properties of each step."""
 
     def __init__(self) -> None:
@@ -64,37 +68,37 @@ class Steps:
         names = {prop.name for prop in self._properties}
         self._predicates = [c.predicate for c in PROPERTIES if c.name in names]
 
-    def violations(self, taken: Taken) -> list[Violation]:
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
         step = taken.before, taken.event, taken.after, taken.effects
         if taken.is_repeated or all_hold(self._predicates, make_step(*step)):
             return []
-        return [*false_of(self._properties, *step)]
+        return [*check_each(self._properties, *step)]
 
 
-class States:
+class StateChecker:
     """Checks the state after each step, assuming that the state before it was correct."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
         """Start from the first recorded states."""
         self._servers = dict(sorted(servers.items()))
-        self._views = Views(self._servers)
+        self._views = LogViews(self._servers)
         self._history = History(ALL_PROPERTIES, self._servers)
         self._alone = [c for c in ALL_PROPERTIES if [*map(type, c.over)] == [AnyState]]
         self._pairs = [c for c in ALL_PROPERTIES if [*map(type, c.over)] == [AnyState, AnyState]]
-        self._is_new, self._goes_on = True, False
+        self._is_new, self._is_checking = True, False
 
-    def skip(self, taken: Taken) -> None:
+    def skip(self, taken: ReplayedStep) -> None:
         """Advance over a step without checking it."""
         self._history.remember(taken.facts)
         self._servers[taken.then.server_id] = taken.then
-        self._is_new = self._goes_on = False
+        self._is_new = self._is_checking = False
 
-    def violations(self, taken: Taken) -> list[Violation]:
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
         found: list[Violation] = []
-        if not self._goes_on:
-            self._goes_on = True
-            self._history.go_on()
-            self._views = Views(self._servers)
+        if not self._is_checking:
+            self._is_checking = True
+            self._history.resume()
+            self._views = LogViews(self._servers)
             for server in self._servers.values():
                 if self._is_new:
                     found += self._violations_after(server, server, ())
@@ -136,7 +140,7 @@ class States:
 def violations_of(properties: Sequence[Property], *values: Any) -> Iterable[Violation]:
     if all_hold([prop.predicate for prop in properties], *values):
         return ()
-    return false_of(properties, *values)
+    return check_each(properties, *values)
 
 
 def all_hold(predicates: Iterable[Predicate], *values: Any) -> bool:

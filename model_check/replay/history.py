@@ -42,7 +42,7 @@ class History:
             elif fact not in self._commits[fact.index]:
                 self._commits[fact.index].append(fact)
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         """Resume checking after unchecked steps.
 
         This assumes that each server has the entries that it knows to be committed, and that
@@ -62,7 +62,7 @@ class History:
         """Yield the violations of history properties that a step causes."""
         has_other_log, is_longer = after.log is not before.log, False
         if has_other_log or after.commit_index != before.commit_index:
-            for commit in self._concerned(before, after):
+            for commit in self._affected_commits(before, after):
                 yield from self._violations_of(commit, [after])
         for fact in new:
             is_longer = True
@@ -77,23 +77,23 @@ class History:
             if fact in self._elections:
                 return
             for election in self._elections:
-                yield from self._false_of((Elected, Elected), fact, election)
-                yield from self._false_of((Elected, Elected), election, fact)
+                yield from self._check_shape((Elected, Elected), fact, election)
+                yield from self._check_shape((Elected, Elected), election, fact)
             for commit in self._lacking[fact.leader_id].values():
-                yield from self._false_of((Committed, Elected), commit, fact)
+                yield from self._check_shape((Committed, Elected), commit, fact)
             self._elections.append(fact)
             return
         if fact in self._commits[fact.index]:
             return
         for other in self._commits[fact.index]:
-            yield from self._false_of((Committed, Committed), fact, other)
-            yield from self._false_of((Committed, Committed), other, fact)
+            yield from self._check_shape((Committed, Committed), fact, other)
+            yield from self._check_shape((Committed, Committed), other, fact)
         for election in self._elections:
-            yield from self._false_of((Committed, Elected), fact, election)
+            yield from self._check_shape((Committed, Elected), fact, election)
         self._commits[fact.index].append(fact)
         yield from self._violations_of(fact, self._servers.values())
 
-    def _concerned(self, before: Server, after: Server) -> Iterator[Committed]:
+    def _affected_commits(self, before: Server, after: Server) -> Iterator[Committed]:
         """Yield the commits at indices that a step changed, or that its commit index crossed."""
         same = agreement(before.log, after.log)
         if base_index(after.log) < base_index(before.log):  # no rule shrinks a snapshot
@@ -106,13 +106,13 @@ class History:
     def _violations_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
         """Check a commit against the changed servers, and against the set of its holders."""
         for server in changed:
-            yield from self._false_of((Committed, AnyState), commit, server)
+            yield from self._check_shape((Committed, AnyState), commit, server)
             if has_committed_entry(commit, server):
                 self._lacking[server.server_id].pop(id(commit), None)
             else:
                 self._lacking[server.server_id][id(commit)] = commit
         for prop in self._shapes[Committed, AllWhere]:
-            yield from false_of([prop], commit, self._related(prop, commit))
+            yield from check_each([prop], commit, self._related(prop, commit))
 
     def _violations_of_candidate(self, server: Server) -> Iterator[Violation]:
         """Check the properties that relate a server to the set of those that would vote for it.
@@ -121,7 +121,7 @@ class History:
         """
         for commit in self._lacking[server.server_id].values():
             for prop in self._shapes[Committed, AnyState, AllWhere]:
-                yield from false_of([prop], commit, server, self._related(prop, server))
+                yield from check_each([prop], commit, server, self._related(prop, server))
             break
 
     def _related(self, prop: Property, value: object) -> frozenset[ServerId]:
@@ -129,11 +129,11 @@ class History:
         assert isinstance(where, AllWhere)
         return frozenset(i for i, s in self._servers.items() if where.relation(value, s))
 
-    def _false_of(self, shape: tuple[Any, ...], *values: object) -> Iterator[Violation]:
-        return false_of(self._shapes[shape], *values)
+    def _check_shape(self, shape: tuple[Any, ...], *values: object) -> Iterator[Violation]:
+        return check_each(self._shapes[shape], *values)
 
 
-def false_of(properties: Iterable[Property], *values: object) -> Iterator[Violation]:
+def check_each(properties: Iterable[Property], *values: object) -> Iterator[Violation]:
     """Yield a violation for each property that is false for these values."""
     for prop in properties:
         if prop.verdict(*values) is False:

@@ -35,7 +35,7 @@ PROCESS_KEYS = "node", "process", "thread"
 STEP_KEYS = "step", "event", "action", "msg", "message"
 SOURCE_KEYS = "source", "from"
 CODE_LOCATION = re.compile(r"\.\w+:\d+")
-MOST_RUNS = 1000
+MAX_RUNS = 1000
 """The maximum number of runs that are followed at once."""
 WALKS, WALK_LENGTH = 20, 100
 """The random walks that collect the names of the model's steps."""
@@ -79,7 +79,7 @@ class Validation:
                 if self.mismatch or self.paths[0].violations:
                     return
         if not self.steps and self.first_skipped:
-            raise _names_nothing(self.first_skipped)
+            raise _unrecognised_line(self.first_skipped)
         if not self.steps:
             raise ModelError("the log is empty")
 
@@ -94,7 +94,7 @@ class Validation:
             self.skipped, self.first_skipped = self.skipped + 1, self.first_skipped or line
             return
         if not line.process and not line.step:
-            raise _names_nothing(line)
+            raise _unrecognised_line(line)
         found: dict[Content, Path] = {}
         for (path, step), expected in zip(candidates, compared, strict=True):
             if _first_mismatch(self.model, line, expected) is None:
@@ -102,8 +102,8 @@ class Validation:
                 longer.take(step)
                 state = tuple(longer.states), frozenset(longer.facts), longer.network.content()
                 found.setdefault(Content((*state, bool(longer.violations))), longer)
-        if len(found) > MOST_RUNS:
-            raise ModelError(f"line {line.number}: over {MOST_RUNS} runs match; log more values")
+        if len(found) > MAX_RUNS:
+            raise ModelError(f"line {line.number}: over {MAX_RUNS} runs match; log more values")
         if not found:
             self.mismatch = _explain(self.model, line, [step for _, step in candidates])
             return
@@ -140,38 +140,40 @@ class Validation:
         except ValueError:
             values = None
         if not isinstance(values, dict):
-            what = f"line {number} of the log is not a JSON object: {text.strip()[:80]}"
-            raise ModelError(f"{what} (--skip PATTERN ignores lines)")
+            problem = f"line {number} of the log is not a JSON object: {text.strip()[:80]}"
+            raise ModelError(f"{problem} (--skip PATTERN ignores lines)")
         model, first = self.model, self.paths[0].states[0]
-        who, what_keys, sources = (
+        process_keys, step_keys, sources = (
             [key for key in keys if values.get(key) is not None]
             for keys in (PROCESS_KEYS, STEP_KEYS, SOURCE_KEYS)
         )
         known = [name for process in model.processes for name in _process_names(model, process)]
         if isinstance(model, Threads):
             known = [name for i in range(len(first.threads)) for name in (i, str(i), f"thread {i}")]
-            who.reverse()
-        elif who == ["thread"] and values["thread"] not in known:
-            who = []
-        if len(what_keys) > 1 and type(values.get("step")) is int:
+            process_keys.reverse()
+        elif process_keys == ["thread"] and values["thread"] not in known:
+            process_keys = []
+        if len(step_keys) > 1 and type(values.get("step")) is int:
             steps = (step for path in self.paths for step, _ in path.choices())
             if not any(type(_step_names(model, step)[0]) is int for step in steps):
-                what_keys.remove("step")
+                step_keys.remove("step")
         sources = [key for key in sources if values[key] in known or not _is_location(values[key])]
 
         def preferred(keys: list[str]) -> str | None:
             return min(keys, key=lambda key: values[key] not in known, default=None)
 
-        return Line(number, values, preferred(who), next(iter(what_keys), None), preferred(sources))
+        return Line(
+            number, values, preferred(process_keys), next(iter(step_keys), None), preferred(sources)
+        )
 
 
 def _is_location(value: object) -> bool:
     return isinstance(value, dict) or bool(CODE_LOCATION.search(str(value)))
 
 
-def _names_nothing(line: Line) -> ModelError:
-    what = f"line {line.number} of the log names neither a process nor a step of the model"
-    return ModelError(f'{what}: give it the key "process", or "step"')
+def _unrecognised_line(line: Line) -> ModelError:
+    problem = f"line {line.number} of the log names neither a process nor a step of the model"
+    return ModelError(f'{problem}: give it the key "process", or "step"')
 
 
 def _comparable(model: AnyModel, line: Line, step: TraceStep) -> dict[str, list[Any]]:
@@ -203,10 +205,10 @@ def _process_names(model: AnyModel, process: int) -> list[Any]:
 
 def _step_names(model: AnyModel, step: TraceStep) -> list[Any]:
     """Return the action or the message of a step, and then the other names that a log may use."""
-    what = step.what
-    kind = model.kind_of_action(what) if step.source is None else model.kind_of_message(what)
-    value = what.choice if isinstance(what, Turn) else what
-    texts = [kind, kind.removeprefix("deliver "), model.show(what), model.label(what)]
+    cause = step.what
+    kind = model.kind_of_action(cause) if step.source is None else model.kind_of_message(cause)
+    value = cause.choice if isinstance(cause, Turn) else cause
+    texts = [kind, kind.removeprefix("deliver "), model.show(cause), model.label(cause)]
     return [value, to_json(value), *texts]
 
 

@@ -27,7 +27,7 @@ from spec.state import Server, ServerId, Snapshot, Term
 
 IN_FLIGHT_NS = 2 * 10**9
 """How long a message may be in flight."""
-REMEMBERED = 20_000
+MAX_REMEMBERED = 20_000
 """How many messages from one node to another are remembered as deliverable."""
 
 
@@ -36,7 +36,7 @@ class Unexplained(Exception):
 
 
 @dataclass(slots=True)
-class Taken:
+class ReplayedStep:
     """One replayed step."""
 
     at_ns: int
@@ -55,9 +55,9 @@ class Taken:
     """The elections and commits of this step."""
 
 
-def joined(steps: Iterable[Taken]) -> Iterable[Taken]:
+def merge_steps(steps: Iterable[ReplayedStep]) -> Iterable[ReplayedStep]:
     """Merge all steps of each server into one."""
-    found: dict[ServerId, Taken] = {}
+    found: dict[ServerId, ReplayedStep] = {}
     for taken in steps:
         first = found.get(taken.after.server_id)
         if first is None:
@@ -86,7 +86,7 @@ class Member:
     A gap lies before its oldest file, before a crash, or in a process that ended before it could
     write a file.
     """
-    is_former: bool
+    uses_other_rules: bool
     """Whether the node followed other rules.
 
     Its steps may then have had other effects, so its state is reloaded from each file.
@@ -119,12 +119,12 @@ class Member:
                 continue
             if record.has_started:
                 self.gaps += 1
-            elif not self.is_former and record.server != self.server:
+            elif not self.uses_other_rules and record.server != self.server:
                 name = name_of(record.member)
                 raise Unexplained(f"{name}: a file of {self.directory} is missing")
             self.began_ns = 1_000_000 * record.at_ms
-            if record.has_started or self.is_former:
-                self.is_former = record.rules != RULES
+            if record.has_started or self.uses_other_rules:
+                self.uses_other_rules = record.rules != RULES
                 self.server = record.server
                 self.idle.clear()
         self.is_gone = not has_ended
@@ -136,7 +136,7 @@ class Member:
         assert isinstance(self.waiting.event, Receive)
         return self.waiting.event.source
 
-    def may_hear_a_gap_of(self, source: Member) -> bool:
+    def may_receive_from_gap(self, source: Member) -> bool:
         """Return whether its next message may have been sent in a gap of the sender's records.
 
         That is ruled out once messages sent after the last gap have been arriving for a while.
@@ -146,8 +146,8 @@ class Member:
         return gaps < source.gaps or 0 <= self.at_ns - since_ns < IN_FLIGHT_NS
 
 
-when = attrgetter("at_ns")
-receive = maker(Receive)
+by_time = attrgetter("at_ns")
+make_receive = maker(Receive)
 
 
 class Cluster:
@@ -159,7 +159,7 @@ class Cluster:
         self.members: dict[ServerId, Member] = {}
         begins = []
         for recording in recordings:
-            member = self.members[recording.server_id] = _opened(recording)
+            member = self.members[recording.server_id] = _open_member(recording)
             begins.append((member.gaps > 0, member.began_ns))
             member.advance()
         self._offered: set[tuple[ServerId, Term | Snapshot]] = set()
@@ -169,7 +169,7 @@ class Cluster:
         (``impl.node.snapshot_receiver``).
         """
         for member in self.members.values():
-            member.server = self._sharing(member.server)
+            member.server = self._share_entries(member.server)
         late = [at_ns for has_gap, at_ns in begins if has_gap]
         self.began_ns = max(late, default=min(at_ns for _, at_ns in begins))
         """The time from which every node has a record. Earlier states are not consistent."""
@@ -188,28 +188,28 @@ class Cluster:
         """Return the servers that crashed for good, whose last steps are not recorded."""
         return {i for i, m in self.members.items() if m.is_gone}
 
-    def steps(self, until_ns: float = inf) -> Iterator[Taken]:
+    def steps(self, until_ns: float = inf) -> Iterator[ReplayedStep]:
         """Replay every step, in an order in which each message is sent before it arrives.
 
         Raises ``Unexplained`` at the first event that no rule explains.
         """
-        going_on = [member for member in self.members.values() if member.waiting is not None]
-        while going_on:
-            going_on.sort(key=when)
-            if going_on[0].at_ns >= until_ns:
+        active = [member for member in self.members.values() if member.waiting is not None]
+        while active:
+            active.sort(key=by_time)
+            if active[0].at_ns >= until_ns:
                 return
-            for member in going_on:
-                if event := self._possible(member):
+            for member in active:
+                if event := self._next_event(member):
                     break
             else:
-                member = self._before_a_gap(going_on[0])
+                member = self._receiver_from_gap(active[0])
                 assert member.waiting is not None
                 event = member.waiting.event
             yield self._take(member, event)
             if member.waiting is None:
-                going_on.remove(member)
+                active.remove(member)
 
-    def _possible(self, member: Member) -> Event | None:
+    def _next_event(self, member: Member) -> Event | None:
         """Return the next event of a node, or ``None`` if it is a message that was not sent yet.
 
         Messages of an unrecorded node are trusted. Otherwise the sender's own message object is
@@ -224,7 +224,7 @@ class Cluster:
             message, gaps = found
             if gaps and gaps > member.heard.get(event.source, (0, 0))[0]:
                 member.heard[event.source] = gaps, member.at_ns
-            sent: Receive = receive(event.source, message)
+            sent: Receive = make_receive(event.source, message)
             return sent
         if isinstance(event.message, InstallSnapshot):
             parts = (event.message.term, event.message.snapshot)
@@ -232,7 +232,7 @@ class Cluster:
                 return event
         return None
 
-    def _before_a_gap(self, member: Member) -> Member:
+    def _receiver_from_gap(self, member: Member) -> Member:
         """Return a node whose message was sent in a gap, when all nodes wait for a message.
 
         A node that waits for another waiting node may still get its message, unless they wait in a
@@ -246,14 +246,14 @@ class Cluster:
                 source.is_gone = True
                 return member
             member = source
-        circle = [*chain.values()][[*chain].index(member.server.server_id) :]
-        circle.sort(key=attrgetter("waiting.current_term", "at_ns"))
-        for member in circle:
-            if member.may_hear_a_gap_of(self.members[member.awaited]):
+        cycle = [*chain.values()][[*chain].index(member.server.server_id) :]
+        cycle.sort(key=attrgetter("waiting.current_term", "at_ns"))
+        for member in cycle:
+            if member.may_receive_from_gap(self.members[member.awaited]):
                 return member
-        raise Unexplained(f"{_place(circle[0])}: no node sent this message")
+        raise Unexplained(f"{_describe_event(cycle[0])}: no node sent this message")
 
-    def _sharing(self, server: Server) -> Server:
+    def _share_entries(self, server: Server) -> Server:
         """Return an equal server whose log shares entry objects with the others, for speed."""
         log = server.log
         for other in self.servers.values():
@@ -264,7 +264,7 @@ class Cluster:
                 log = replace(log, entries=entries[:same] + tuple(log.entries[same:]))
         return replace(server, log=log)
 
-    def _take(self, member: Member, event: Event) -> Taken:
+    def _take(self, member: Member, event: Event) -> ReplayedStep:
         happened, before, at_ns = member.waiting, member.server, member.at_ns
         assert happened is not None
         after, effects = before, member.idle.get(event) if member.idle else None
@@ -273,25 +273,25 @@ class Cluster:
             try:
                 after, effects = step(SERVER, before, event)
             except AssertionError as error:
-                raise Unexplained(f"{_place(member)}: {error}") from None
+                raise Unexplained(f"{_describe_event(member)}: {error}") from None
             if after is not before and after != before:
                 member.idle.clear()
             else:
                 after, member.idle[event] = before, effects
-                if len(member.idle) > REMEMBERED:
+                if len(member.idle) > MAX_REMEMBERED:
                     member.idle.clear()
         found = (after.current_term, after.commit_index, last_index(after.log), len(effects))
-        noted = (
+        recorded = (
             happened.current_term,
             happened.commit_index,
             happened.last_index,
-            len(effects) if member.is_former else happened.effects,
+            len(effects) if member.uses_other_rules else happened.effects,
         )
-        if found != noted:
+        if found != recorded:
             names = ("term", "commit_index", "last index", "effects")
-            wrong = next(i for i in range(4) if found[i] != noted[i])
-            told = f"{names[wrong]} {found[wrong]}, the node had {noted[wrong]}"
-            raise Unexplained(f"{_place(member)}: the rules lead to {told}")
+            first = next(i for i in range(4) if found[i] != recorded[i])
+            difference = f"{names[first]} {found[first]}, the node had {recorded[first]}"
+            raise Unexplained(f"{_describe_event(member)}: the rules lead to {difference}")
         for effect in effects:
             if isinstance(effect, Send):
                 sent = member.sent.setdefault(effect.to, {})
@@ -302,17 +302,17 @@ class Cluster:
                 if isinstance(effect.message, InstallSnapshot):
                     self._offered.add((effect.to, effect.message.term))
                     self._offered.add((effect.to, effect.message.snapshot))
-                while len(sent) > REMEMBERED:
+                while len(sent) > MAX_REMEMBERED:
                     del sent[next(iter(sent))]
         member.server = after
         member.advance()
         if member.server is not after:
-            member.server = self._sharing(member.server)
+            member.server = self._share_entries(member.server)
         new = () if after is before else facts(before, after, effects)
-        return Taken(at_ns, before, event, after, effects, is_repeated, member.server, new)
+        return ReplayedStep(at_ns, before, event, after, effects, is_repeated, member.server, new)
 
 
-def _opened(recording: Recording) -> Member:
+def _open_member(recording: Recording) -> Member:
     """Return a member whose first event is not read yet."""
     records = iter(recording)
     first = next(records)
@@ -323,14 +323,14 @@ def _opened(recording: Recording) -> Member:
     return Member(directory, first.server, records, began, int(not is_new), first.rules != RULES)
 
 
-def _place(member: Member) -> str:
+def _describe_event(member: Member) -> str:
     """Describe a member's next event: the node, the time and the kind of event."""
     assert member.waiting is not None
     event = member.waiting.event
     source = f" from {name_of(event.source)}" if isinstance(event, Receive) else ""
-    what = event.message if isinstance(event, Receive) else event
+    subject = event.message if isinstance(event, Receive) else event
     name = name_of(member.server.server_id)
-    return f"{name} at {clock(member.at_ns)}, {type(what).__name__}{source}"
+    return f"{name} at {clock(member.at_ns)}, {type(subject).__name__}{source}"
 
 
 def clock(at_ns: int) -> str:

@@ -29,8 +29,8 @@ def first_violation(recordings: Sequence[Recording]) -> str:
         for name, subject, value in _assertions(recording):
             if values.setdefault((name, subject), value) != value:
                 return f"{name}: {name_of(recording.server_id)} has a conflicting {subject}"
-        if wrong := _decrease(recording):
-            return f"{wrong} of {name_of(recording.server_id)} decreases"
+        if field := _decrease(recording):
+            return f"{field} of {name_of(recording.server_id)} decreases"
     return ""
 
 

@@ -53,12 +53,12 @@ class Recording:
 
 def find_recordings(directories: Sequence[Path]) -> list[Recording]:
     """Return the recording of every server in these directories. Raises ``NoRecords``."""
-    paths = [path for place in directories for path in place.rglob("*.events")]
+    paths = [path for root in directories for path in root.rglob("*.events")]
     found: dict[ServerId, Recording] = {}
-    for ring in sorted({path.parent for path in paths if path.is_file()}):
-        for server_id, files in _by_server(ring).items():
+    for directory in sorted({path.parent for path in paths if path.is_file()}):
+        for server_id, files in _by_server(directory).items():
             if server_id in found:
-                raise NoRecords(f"{ring} has a second recording of {name_of(server_id)}")
+                raise NoRecords(f"{directory} has a second recording of {name_of(server_id)}")
             found[server_id] = Recording(server_id, files)
     if not found:
         named = ", ".join(map(str, directories))
@@ -66,8 +66,8 @@ def find_recordings(directories: Sequence[Path]) -> list[Recording]:
     first, *others = (recording.files[0] for recording in found.values())
     for file in others:
         if file.cluster != first.cluster:
-            what = f"is from cluster {file.cluster}, but other records are from {first.cluster}"
-            raise NoRecords(f"{file.path.parent} {what}")
+            problem = f"is from cluster {file.cluster}, but other records are from {first.cluster}"
+            raise NoRecords(f"{file.path.parent} {problem}")
     return [*found.values()]
 
 
@@ -87,10 +87,10 @@ def name_of(server_id: int) -> str:
     return f"n{member_of(ServerId(server_id))}{suffix}"
 
 
-def _by_server(ring: Path) -> dict[ServerId, list[File]]:
+def _by_server(directory: Path) -> dict[ServerId, list[File]]:
     """Group the files of a directory, and drop those in which the node has no identity yet."""
     found, previous, has_started = defaultdict(list), None, False
-    for _, path in files_in(ring):
+    for _, path in files_in(directory):
         records = _read(path)
         first = next(records, None)
         if first is None:  # a crash came before its first record was complete
@@ -104,7 +104,7 @@ def _by_server(ring: Path) -> dict[ServerId, list[File]]:
             found[first.member].append(File(path, first.cluster, first.rules, has_started))
             has_started = False
     if previous is None:
-        raise NoRecords(f"{ring} has no file that begins with the state of a node")
+        raise NoRecords(f"{directory} has no file that begins with the state of a node")
     return found
 
 

@@ -13,9 +13,9 @@ from impl.recording import RULES
 from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
 from model_check.core.trace import Violation
-from model_check.replay.batches import Batches, WrongAfter
-from model_check.replay.checking import Judge
-from model_check.replay.merge import Cluster, Taken, Unexplained, clock
+from model_check.replay.batches import Batches, BatchFailed
+from model_check.replay.checking import RunChecker
+from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
 from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.observed import first_violation
 from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
@@ -24,12 +24,12 @@ from spec.log import base_index
 from spec.snapshot import compacted, snapshot_up_to
 from spec.state import Server, ServerId
 
-SHOWN = 200
+WINDOW_STEPS = 200
 """The number of final steps that a diagram shows."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Replayed:
+class ReplayResult:
     """The result of a replay."""
 
     members: tuple[ServerId, ...]
@@ -56,7 +56,7 @@ class Replayed:
 
 def replay(
     directories: Sequence[File], report: Callable[[int], None] = lambda events: None
-) -> Replayed:
+) -> ReplayResult:
     """Replay the records in these directories, up to the first violation or unexplained event.
 
     If a node follows other rules, a step that the current rules do not explain is not an error. The
@@ -82,28 +82,28 @@ def replay(
 
 def _replay_all(
     recordings: Sequence[Recording], report: Callable[[int], None]
-) -> tuple[Replayed, bool]:
+) -> tuple[ReplayResult, bool]:
     """Return the result, and whether a node followed other rules when the replay ended.
 
     This process takes the steps, and others check them. If one of them finds a violation, this
     process replays up to that batch and checks it again.
     """
     cluster = Cluster(recordings)
-    with Batches(Judge(cluster.servers)) as batches:
+    with Batches(RunChecker(cluster.servers)) as batches:
         try:
             found = _replay(cluster, batches.violations, report)
             batches.end()
-        except WrongAfter as wrong:
+        except BatchFailed as failure:
             cluster = Cluster(recordings)
-            found = _replay(cluster, Judge(cluster.servers, wrong.steps).violations)
-    return found, any(member.is_former for member in cluster.members.values())
+            found = _replay(cluster, RunChecker(cluster.servers, failure.steps).violations)
+    return found, any(member.uses_other_rules for member in cluster.members.values())
 
 
 def _replay(
     cluster: Cluster,
-    violations: Callable[[Taken], Sequence[Violation]],
+    violations: Callable[[ReplayedStep], Sequence[Violation]],
     report: Callable[[int], None] = lambda events: None,
-) -> Replayed:
+) -> ReplayResult:
     """Replay the steps until one violates a property or is unexplained."""
     servers = cluster.servers
     window = Window(cluster.name, servers)
@@ -121,7 +121,7 @@ def _replay(
             report(events)
     except Unexplained as error:
         unexplained = str(error)
-    return Replayed(
+    return ReplayResult(
         members=tuple(sorted(servers)),
         events=events,
         states=states,
@@ -155,14 +155,16 @@ def last_steps(directories: Sequence[File]) -> Path:
     try:
         for step in cluster.steps():
             window.add(step)
-            if step.after is not step.before and _seen(step.after) != _seen(step.before):
+            if step.after is not step.before and _visible_state(step.after) != _visible_state(
+                step.before
+            ):
                 shown = window.copy()
     except Unexplained as error:
         raise ModelError(f"the records cannot be replayed: {error}") from None
     return shown.path()
 
 
-def _seen(server: Server) -> tuple[object, ...]:
+def _visible_state(server: Server) -> tuple[object, ...]:
     """Return the parts of a server whose changes are visible to a user."""
     return type(server.role), server.current_term, server.commit_index, server.log
 
@@ -173,9 +175,9 @@ class Window:
     def __init__(self, name: str, servers: dict[ServerId, Server]) -> None:
         self._name = name
         self._before = dict(servers)
-        self._steps: deque[Taken] = deque()
+        self._steps: deque[ReplayedStep] = deque()
 
-    def add(self, step: Taken) -> None:
+    def add(self, step: ReplayedStep) -> None:
         """Add a step, and drop the oldest if the window is full.
 
         A delivery is kept even if it changes nothing, to show that the message arrived.
@@ -183,15 +185,15 @@ class Window:
         if not (step.effects or isinstance(step.event, Receive)) and step.after == step.before:
             return
         self._steps.append(step)
-        if len(self._steps) > SHOWN:
+        if len(self._steps) > WINDOW_STEPS:
             old = self._steps.popleft()
             self._before[old.after.server_id] = old.after
 
     def copy(self) -> Window:
         """Return an independent copy."""
-        twin = Window(self._name, self._before)
-        twin._steps = deque(self._steps)
-        return twin
+        duplicate = Window(self._name, self._before)
+        duplicate._steps = deque(self._steps)
+        return duplicate
 
     def path(self) -> Path:
         """Replay the window with every property checked, and committed entries compacted."""

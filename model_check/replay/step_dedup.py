@@ -21,7 +21,7 @@ from functools import cache
 from operator import attrgetter
 from typing import Any, get_type_hints
 
-from model_check.replay.merge import Taken
+from model_check.replay.merge import ReplayedStep
 from spec.cluster import Elected, Fact
 from spec.events import ClientRequest, ReadRequest
 from spec.log import agreement, base_index, entries_from, last_index, last_term
@@ -47,18 +47,18 @@ NEAR = 32
 INNER = ("role", "reads", "message")
 """The fields whose values are records with numbers of their own."""
 
-lasting = attrgetter(
+stable_fields = attrgetter(
     *("first_configuration", "configuration", "configuration_index"),
     *("current_term", "voted_for", "log.snapshot"),
 )
 """The fields that no step changes in the steady state."""
 
 
-class Formless(Exception):
+class NoForm(Exception):
     """A step has no form."""
 
 
-class Repeats:
+class StepDedup:
     """Computes the form of each step, and remembers the forms that were checked."""
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
@@ -66,7 +66,7 @@ class Repeats:
         self._servers = dict(servers)
         self._forms: dict[ServerId, object] = {}
         """The cached forms of the servers."""
-        self.right: set[object] = set()
+        self.verified: set[object] = set()
         """The forms of the steps that passed the check."""
         self._committed = max(server.commit_index for server in servers.values())
         """The highest commit index that any server has had."""
@@ -77,50 +77,50 @@ class Repeats:
         """The serial number of each node's last read request."""
         self.round = NO_ROUND
         """The last round of heartbeats for reads."""
-        self._begin_again()
+        self._reset()
 
-    def _begin_again(self) -> None:
+    def _reset(self) -> None:
         """Forget all forms: a steady state can start only after the last entry of any server."""
         self._log = max((server.log for server in self._servers.values()), key=last_index)
         """The longest log of any server."""
-        self._even_after = last_index(self._log)
-        self.right.clear()
+        self._steady_after = last_index(self._log)
+        self.verified.clear()
 
-    def form(self, taken: Taken) -> object:
+    def form(self, taken: ReplayedStep) -> object:
         """Advance over a step, and return its form, or ``None`` if it has none."""
         before, event, after, forms = taken.before, taken.event, taken.after, self._forms
         if type(event) is ReadRequest:
             self._serials[event.read_id.client_id] = event.read_id.serial_number
             forms.clear()
-        former = forms.get(after.server_id)
-        is_even = self._goes_on(taken)
+        previous_form = forms.get(after.server_id)
+        is_steady = self._stays_steady(taken)
         self._put(taken.then)
         low = self._committed - NEAR
-        if not is_even or low < self._even_after:
+        if not is_steady or low < self._steady_after:
             return None
         if type(event) is ClientRequest:
             new = entries_from(after.log, Index(last_index(before.log) + 1))
             if tuple([entry.payload for entry in new]) != event.commands:
                 return None  # the commands were rejected
         try:
-            if not forms or former is None:
-                former = self._form_of(before, low)
+            if not forms or previous_form is None:
+                previous_form = self._form_of(before, low)
             for server_id, server in self._servers.items():
                 if server_id not in forms:
                     forms[server_id] = self._form_of(server, low)
             return (
                 after.server_id,
                 max(self._counted - low, 0),
-                former,
+                previous_form,
                 *[forms[server_id] for server_id in self._servers],
                 *[form_of(type(record))(record, low, self) for record in (event, *taken.effects)],
             )
-        except Formless:
+        except NoForm:
             return None
 
-    def skip(self, taken: Taken) -> None:
+    def skip(self, taken: ReplayedStep) -> None:
         """Advance over a step without computing its form."""
-        self._goes_on(taken)
+        self._stays_steady(taken)
         self._put(taken.then)
 
     def _put(self, server: Server) -> None:
@@ -134,19 +134,19 @@ class Repeats:
                 self.round = server.role.reads.round
                 self._forms.clear()
 
-    def _goes_on(self, taken: Taken) -> bool:
+    def _stays_steady(self, taken: ReplayedStep) -> bool:
         """Return whether a step keeps the steady state, and reset the forms if it does not."""
         before, after = taken.before, taken.after
         if taken.then is before:
             return True
-        if taken.then is after and self._is_even(before, after, taken.facts):
+        if taken.then is after and self._is_steady(before, after, taken.facts):
             return True
         self._put(taken.then)
-        self._begin_again()
+        self._reset()
         return False
 
-    def _is_even(self, before: Server, after: Server, new: Iterable[Fact]) -> bool:
-        if lasting(before) != lasting(after):
+    def _is_steady(self, before: Server, after: Server, new: Iterable[Fact]) -> bool:
+        if stable_fields(before) != stable_fields(after):
             return False
         for fact in new:
             if isinstance(fact, Elected) or after.server_id != self._counted_by:
@@ -185,16 +185,16 @@ class Repeats:
         return frozenset([(self.request(read.read_id), read.asked_by) for read in reads])
 
     def entries(self, first: Index, entries: tuple[Entry, ...]) -> object:
-        """Return the number of entries. Raises ``Formless`` if they differ from the log's."""
+        """Return the number of entries. Raises ``NoForm`` if they differ from the log's."""
         log = self._log
         if entries and (
             first <= base_index(log) or entries_from(log, first, len(entries)) != entries
         ):
-            raise Formless
+            raise NoForm
         return len(entries)
 
 
-Form = Callable[[Any, int, Repeats], object]
+Form = Callable[[Any, int, StepDedup], object]
 
 
 def _form_of_kind(kind: type) -> Form:
@@ -204,7 +204,7 @@ def _form_of_kind(kind: type) -> Form:
     """
     hints = get_type_hints(kind)
     if Snapshot in hints.values():
-        return _formless
+        return _no_form
     parts = ["kind", *[_source(name, hint, hints) for name, hint in hints.items()]]
     made: Form = eval(
         f"lambda record, low, known: ({', '.join(parts)},)", {"kind": kind, "form_of": form_of}
@@ -236,5 +236,5 @@ def _source(name: str, hint: object, hints: Mapping[str, object]) -> str:
     return f"len({value})" if hint == tuple[Command, ...] else value
 
 
-def _formless(*_: object) -> object:
-    raise Formless
+def _no_form(*_: object) -> object:
+    raise NoForm

@@ -13,7 +13,7 @@ from model_check import rerun
 from model_check.cli.command_line import main
 from model_check.cli.explore import explorer_of, flags
 from model_check.cli.modules import is_edited
-from model_check.explorer.server import Reloaded
+from model_check.explorer.server import ReloadingExplorer
 
 ROOT = Path(__file__).parent.parent.parent
 MODEL = """
@@ -105,7 +105,7 @@ def test_a_model_may_be_run_as_a_program(write, place, command, told):
 def test_the_explorer_sees_an_edit_of_an_imported_file(write):
     write(inside="import rules")
     options = flags().parse_args(["--model", "town.py"])
-    page = Reloaded(is_edited, lambda: explorer_of(options, ""))
+    page = ReloadingExplorer(is_edited, lambda: explorer_of(options, ""))
     assert len(page.answer({"path": "0"})["violated"]) == 1
     rules = Path("rules.py").read_text()
     Path("rules.py").write_text(rules.replace("not isinstance", "isinstance"))

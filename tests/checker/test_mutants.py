@@ -9,7 +9,7 @@ import pytest
 from model_check import Reductions, check
 from model_check.cli.mutants import run
 from model_check.explorer.scenarios import BadScenario
-from model_check.explorer.search_from_scenario import explored
+from model_check.explorer.search_from_scenario import check_after
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import (
@@ -142,7 +142,7 @@ def found_at_the_same_length(name: str, choices: Sequence[Reductions]) -> None:
 def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
     mutant = find("B28")
     found = {
-        rules: explored(RaftModel(mutant.setup, rules), mutant.schedule)
+        rules: check_after(RaftModel(mutant.setup, rules), mutant.schedule)
         for rules in (RULES, load(mutant))
     }
     right, wrong = found.values()
@@ -159,4 +159,4 @@ def test_a_scenario_that_violates_a_property_is_rejected() -> None:
     mutant = find("B28")
     whole = mutant.schedule + "S1: heartbeat\nS1 -> S2: AppendEntries t3\n"
     with pytest.raises(BadScenario, match="the scenario itself violates match_index_truthful"):
-        explored(RaftModel(mutant.setup, load(mutant)), whole)
+        check_after(RaftModel(mutant.setup, load(mutant)), whole)

@@ -13,10 +13,10 @@ from random import Random
 from model_check.core.properties import Now
 from model_check.core.trace import violation_in_state
 from model_check.model import AllWhere, AnyState, AnyStep
-from model_check.replay.checking import States, Steps
-from model_check.replay.merge import Taken, joined
+from model_check.replay.checking import StateChecker, StepChecker
+from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.model import ALL_PROPERTIES, RecordedCluster
-from model_check.replay.step_dedup import Repeats
+from model_check.replay.step_dedup import StepDedup
 from spec.cluster import Committed, Elected, facts, initial_server
 from spec.events import (
     ChangeMembership,
@@ -122,7 +122,9 @@ def mixed(random, one, other):
 
 def taken(step):
     new = facts(step.before, step.after, step.effects)
-    return Taken(0, step.before, step.event, step.after, step.effects, False, step.after, new)
+    return ReplayedStep(
+        0, step.before, step.event, step.after, step.effects, False, step.after, new
+    )
 
 
 def judged(judge, step):
@@ -131,7 +133,7 @@ def judged(judge, step):
 
 
 def test_every_kind_of_property_is_checked():
-    """A new kind needs a place in ``States`` or ``History``."""
+    """A new kind needs a place in ``StateChecker`` or ``History``."""
     assert {tuple(getattr(q, "kind", type(q)) for q in prop.over) for prop in ALL_PROPERTIES} == {
         (AnyStep,),
         (AnyState,),
@@ -175,9 +177,9 @@ class Calm(Run):
 def seen_as_repeated(repeats, step):
     """Is the step taken for one that was right? ``repeats`` does not go on."""
     twin = copy(repeats)
-    for name in ("_servers", "_forms", "_serials", "right"):
+    for name in ("_servers", "_forms", "_serials", "verified"):
         setattr(twin, name, copy(getattr(repeats, name)))
-    return twin.form(taken(step)) in twin.right
+    return twin.form(taken(step)) in twin.verified
 
 
 def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
@@ -186,14 +188,14 @@ def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
     left_out = 0
     for seed in range(30):
         run, history, given = Calm(seed), {}, []
-        repeats = Repeats(run.servers)
+        repeats = StepDedup(run.servers)
         for number in range(250):
             right = run.next()
             if number % 50 < 10:
                 history |= dict.fromkeys(facts(right.before, right.after, right.effects))
                 given.append(taken(right))
                 continue
-            for whole in joined(given):
+            for whole in merge_steps(given):
                 repeats.skip(whole)
             given.clear()
             for _ in range(4):
@@ -218,8 +220,8 @@ def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
                         for c in OF_STATES
                     )
             form = repeats.form(taken(right))
-            left_out += form in repeats.right
-            repeats.right |= {form} - {None}
+            left_out += form in repeats.verified
+            repeats.verified |= {form} - {None}
             history |= dict.fromkeys(facts(right.before, right.after, right.effects))
     assert left_out > 2500
 
@@ -229,7 +231,7 @@ def verdicts(seed):
     to whom some steps before it were told to be right; and is the step wrong by itself?
     """
     run, history = Run(seed), {}
-    judge, last = States(run.servers), run.random.randrange(20, 120)
+    judge, last = StateChecker(run.servers), run.random.randrange(20, 120)
     skipped = range(*sorted(run.random.choices(range(last + 1), k=2)))
     for number in range(last + 1):
         step = run.next()
@@ -254,7 +256,7 @@ def verdicts(seed):
             run.model, c, Now(dict(zip(run.model.processes, servers, strict=True)), [*history])
         )
     }
-    return false, found, bool(judged(Steps(), step))
+    return false, found, bool(judged(StepChecker(), step))
 
 
 def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):

@@ -20,7 +20,7 @@ from impl.cli.local_page import LocalPage
 from model_check.channels.stepper import Path
 from model_check.cli.explore import begin_run
 from model_check.diagrams.files import write
-from model_check.explorer.scenarios import play, stories
+from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.server import Explorer, Server
 from tests.diagrams.test_files import Odd
 from tests.support.processes import free_port
@@ -68,24 +68,24 @@ def address():
     server.server_close()
 
 
-def text_of(browser, place):
-    return browser.find_element(By.CSS_SELECTOR, place).text
+def text_of(browser, selector):
+    return browser.find_element(By.CSS_SELECTOR, selector).text
 
 
-def click(browser, place, words):
-    next(b for b in browser.find_elements(By.CSS_SELECTOR, place) if words in b.text).click()
+def click(browser, selector, text):
+    next(b for b in browser.find_elements(By.CSS_SELECTOR, selector) if text in b.text).click()
 
 
-def wait_for(browser, place, words):
-    WebDriverWait(browser, 60).until(lambda _: words in text_of(browser, place))
+def wait_for(browser, selector, text):
+    WebDriverWait(browser, 60).until(lambda _: text in text_of(browser, selector))
 
 
-def choose(browser, process, words):
+def choose(browser, process, text):
     """Click a step that a process can take."""
     card = browser.find_elements(By.CSS_SELECTOR, ".card")[process - 1]
     buttons = card.find_elements(By.CSS_SELECTOR, ".steps button")
     at = text_of(browser, "#at")
-    next(button for button in buttons if words in button.text).click()
+    next(button for button in buttons if text in button.text).click()
     WebDriverWait(browser, 60).until(lambda _: text_of(browser, "#at") != at)
 
 
@@ -187,8 +187,8 @@ def test_live_cluster_page_shows_a_failover(browser, tmp_path):
             assert [stop.text, *(other.is_enabled() for other in others)] == ["start", False, False]
             WebDriverWait(browser, 60).until(
                 lambda _: (
-                    " leads term " in (told := text_of(browser, "#summary"))
-                    and told.split()[0] != leader
+                    " leads term " in (summary := text_of(browser, "#summary"))
+                    and summary.split()[0] != leader
                 )
             )
             stop.click()  # the same button, which the page has kept
@@ -233,7 +233,7 @@ def test_long_names_and_long_runs_fit_the_screen_and_the_printed_page(browser, t
 
 
 def test_saved_page_can_be_navigated_with_the_keyboard(browser, tmp_path):
-    trace = play(stories()["figure-8"], begin_run)[0].trace()
+    trace = play(scenarios()["figure-8"], begin_run)[0].trace()
     write(trace, tmp_path / "figure8.html")
     browser.get(f"{(tmp_path / 'figure8.html').as_uri()}#step=3")
     assert text_of(browser, "#at") == f"step 3 of {trace.length}"

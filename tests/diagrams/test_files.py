@@ -18,10 +18,9 @@ from model_check.channels.stepper import Path
 from model_check.cli.explore import begin_run
 from model_check.core.trace_text import as_text
 from model_check.diagrams.files import write
-from model_check.diagrams.svg import svg_of, told_apart
+from model_check.diagrams.svg import shorten_distinctly, svg_of
 from model_check.diagrams.timeline import Fate, timeline_of
-from model_check.explorer.scenarios import play
-from model_check.explorer.scenarios import stories as list_of_stories
+from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.traces import follow, read
 
 HOSTILE = "</script><script>alert(1)</script> & \x07 ]]> #; " + "long " * 40
@@ -57,9 +56,9 @@ class Odd(Model):
 
 @pytest.fixture(scope="module")
 def trace():
-    path, chance = Path(Odd()), random.Random(1)
+    path, rng = Path(Odd()), random.Random(1)
     for _ in range(200):
-        path.take(chance.choice(path.choices()).step)
+        path.take(rng.choice(path.choices()).step)
     return path.trace()
 
 
@@ -109,8 +108,8 @@ def test_itf_is_read_back(trace, tmp_path):
 def test_mermaid_output_escapes_special_characters(trace, tmp_path):
     lines = saved(trace, tmp_path, "run.mmd").splitlines()
     assert lines[0] == "sequenceDiagram"
-    said = re.compile(r"    (participant P\d as|Note over P\d(,P\d)?:|P\dx?-?->>P\d:) \S.*")
-    assert all(said.fullmatch(line) for line in lines[1:])
+    label = re.compile(r"    (participant P\d as|Note over P\d(,P\d)?:|P\dx?-?->>P\d:) \S.*")
+    assert all(label.fullmatch(line) for line in lines[1:])
     assert not any("<script" in line for line in lines)
 
 
@@ -145,21 +144,20 @@ def crossed(drawn):
     ]
     texts = re.findall(r'<text class="(?:what|dim|bad)" x="(\d+)" y="(\d+)">([^<]+)<', drawn)
     return {
-        said
-        for x, y, said in ((int(x), int(y), unescape(said)) for x, y, said in texts)
+        label
+        for x, y, label in ((int(x), int(y), unescape(label)) for x, y, label in texts)
         for line in lines
         for (a, b), (c, d) in itertools.pairwise(line)
         for part in range(101)
-        if x < a + (c - a) * part / 100 < x + 6 * len(said) and y - 8 < b + (d - b) * part / 100 < y
+        if x < a + (c - a) * part / 100 < x + 6 * len(label)
+        and y - 8 < b + (d - b) * part / 100 < y
     }
 
 
 def test_no_arrow_crosses_a_text(trace):
-    stories = [play(story, begin_run)[0].trace() for story in list_of_stories().values()]
+    runs = [play(scenario, begin_run)[0].trace() for scenario in scenarios().values()]
     short = replace(trace, steps=trace.steps[:60])
-    assert {
-        said for run in (*stories, short) for said in crossed(svg_of(timeline_of(run)))
-    } == set()
+    assert {label for run in (*runs, short) for label in crossed(svg_of(timeline_of(run)))} == set()
 
 
 def test_lasso_is_drawn_with_an_arrow_back_to_the_start_of_its_cycle(trace):
@@ -171,18 +169,21 @@ def test_lasso_is_drawn_with_an_arrow_back_to_the_start_of_its_cycle(trace):
 
 
 def test_legend_explains_every_symbol():
-    run = play(list_of_stories()["election"], begin_run)[0].trace()
+    run = play(scenarios()["election"], begin_run)[0].trace()
     legend = svg_of(timeline_of(run)).rpartition("</g></g>")[2]
-    for said in (
+    for label in (
         *("leader, term 1", "candidate, term 1", "follower, term 1", "entry of term 1"),
         *("committed entry of term 1", "crash: ", "changes nothing", "message", "not delivered"),
     ):
-        assert f">{said}" in legend
+        assert f">{label}" in legend
 
 
 def test_shortened_process_names_stay_distinct():
-    assert told_apart(["node-1.example.org", "node-2.example.org"], 9) == ["node-1.e…", "node-2.e…"]
-    assert told_apart(["example.org/node-1", "example.org/node-2", "c"], 9) == [
+    assert shorten_distinctly(["node-1.example.org", "node-2.example.org"], 9) == [
+        "node-1.e…",
+        "node-2.e…",
+    ]
+    assert shorten_distinctly(["example.org/node-1", "example.org/node-2", "c"], 9) == [
         "exa…ode-1",
         "exa…ode-2",
         "c",

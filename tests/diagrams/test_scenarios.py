@@ -10,13 +10,13 @@ from model_check.cli.explore import begin_run
 from model_check.diagrams.files import write
 from model_check.diagrams.svg import svg_of
 from model_check.diagrams.timeline import timeline_of
-from model_check.explorer.scenarios import BadScenario, find, parse, play, stories
+from model_check.explorer.scenarios import BadScenario, find, parse, play, scenarios
 from model_check.explorer.traces import BadTrace, follow, read
 from spec.state import Follower, Leader
 
 PICTURES = File(__file__).parent.parent.parent / "docs" / "pictures"
 
-LEADS = {
+LEADERS = {
     "election": [2],
     "split-vote": [1],
     "repaired-follower": [2],
@@ -29,7 +29,7 @@ LEADS = {
     "snapshot": [1],
 }
 """The servers that are leaders at the end of each scenario."""
-BROKEN = {
+VIOLATIONS = {
     "forgotten-vote": {"election_safety", "one_vote_per_term"},
     "single-server-changes": {"leader_completeness"},
 }
@@ -37,28 +37,28 @@ BROKEN = {
 
 @pytest.fixture(scope="module")
 def played():
-    return {name: play(story, begin_run)[0] for name, story in stories().items()}
+    return {name: play(scenario, begin_run)[0] for name, scenario in scenarios().items()}
 
 
 def test_every_scenario_has_an_expected_result(played):
-    assert set(played) == set(LEADS)
+    assert set(played) == set(LEADERS)
 
 
-@pytest.mark.parametrize("name", LEADS)
+@pytest.mark.parametrize("name", LEADERS)
 def test_scenario_ends_with_the_expected_leaders_and_violations(played, name):
     path = played[name]
     roles = [getattr(state, "role", None) for state in path.states]
     terms = [getattr(state, "current_term", 0) for state in path.states]
     leaders = [i for i, role in enumerate(roles, start=1) if isinstance(role, Leader)]
-    latest = [i for i in leaders if name in BROKEN or terms[i - 1] == max(terms)]
-    assert latest == LEADS[name]
-    assert BROKEN.get(name, set()) <= set(path.violations)
-    assert bool(path.violations) == (name in BROKEN)
+    latest = [i for i in leaders if name in VIOLATIONS or terms[i - 1] == max(terms)]
+    assert latest == LEADERS[name]
+    assert VIOLATIONS.get(name, set()) <= set(path.violations)
+    assert bool(path.violations) == (name in VIOLATIONS)
 
 
 def test_every_step_has_commentary():
-    for story in stories().values():
-        assert all(sentence.endswith(".") for _, sentence in story.events), story.title
+    for scenario in scenarios().values():
+        assert all(sentence.endswith(".") for _, sentence in scenario.events), scenario.title
 
 
 def test_figure_8_overwrites_an_entry_that_a_majority_had(played):
@@ -86,18 +86,18 @@ def test_event_that_is_not_enabled_is_rejected():
 
 
 def test_scenario_is_parsed_from_text():
-    story = parse("03-name", "# Title\nsetup: --terms 1\n\nS1: a b\n    One.\n    Two.\nS2: c\n")
-    assert (story.name, story.title, story.setup) == ("name", "Title", "--terms 1")
-    assert story.events == (("S1: a b", "One. Two."), ("S2: c", ""))
+    scenario = parse("03-name", "# Title\nsetup: --terms 1\n\nS1: a b\n    One.\n    Two.\nS2: c\n")
+    assert (scenario.name, scenario.title, scenario.setup) == ("name", "Title", "--terms 1")
+    assert scenario.events == (("S1: a b", "One. Two."), ("S2: c", ""))
 
 
 @pytest.mark.parametrize("name", ["run.txt", "run.json", "run.itf.json", "run.svg", "run.html"])
 def test_every_trace_format_can_be_replayed(played, tmp_path, name):
     path = played["figure-8"]
-    write(path.trace(), tmp_path / name, setup=stories()["figure-8"].setup)
+    write(path.trace(), tmp_path / name, setup=scenarios()["figure-8"].setup)
     setup, steps = read(tmp_path / name)
-    again = begin_run(setup or stories()["figure-8"].setup)
-    assert list(follow(again, steps)) == play(stories()["figure-8"], begin_run)[1]
+    again = begin_run(setup or scenarios()["figure-8"].setup)
+    assert list(follow(again, steps)) == play(scenarios()["figure-8"], begin_run)[1]
     assert again.states == path.states
     with pytest.raises(BadTrace, match="is not possible here"):
         follow(begin_run("--servers 5 --terms 1 --log-length 0"), steps[5:])

@@ -12,7 +12,7 @@ import pytest
 from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.modules import is_edited
 from model_check.core.errors import ModelError
-from model_check.explorer.server import Explorer, Reloaded, Server
+from model_check.explorer.server import Explorer, ReloadingExplorer, Server
 from tests.server.test_recording import live
 from tests.support.doc_runner import ROOT
 
@@ -28,7 +28,7 @@ def server():
     server.server_close()
 
 
-def ask(server, path, **headers):
+def get(server, path, **headers):
     connection = HTTPConnection("127.0.0.1", server.server_port, timeout=60)
     connection.request("GET", path, headers=headers)
     response = connection.getresponse()
@@ -38,7 +38,7 @@ def ask(server, path, **headers):
 
 
 def run(server, **query):
-    status, text = ask(server, f"/run?{urlencode(query)}")
+    status, text = get(server, f"/run?{urlencode(query)}")
     assert status == 200, text
     return json.loads(text)
 
@@ -63,8 +63,8 @@ def test_a_leader_is_elected_in_three_steps(server):
     assert found["looks"][found["states"][-1][0]]["title"] == "leader, term 1"
     assert found["violated"] == []
     assert run(server, setup=found["setup"], path=found["path"]) == found
-    troubled = run(server, setup=found["setup"], path=f"x0-1.{found['path']}.x2")
-    assert troubled == {**found, "path": troubled["path"]}, "only the page interprets faults"
+    with_faults = run(server, setup=found["setup"], path=f"x0-1.{found['path']}.x2")
+    assert with_faults == {**found, "path": with_faults["path"]}, "only the page interprets faults"
 
 
 def test_response_names_the_violated_property(server):
@@ -79,32 +79,32 @@ def test_response_names_the_violated_property(server):
     [{"path": "999"}, {"path": "x"}, {"path": "0", "setup": "--terms x"}, {"scenario": "no"}],
 )
 def test_invalid_url_is_rejected_with_one_line(server, query):
-    status, text = ask(server, f"/run?{urlencode(query)}")
+    status, text = get(server, f"/run?{urlencode(query)}")
     assert status == 400
     assert text
     assert len(text.splitlines()) == 1
 
 
 def test_url_cannot_load_a_model_file(server):
-    status, text = ask(server, f"/run?{urlencode({'path': '', 'setup': '--model x.py:X'})}")
+    status, text = get(server, f"/run?{urlencode({'path': '', 'setup': '--model x.py:X'})}")
     assert status == 400
     assert "--model" in text
 
 
 def test_cross_origin_requests_are_rejected(server):
-    assert ask(server, "/", Host="example.org")[0] == 403
-    assert ask(server, "/run", Origin="http://example.org")[0] == 403
-    assert ask(server, "/", Origin=server.url.rstrip("/"))[0] == 200
-    assert ask(server, "/other")[0] == 404
+    assert get(server, "/", Host="example.org")[0] == 403
+    assert get(server, "/run", Origin="http://example.org")[0] == 403
+    assert get(server, "/", Origin=server.url.rstrip("/"))[0] == 200
+    assert get(server, "/other")[0] == 404
 
 
 @pytest.mark.parametrize("kind", ["model", "records"])
 def test_user_models_and_recorded_runs_can_be_continued(tmp_path, kind):
     """The built-in scenarios are not offered for a user's model or for recorded steps."""
     live(tmp_path)
-    begun = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
-    explorer = explorer_of(flags().parse_args(begun), "")
-    assert not explorer.stories
+    arguments = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
+    explorer = explorer_of(flags().parse_args(arguments), "")
+    assert not explorer.scenarios
     before = len(explorer.answer({})["steps"])
     for path in ("0", "0.0"):
         found = explorer.answer({"setup": "", "path": path})
@@ -116,7 +116,7 @@ def test_an_edited_model_is_loaded_again(tmp_path):
     rules = (ROOT / "examples" / "ring_election.py").read_text()
     file.write_text(rules)
     options = flags().parse_args(["--model", f"{file}:Ring"])
-    page = Reloaded(is_edited, lambda: explorer_of(options, ""))
+    page = ReloadingExplorer(is_edited, lambda: explorer_of(options, ""))
     assert {choice["label"] for choice in page.answer({})["choices"]} == {"begin"}
     file.write_text(rules.replace('return ["begin"]', 'return ["start it"]'))
     assert {choice["label"] for choice in page.answer({})["choices"]} == {"start it"}
