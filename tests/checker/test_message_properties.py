@@ -139,7 +139,7 @@ def test_a_run_reports_the_features_that_it_disables(capsys):
     flags = ["--model", "examples/payment.py:Payment"]
     assert main(flags) == 0
     assert "one worker, writes no checkpoints" in capsys.readouterr().out
-    with pytest.warns(UserWarning, match="to all facts: one worker"):
+    with pytest.warns(UserWarning, match="to all facts: it uses one worker"):
         assert main([*flags, "--quiet", "--workers", "2"]) == 0
 
 
