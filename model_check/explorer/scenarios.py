@@ -83,7 +83,7 @@ def parse(name: str, text: str, others: Mapping[str, Scenario] = MappingProxyTyp
             route, colon, words = line.strip().partition(": ")
             sources, arrow, targets = (part.split(", ") for part in route.partition(" -> "))
             group = [f"{s}{arrow[0]}{t}{colon}{words}" for s in sources for t in targets]
-            events += [(way, "") for way in group]
+            events += [(event, "") for event in group]
             group_size = len(group)
     return Scenario(
         name=name.partition("-")[2] or name, title=title, setup=setup, events=tuple(events)
