@@ -36,7 +36,7 @@ class NotLocal(Exception):
 class Covered:
     """An unknown field of a compacted entry. It equals itself; other equalities are unclear."""
 
-    what: str
+    field: str
     snapshot: Snapshot
     index: int
 
@@ -57,7 +57,7 @@ class Covered:
 
     @property
     def _name(self) -> tuple[str, int, Snapshot]:
-        return self.what, self.index, self.snapshot
+        return self.field, self.index, self.snapshot
 
 
 @dataclass(frozen=True, slots=True)

@@ -81,7 +81,7 @@ class JointState(State):
         """Return whether every quorum of ``c`` intersects every quorum of ``d``."""
         return self.is_near(c, d)
 
-    def said(self, v: Value) -> Governing:
+    def governing_of(self, v: Value) -> Governing:
         """Return the configuration fields of a value."""
         return Governing(
             *(self.configuration_index(v), self.entry_configuration(v), self.previous_index(v)),
@@ -91,7 +91,7 @@ class JointState(State):
 
     def governing(self, value: Callable[[Index], Value], last: Index) -> Governing:
         """Return what governs a log that ends at ``last``."""
-        empty, v = last == 0, self.said(value(last))
+        empty, v = last == 0, self.governing_of(value(last))
         return v._replace(
             index=choose(empty, 0, v.index),
             configuration=choose(empty, self.initial_configuration(), v.configuration),
@@ -154,23 +154,23 @@ def _append(s: JointState, n: Server, value: Value, guards: dict[str, Formula]) 
 
 def append_command(s: JointState, n: Server, value: Value) -> Effect:
     """A leader appends an entry that leaves the configuration as it is (§5.3)."""
-    now, said = _governing(s, n), s.said(value)
+    now, recorded = _governing(s, n), s.governing_of(value)
     unchanged = {
-        "same configuration": same(said[:3], now[:3]),
-        "same history": any_of(now.index == 0, same(said[3:], now[3:])),
+        "same configuration": same(recorded[:3], now[:3]),
+        "same history": any_of(now.index == 0, same(recorded[3:], now[3:])),
     }
     return _append(s, n, value, unchanged)
 
 
 def append_configuration(s: JointState, n: Server, value: Value) -> Effect:
     """A leader appends the next configuration, once the latest one is committed (§6)."""
-    now, said = _governing(s, n), s.said(value)
+    now, recorded = _governing(s, n), s.governing_of(value)
     committed_by = s.commit_term(n), s.commit_event(n)
     new = {
-        "next configuration": s.follows(now.configuration, said.configuration),
+        "next configuration": s.follows(now.configuration, recorded.configuration),
         "latest is committed": now.index <= s.commit_index(n),
-        "own index": said.index == s.last_index(n) + 1,
-        "history": same(said[2:], (now.index, now.configuration, *committed_by)),
+        "own index": recorded.index == s.last_index(n) + 1,
+        "history": same(recorded[2:], (now.index, now.configuration, *committed_by)),
     }
     return _append(s, n, value, new)
 

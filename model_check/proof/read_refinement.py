@@ -52,7 +52,7 @@ def functions(server: Server, event: Event) -> dict[str, Callable[..., Any]]:
     reads = _reads(server)
     source = event.source if isinstance(event, Receive) else None
     message = event.message if isinstance(event, Receive) else None
-    spoken_of = named(message)
+    message_round = named(message)
     is_answer = not isinstance(message, AppendEntries)
 
     def confirmed(r: Name, k: ServerId) -> bool:
@@ -60,11 +60,11 @@ def functions(server: Server, event: Event) -> dict[str, Callable[..., Any]]:
             r == (server.current_term, each.round) and k in each.confirmed_by
             for each in _rounds(server)
         )
-        return counted or (is_answer and (r, k) == (spoken_of, source))
+        return counted or (is_answer and (r, k) == (message_round, source))
 
     return {
         "read_begun": lambda r: (
-            r == spoken_of or (r[0] == server.current_term and r[1] <= reads.round)
+            r == message_round or (r[0] == server.current_term and r[1] <= reads.round)
         ),
         "read_term": lambda r: r[0],
         "read_confirmed": confirmed,

@@ -1,9 +1,9 @@
 """Check that a concrete step of ``spec.raft`` refines the abstract protocol.
 
-``check_step`` maps one step of one server to a sequence of abstract actions (``witness``), and runs
-those actions on the state before the step. Every guard must hold, the resulting server must equal
-the server after the step (``same_server``), and the actions must send every message that the step
-sends (``covered``).
+``check_step`` maps one step of one server to a sequence of abstract actions (``abstract_actions``),
+and runs those actions on the state before the step. Every guard must hold, the resulting server
+must equal the server after the step (``same_server``), and the actions must send every message that
+the step sends (``covered``).
 
 It follows that each run of a cluster is a run of the abstract protocol. ``proofs.md`` has the
 argument, and lists the features without an abstract counterpart. An action may read only this
@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, NoReturn, TypeAlias, assert_never
 
-from model_check.proof import abstraction as seen
+from model_check.proof import abstraction as mapping
 from model_check.proof import actions as act
 from model_check.proof import membership as joint
 from model_check.proof import read_refinement
@@ -33,7 +33,7 @@ from model_check.proof.abstraction import (
 )
 from model_check.proof.membership import JointState
 from model_check.proof.reads import ReadState
-from model_check.proof.refinement_mapping import Call, Seen, witness
+from model_check.proof.refinement_mapping import Call, StepAdapter, abstract_actions
 from model_check.proof.state import State
 from spec.events import Effects, Event, PersistEntries, Receive, Send, TakeSnapshot
 from spec.log import base_index, last_index
@@ -76,7 +76,7 @@ PLAIN = ("current_term", "has_voted", "last_index", "commit_index", "is_candidat
 
 
 @dataclass(frozen=True, slots=True)
-class Of:
+class Deferred:
     """An argument that depends on the state in which its action is taken."""
 
     function: Callable[[Any], Any]
@@ -142,12 +142,12 @@ def quorum_functions(configuration: Configuration) -> dict[str, Callable[..., An
     }
 
 
-def _beyond(*_: object) -> NoReturn:
+def _not_local(*_: object) -> NoReturn:
     raise NotLocal
 
 
 def _of(me: ServerId, function: Callable[..., Any]) -> Callable[..., Any]:
-    return lambda n, *more: function(n, *more) if n == me else _beyond()
+    return lambda n, *more: function(n, *more) if n == me else _not_local()
 
 
 def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC) -> State:
@@ -177,7 +177,7 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
 
     names = [field.name for field in fields(abstraction.state)]
     known: dict[str, Callable[..., Any]] = {
-        **dict.fromkeys(names, _beyond),
+        **dict.fromkeys(names, _not_local),
         **{name: _of(me, f) for name, f in server_functions(server, abstraction).items()},
         **request_functions(),
         **quorum_functions(abstraction.first_of(server)),
@@ -189,7 +189,7 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
         "commit_event": _of(me, lambda n: "of its commit index"),
     }
     if abstraction.joint:
-        known |= seen.functions()
+        known |= mapping.functions()
     if abstraction.reads:
         known |= read_refinement.functions(server, event)
     return abstraction.state(**{name: known[name] for name in names})
@@ -198,8 +198,8 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
 # --- The actions of a step ----------------------------------------------------------------------
 
 
-def seen_by(step: Step, received: Wrap, abstraction: Abstraction) -> Seen:
-    """Adapt a concrete step for ``witness``; ``received`` adds values and history to requests."""
+def adapter_for(step: Step, received: Wrap, abstraction: Abstraction) -> StepAdapter:
+    """Return the adapter of a concrete step; ``received`` adds values and history to requests."""
     before, event, after = step.before, step.event, step.after
     n = before.server_id
 
@@ -222,7 +222,7 @@ def seen_by(step: Step, received: Wrap, abstraction: Abstraction) -> Seen:
         more = {event.source} if isinstance(event, Receive) and is_counted else set()
         return frozenset({n, *reads.confirmed_by, *more})
 
-    return Seen(
+    return StepAdapter(
         request=received,
         counted=counted,
         appended=appended,
@@ -255,7 +255,7 @@ def _append(
         return abstraction.value(server, last, entry, index, history)
 
     is_next = isinstance(entry.payload, Configuration)
-    return joint.append_configuration if is_next else joint.append_command, (n, Of(value))
+    return joint.append_configuration if is_next else joint.append_command, (n, Deferred(value))
 
 
 def sending(state: State, n: ServerId, effects: Effects) -> Iterator[Call]:
@@ -290,7 +290,9 @@ def sent_by(state: State, n: ServerId, message: Carrier) -> Request:
 def run(state: State, calls: Iterable[Call]) -> State:
     """Return the state after the actions; raise ``NotRefined`` at the first false guard."""
     for action, arguments in calls:
-        effect = action(state, *(a.function(state) if isinstance(a, Of) else a for a in arguments))
+        effect = action(
+            state, *(a.function(state) if isinstance(a, Deferred) else a for a in arguments)
+        )
         for name, guard in effect.guards.items():
             if guard is not True:
                 raise NotRefined(f"{action.__name__}: the guard {name!r} is false")
@@ -346,19 +348,21 @@ def same_snapshot(state: State, before: Server, event: Event, after: Server) -> 
     snapshot, n = after.log.snapshot, after.server_id
     if snapshot is None:
         return
-    lawful = snapshot == before.log.snapshot
+    is_valid = snapshot == before.log.snapshot
     match event:
         case TakeSnapshot(last_included_index=index, data=data):
             taken = (snapshot.last_included_index, snapshot.data) == (index, data)
-            lawful = lawful or taken
+            is_valid = is_valid or taken
         case Receive(message=InstallSnapshot(snapshot=sent)):
-            lawful = lawful or snapshot == sent
+            is_valid = is_valid or snapshot == sent
         case _:
             pass
     last = snapshot.last_included_index
     governing = state.configuration_of(lambda i: state.entry_value(n, i), last)
-    lawful = lawful and bool(members(governing))  # a server that is being added may know of none
-    if not lawful or snapshot.configuration != governing:
+    is_valid = is_valid and bool(
+        members(governing)
+    )  # a server that is being added may know of none
+    if not is_valid or snapshot.configuration != governing:
         raise NotRefined("the snapshot is not of the entries that it covers")
 
 
@@ -403,7 +407,9 @@ def follow(
 ) -> tuple[State, list[Call]]:
     """Return the abstract state after a step, and its actions, or raise ``NotRefined``."""
     before, event, after, effects = step.before, step.event, step.after, step.effects
-    changing = list(witness(before, event, after, effects, seen_by(step, received, abstraction)))
+    changing = list(
+        abstract_actions(before, event, after, effects, adapter_for(step, received, abstraction))
+    )
     state = run(state, changing)
     same_server(state, after, abstraction)
     same_snapshot(state, before, event, after)

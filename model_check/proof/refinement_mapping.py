@@ -1,7 +1,7 @@
 """The refinement mapping from a step of ``spec.raft`` to abstract actions.
 
-``witness`` yields the actions in order, with their arguments. This module is not trusted: a wrong
-action fails a guard or produces a different state. It runs on both concrete servers
+``abstract_actions`` yields the actions in order, with their arguments. This module is not trusted:
+a wrong action fails a guard or produces a different state. It runs on both concrete servers
 (``refinement``) and symbolic ones (``code``).
 """
 
@@ -46,7 +46,7 @@ Call: TypeAlias = tuple[Action, tuple[Any, ...]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Seen:
+class StepAdapter:
     """The operations that differ between concrete and symbolic servers."""
 
     request: Callable[[Any], Any]
@@ -63,8 +63,8 @@ class Seen:
     """Return the servers that have confirmed a pending round."""
 
 
-def witness(
-    before: Server, event: Event, after: Server, effects: Effects, seen: Seen
+def abstract_actions(
+    before: Server, event: Event, after: Server, effects: Effects, adapter: StepAdapter
 ) -> Iterator[Call]:
     """Yield the abstract actions that change the server, in order, with their arguments."""
     n = before.server_id
@@ -73,10 +73,10 @@ def witness(
             if before.current_term < message.term <= after.current_term:
                 yield act.update_term, (n, message.term)
             if message.term >= before.current_term:
-                yield from _handled(before, event, after, effects, seen)
+                yield from _message_actions(before, event, after, effects, adapter)
         case ElectionTimeout():
             if after.current_term != before.current_term:
-                yield from _stands(after)
+                yield from _campaign_actions(after)
             elif isinstance(before.role, Leader) and not isinstance(after.role, Leader):
                 yield act.restart, (n, before.commit_index)
         case RetryTimeout():
@@ -96,7 +96,7 @@ def witness(
     if elected:
         yield act.become_leader, (n, _votes(before, event, after))
     if elected or _leads(before, after):
-        yield from _led(before, after, effects, seen)
+        yield from _leader_actions(before, after, effects, adapter)
 
 
 def _leads(before: Server, after: Server) -> bool:
@@ -104,7 +104,7 @@ def _leads(before: Server, after: Server) -> bool:
     return isinstance(before.role, Leader) and before.current_term == after.current_term
 
 
-def _stands(after: Server) -> Iterator[Call]:
+def _campaign_actions(after: Server) -> Iterator[Call]:
     """Yield the actions that start an election and immediately request votes."""
     yield act.start_election, (after.server_id, after.current_term)
     yield act.request_votes, (after.server_id,)
@@ -118,8 +118,8 @@ def _votes(before: Server, event: Event, after: Server) -> Any:
     return votes | {event.source} if isinstance(event, Receive) else votes
 
 
-def _handled(
-    before: Server, event: Receive, after: Server, effects: Effects, seen: Seen
+def _message_actions(
+    before: Server, event: Receive, after: Server, effects: Effects, adapter: StepAdapter
 ) -> Iterator[Call]:
     """Yield the actions that handle a message once its term has been adopted."""
     n, source, message = before.server_id, event.source, event.message
@@ -140,13 +140,13 @@ def _handled(
                 stored = [effect for effect in effects if isinstance(effect, PersistEntries)]
                 if stored:
                     conflict = stored[0].first_index
-                    yield act.store_entries, (n, seen.request(message), conflict)
+                    yield act.store_entries, (n, adapter.request(message), conflict)
                 else:
-                    yield act.keep_entries, (n, seen.request(message))
+                    yield act.keep_entries, (n, adapter.request(message))
             elif isinstance(before.role, Candidate) and isinstance(after.role, Follower):
                 yield act.restart, (n, before.commit_index)
             if any(isinstance(a, AppendEntriesSuccess | AppendEntriesMismatch) for a in answers):
-                yield from seen.heard(message)
+                yield from adapter.heard(message)
         case AppendEntriesSuccess():
             same_term = before.current_term == after.current_term
             if isinstance(before.role, Leader) and same_term and source in before.role.match_index:
@@ -157,9 +157,9 @@ def _handled(
                     yield act.receive_acknowledgement, (n, source, match)
         case PreVoteResponse(term=term) | TimeoutNow(term=term):
             if after.current_term > max(term, before.current_term):
-                yield from _stands(after)
+                yield from _campaign_actions(after)
         case InstallSnapshot(snapshot=snapshot):
-            last, request = snapshot.last_included_index, seen.request(message)
+            last, request = snapshot.last_included_index, adapter.request(message)
             if last <= before.commit_index:
                 yield compaction.ignore_snapshot, (n, request)
             elif term_at(before.log, last) == snapshot.last_included_term:
@@ -170,25 +170,27 @@ def _handled(
             pass
 
 
-def _led(before: Server, after: Server, effects: Effects, seen: Seen) -> Iterator[Call]:
+def _leader_actions(
+    before: Server, after: Server, effects: Effects, adapter: StepAdapter
+) -> Iterator[Call]:
     """Yield a leader's own actions: append, commit, serve reads, step down."""
     n = before.server_id
-    for effect in _appended_and_committed(before, effects, seen):
+    for effect in _appended_and_committed(before, effects, adapter):
         if isinstance(effect, CommittedUpTo):
             index = effect.commit_index
-            yield act.advance_commit_index, (n, index, seen.counted(index))
+            yield act.advance_commit_index, (n, index, adapter.counted(index))
             continue
-        yield from seen.appended(effect)
+        yield from adapter.appended(effect)
         if after.durable_index >= effect.first_index:  # it was written at once
             yield act.save_entries, (n, effect.first_index + len(effect.entries) - 1)
     if isinstance(after.role, Leader):
-        yield from served_and_begun(before, after, effects, seen.confirmed)
+        yield from served_and_begun(before, after, effects, adapter.confirmed)
     else:
         yield act.restart, (n, after.commit_index)
 
 
 def _appended_and_committed(
-    before: Server, effects: Effects, seen: Seen
+    before: Server, effects: Effects, adapter: StepAdapter
 ) -> Iterator[PersistEntries | CommittedUpTo]:
     """Yield the appends and commits of a step in the order in which they happened (§5.3, §6).
 
@@ -201,7 +203,11 @@ def _appended_and_committed(
     while stored or counts:
         brought = stored[0].entries[0].payload if stored else None
         is_next = not stored or isinstance(brought, Configuration)
-        if counts and is_next and (not stored or seen.is_same(counts[0].counted_by, configuration)):
+        if (
+            counts
+            and is_next
+            and (not stored or adapter.is_same(counts[0].counted_by, configuration))
+        ):
             yield counts.pop(0)
             continue
         if isinstance(brought, Configuration):

@@ -12,7 +12,7 @@ import z3
 from model_check.cli.command_line import main
 from model_check.proof import actions
 from model_check.proof.symbolic.check import Subject, first_refused, proof_of
-from model_check.proof.symbolic.concretize import on, values
+from model_check.proof.symbolic.concretize import evaluating_in, values
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.obligations import client_requests
 from model_check.proof.symbolic.scope import must_be_refused
@@ -21,7 +21,7 @@ from model_check.raft.mutants import find
 from tests.proof.test_refinement import REFUSED
 
 
-def proved(capsys, *flags) -> tuple[int, str]:
+def run_proof(capsys, *flags) -> tuple[int, str]:
     """The exit code of ``prove --code``, and what it printed."""
     code = main(["prove", "--code", *flags])
     return code, capsys.readouterr().out
@@ -29,13 +29,13 @@ def proved(capsys, *flags) -> tuple[int, str]:
 
 def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
     file = tmp_path / "proof.json"
-    code, said = proved(capsys, "--only", "on_request_vote", "--json", str(file))
+    code, output = run_proof(capsys, "--only", "on_request_vote", "--json", str(file))
     assert code == 0
     (event,) = json.loads(file.read_text())["events"]
     assert event["event"] == "RequestVote"
     assert event["status"] == "proved"
     assert event["paths"] > 50
-    assert "1 of 1 events proved" in said
+    assert "1 of 1 events proved" in output
 
 
 @pytest.mark.parametrize(
@@ -52,11 +52,11 @@ def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
     ],
 )
 def test_a_mutant_is_refuted_by_a_small_step(capsys, mutant, event, guard, line) -> None:
-    code, said = proved(capsys, "--mutant", mutant, "--only", event)
+    code, output = run_proof(capsys, "--mutant", mutant, "--only", event)
     assert code == 12
-    assert guard in said
-    assert "before  Server(server_id=1" in said
-    assert line in next(x for x in said.splitlines() if x.strip().startswith("line "))
+    assert guard in output
+    assert "before  Server(server_id=1" in output
+    assert line in next(x for x in output.splitlines() if x.strip().startswith("line "))
 
 
 @pytest.mark.parametrize(
@@ -75,9 +75,9 @@ def test_an_unsupported_expression_is_named_and_refutes_nothing(mutant, event, l
 
 
 def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> None:
-    code, said = proved(capsys, "--mutant", "X62", "--only", "TakeSnapshot")
+    code, output = run_proof(capsys, "--mutant", "X62", "--only", "TakeSnapshot")
     assert code == 12
-    assert "AttributeError" not in said
+    assert "AttributeError" not in output
 
 
 def test_mutants_rejected_by_the_bounded_refinement_must_fail_the_code_proof() -> None:
@@ -88,9 +88,9 @@ def test_mutants_rejected_by_the_bounded_refinement_must_fail_the_code_proof() -
 @pytest.mark.long
 def test_a_server_with_an_extra_role_is_not_proved(capsys) -> None:
     """The proof is of any server, but not of one with a role of its own."""
-    code, said = proved(capsys, "--mutant", "B28", "--only", "StaleTerm")
+    code, output = run_proof(capsys, "--mutant", "B28", "--only", "StaleTerm")
     assert code == 3
-    assert "role=FormerLeader(" in said
+    assert "role=FormerLeader(" in output
 
 
 def test_a_mutant_that_changes_no_rule_is_a_usage_error(capsys) -> None:
@@ -100,7 +100,7 @@ def test_a_mutant_that_changes_no_rule_is_a_usage_error(capsys) -> None:
 
 
 QUICK = "RequestVote", "AppendEntries", "InstallSnapshot"
-VAGUE = {"it is among them", "all others, too", "first of term"}
+WITHOUT_VALUES = {"it is among them", "all others, too", "first of term"}
 """What is said of requests, servers or entries that are not looked at, and have no values."""
 
 
@@ -112,9 +112,9 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
     proof, pending, same = proof_of(Subject("server")), [()], 0
     for ended in islice(proof.explorer(event).paths(pending), 10):
         random.Random(len(pending)).shuffle(pending)
-        if VAGUE & set(ended.path.names) or (found := values(ended)) is None:
+        if WITHOUT_VALUES & set(ended.path.names) or (found := values(ended)) is None:
             continue
-        with on(found):
+        with evaluating_in(found):
             before, happened = map(found.real, ended.path.notes["given"])
             predicted = [found.real(effect) for effect in ended.result.effects]
         after, effects = proof.real_step(proof.options, before, happened)
@@ -125,7 +125,7 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
             set(map(type, predicted)) == set(map(type, effects))
             and "ends with" not in ended.path.notes
         ):
-            with on(found):  # no rule goes on that is proved by itself
+            with evaluating_in(found):  # no rule goes on that is proved by itself
                 assert found.real(ended.result.after) == after
     assert same >= 3
 

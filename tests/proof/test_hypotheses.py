@@ -69,10 +69,10 @@ def test_every_hypothesis_about_a_server_is_needed(monkeypatch, name, event) -> 
     def weaker(known):
         return lambda *of: [(n, z3.BoolVal(True) if n == name else fact) for n, fact in known(*of)]
 
-    for known in ("in_force", "counts_on", "reads_count_on", "hypotheses"):
+    for known in ("in_force", "local_invariants", "read_invariants", "hypotheses"):
         monkeypatch.setattr(symbolic_server, known, weaker(getattr(symbolic_server, known)))
-    left = tuple(lemma for lemma in symbolic_server.OF_A_SERVER if lemma.__name__ != name)
-    monkeypatch.setattr(symbolic_server, "OF_A_SERVER", left)
+    left = tuple(lemma for lemma in symbolic_server.SERVER_LEMMAS if lemma.__name__ != name)
+    monkeypatch.setattr(symbolic_server, "SERVER_LEMMAS", left)
     assert first_refused(Subject("server"), [event])
 
 
@@ -80,11 +80,11 @@ def test_every_hypothesis_about_a_server_is_needed(monkeypatch, name, event) -> 
     ("event", "number"), [(event, n) for event, count in FACTS.items() for n in range(count)]
 )
 def test_every_hypothesis_about_an_event_is_needed(monkeypatch, event, number) -> None:
-    suppose = events.suppose
+    assume_of_event = events.assume_of_event
 
     def fewer(*facts) -> None:
         assert len(facts) in (0, FACTS[event])
-        suppose(*facts[:number], *facts[number + 1 :])
+        assume_of_event(*facts[:number], *facts[number + 1 :])
 
-    monkeypatch.setattr(events, "suppose", fewer)
+    monkeypatch.setattr(events, "assume_of_event", fewer)
     assert first_refused(Subject("server"), [event])

@@ -54,8 +54,8 @@ def test_a_property_that_does_not_apply_to_a_step_proves_no_message(
     monkeypatch, exchange, prop
 ) -> None:
     lifted = proof_of(Subject("paper")).lifted
-    says = lifted[prop]
-    monkeypatch.setitem(lifted, prop, lambda step: says(step) and None)
+    original = lifted[prop]
+    monkeypatch.setitem(lifted, prop, lambda step: original(step) and None)
     assert is_open(exchange)
 
 

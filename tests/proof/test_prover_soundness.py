@@ -14,8 +14,20 @@ from model_check.core.result import EXIT_STOPPED
 from model_check.proof.symbolic import check
 from model_check.proof.symbolic.check import Subject, explore, proof_of, prove
 from model_check.proof.symbolic.events import EVENTS
-from model_check.proof.symbolic.obligations import OF_EFFECTS, OF_PROGRESS, Obligation
-from model_check.proof.symbolic.paths import BROKEN, Cut, Ended, Explorer, Path, Unsupported, path
+from model_check.proof.symbolic.obligations import (
+    EFFECT_PROPERTIES,
+    PROGRESS_PROPERTIES,
+    Obligation,
+)
+from model_check.proof.symbolic.paths import (
+    RULE_ERRORS,
+    CompletedPath,
+    Explorer,
+    Infeasible,
+    Path,
+    Unsupported,
+    path,
+)
 from model_check.proof.symbolic.scope import ALL
 
 SERVER = Subject("server")
@@ -33,16 +45,18 @@ def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
     assert proof.failed_obligations(real) == []
     proved_names = {obligation.name for obligation in real.result.obligations}
     assert proved_names
-    in_force = {prop.__name__ for prop in (*OF_EFFECTS, *OF_PROGRESS)} & set(proof.lifted)
+    in_force = {prop.__name__ for prop in (*EFFECT_PROPERTIES, *PROGRESS_PROPERTIES)} & set(
+        proof.lifted
+    )
     assert proved_names >= in_force or event not in EVENTS
     false = Obligation("false", z3.Int("nobody knows it") == 0)
     for part, lemmas in product(("guards", "obligations"), ([], [z3.BoolVal(True)])):
-        said = {part: [*getattr(real.result, part), false]}
-        wrong = replace(real.result, lemmas=lemmas, **said)
-        assert false in proof.failed_obligations(Ended(real.path, wrong, None))
-    for error in (*BROKEN, Cut, RecursionError, z3.Z3Exception, Unsupported, TypeError):
-        assert proof.failed_obligations(Ended(real.path, None, error("it was raised")))
-    real.path.seems(false.holds)
+        changes = {part: [*getattr(real.result, part), false]}
+        wrong = replace(real.result, lemmas=lemmas, **changes)
+        assert false in proof.failed_obligations(CompletedPath(real.path, wrong, None))
+    for error in (*RULE_ERRORS, Infeasible, RecursionError, z3.Z3Exception, Unsupported, TypeError):
+        assert proof.failed_obligations(CompletedPath(real.path, None, error("it was raised")))
+    real.path.record_pruning(false.holds)
     assert proof.failed_obligations(real)
     assert explore(SERVER, event, [()], 0.1)[0].open == []
 
@@ -53,9 +67,9 @@ def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
     ended = next(proof.explorer("StaleTerm").paths([()]))
     ended.path.assume(z3.BoolVal(False))
     for error in (RecursionError, MemoryError, z3.Z3Exception, Unsupported, NameError):
-        assert proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
-    for error in BROKEN:
-        assert not proof.failed_obligations(Ended(ended.path, None, error("it was raised")))
+        assert proof.failed_obligations(CompletedPath(ended.path, None, error("it was raised")))
+    for error in RULE_ERRORS:
+        assert not proof.failed_obligations(CompletedPath(ended.path, None, error("it was raised")))
 
 
 # --- All paths are checked ----------------------------------------------------------------------
@@ -76,7 +90,7 @@ def test_the_paths_of_a_function_cover_all_inputs() -> None:
     solver.add(A > 0, *(z3.Not(z3.And(each.path.facts)) for each in ended))
     assert solver.check() == z3.unsat
     for each in ended:
-        assert is_valid(each.path.misses_nothing())
+        assert is_valid(each.path.pruning_is_sound())
 
 
 def is_valid(statement: object) -> bool:
@@ -97,7 +111,7 @@ def test_a_branch_wrongly_pruned_as_infeasible_is_detected(monkeypatch, lie: boo
 
     monkeypatch.setattr(Path, "_possible", lied)
     ended = list(Explorer(compared).paths([()]))
-    assert not all(is_valid(each.path.misses_nothing()) for each in ended)
+    assert not all(is_valid(each.path.pruning_is_sound()) for each in ended)
 
 
 def test_a_lost_merged_path_is_detected(monkeypatch) -> None:
@@ -105,10 +119,10 @@ def test_a_lost_merged_path_is_detected(monkeypatch) -> None:
     merged = lambda: path().outcomes(compared)  # noqa: E731
     (ended,) = Explorer(merged).paths([()])
     assert len(ended.result) == 3
-    assert is_valid(ended.path.misses_nothing())
+    assert is_valid(ended.path.pruning_is_sound())
     monkeypatch.setattr(Path, "_possible", lambda self, condition: len(self.taken) != 1)
     (ended,) = Explorer(merged).paths([()])
-    assert not is_valid(ended.path.misses_nothing())
+    assert not is_valid(ended.path.pruning_is_sound())
 
 
 def test_an_undecided_solver_excludes_nothing(monkeypatch) -> None:

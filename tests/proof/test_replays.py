@@ -10,7 +10,7 @@ from types import CodeType
 import pytest
 
 from model_check.proof.symbolic.check import PROFILES, Subject, proof_of
-from model_check.proof.symbolic.concretize import executed, on, values
+from model_check.proof.symbolic.concretize import evaluating_in, executed, values
 from model_check.proof.symbolic.lift import production
 from model_check.proof.symbolic.scope import ALL, functions_of
 
@@ -36,7 +36,7 @@ def rules() -> dict[str, CodeType]:
     }
 
 
-def is_part_of(few, many) -> bool:
+def is_subsequence(few, many) -> bool:
     """Are these among the others, in the same order?"""
     rest = iter(many)
     return all(one in rest for one in few)
@@ -58,23 +58,23 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
             continue  # it is impossible, about a request that has no value, or nothing new
         if (real := values(ended)) is None:
             continue
-        with on(real):
+        with evaluating_in(real):
             before, happened = map(real.real, ended.path.notes["given"])
             predicted = [real.real(effect) for effect in ended.result.effects]
         with executed(lines := []):
             after, effects = proof.real_step(PROFILES[profile], before, happened)
-        if not is_part_of(predicted, effects):  # what is done to one server is done to all
+        if not is_subsequence(predicted, effects):  # what is done to one server is done to all
             assert "match_indices" in functions_of(event), "only agreed_index may return another"
             continue
         is_whole = set(map(type, predicted)) == set(map(type, effects))
         if is_whole and "ends with" not in ended.path.notes:  # no rule goes on that has a contract
-            with on(real):
+            with evaluating_in(real):
                 assert real.real(ended.result.after) == after
         found |= {(line.file, line.number) for line in lines} & missing
     return found
 
 
-OUTSIDE = {
+UNREACHED = {
     "leases are not covered": """
         with_transfer: reads = replace(without_lease(reads), lease_runs=None)
         after_restart: server = replace(server, role=Follower(leader_heard=True))
@@ -122,7 +122,7 @@ def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
         for name, lines in of_rules.items()
         for line in lines
     }
-    excused = {line.strip() for lines in OUTSIDE.values() for line in lines.strip().splitlines()}
+    excused = {line.strip() for lines in UNREACHED.values() for line in lines.strip().splitlines()}
     assert excused <= set(texts.values())
     missing = {
         line

@@ -11,7 +11,7 @@ from typing import Any
 
 import z3
 
-from model_check.proof.symbolic.paths import EACH, Cut, Unmerged, Unsupported, path
+from model_check.proof.symbolic.paths import EACH, Infeasible, Unmerged, Unsupported, path
 from model_check.proof.symbolic.sequences import HIGHEST, Items, Seq, Table, for_all, on_items
 from model_check.proof.symbolic.values import FOR_ALL, INT, SERVER, Id, Num, Set, Term, size, z
 
@@ -22,7 +22,7 @@ def truth(function: Callable[[], object]) -> Term:
     return z3.simplify(z3.Or([condition for condition, is_true in outcomes if is_true]))
 
 
-def one_of(outcomes: list[tuple[Term, Any]]) -> Any:
+def merge_numbers(outcomes: list[tuple[Term, Any]]) -> Any:
     """Merge (condition, number) pairs into one symbolic number."""
     _, first = outcomes[0]
     if all(z3.eq(z(found), z(first)) for _, found in outcomes):
@@ -32,29 +32,29 @@ def one_of(outcomes: list[tuple[Term, Any]]) -> Any:
     return Num(number)
 
 
-def least(*numbers: Any, **how: Any) -> Any:
-    return _between(builtins.min, *numbers, **how)
+def symbolic_min(*numbers: Any, **options: Any) -> Any:
+    return _min_or_max(builtins.min, *numbers, **options)
 
 
-def greatest(*numbers: Any, **how: Any) -> Any:
-    return _between(builtins.max, *numbers, **how)
+def symbolic_max(*numbers: Any, **options: Any) -> Any:
+    return _min_or_max(builtins.max, *numbers, **options)
 
 
-def _between(choose: Callable[..., Any], *numbers: Any, **how: Any) -> Any:
+def _min_or_max(choose: Callable[..., Any], *numbers: Any, **options: Any) -> Any:
     if any(type(each) in (Seq, Set, Table) for each in numbers):
         instead = "compare two numbers, as in min(a, b), or use is_quorum() or agreed_index()"
         raise Unsupported("min() or max() of a collection of unknown size", instead)
     if path().outer is not None or len(numbers) != 2 or Num not in map(type, numbers):
-        return choose(*numbers, **how)
+        return choose(*numbers, **options)
     a, b = numbers
     is_first = z(a) <= z(b) if choose is builtins.min else z(a) >= z(b)
     known = path().settled(is_first)
     if known is not None:
         return a if known else b
-    return one_of([(is_first, a), (z3.Not(is_first), b)])
+    return merge_numbers([(is_first, a), (z3.Not(is_first), b)])
 
 
-def first(generator: Any, otherwise: Any) -> Any:
+def symbolic_next(generator: Any, otherwise: Any) -> Any:
     """Implement ``next``: return a generator's first result over a symbolic sequence."""
     found = on_items(generator)
     if found is None:
@@ -85,37 +85,37 @@ def first(generator: Any, otherwise: Any) -> Any:
         with suppress(Unmerged):
             now.assume(z3.Implies(low < index, z3.Not(truth(partial(finds, low)))))
     if is_last:
-        now.go_on()
+        now.check_feasible()
         return otherwise
     now.assume(low <= index, index < high)
-    now.go_on()
+    now.check_feasible()
     for each in made_of(items.at(index)):
         return each
     if is_found is None:
         now.assume(z3.BoolVal(False))  # the index was assumed to yield a result
-    raise Cut
+    raise Infeasible
 
 
-def length(items: Any) -> Any:
+def symbolic_len(items: Any) -> Any:
     of_unknown = type(items) in (set, frozenset) and any(type(each) is not int for each in items)
     if of_unknown or type(items) is Set:
         return Num(size(Set.of(items).term))
     return Num(items.count) if type(items) is Seq else builtins.len(items)
 
 
-def numbered(items: Any, start: Any = 0) -> Any:
+def symbolic_enumerate(items: Any, start: Any = 0) -> Any:
     if type(items) is Seq and not items.is_counted:
         return Items(items, start)
     return builtins.enumerate(items, start)
 
 
-def backwards(items: Any) -> Any:
+def symbolic_reversed(items: Any) -> Any:
     if type(items) is not Seq:
         return builtins.reversed(items)
     return Seq(items.count, lambda i: items.item(z3.simplify(items.count - 1 - i)))
 
 
-def as_tuple(items: Any = ()) -> Any:
+def symbolic_tuple(items: Any = ()) -> Any:
     """Implement ``tuple``; a generator over a symbolic sequence gives the mapped sequence."""
     if type(items) in (Seq, Set):
         return items
@@ -141,16 +141,16 @@ class Frozenset(metaclass=_IsSet):
         return items if type(items) is Set else builtins.frozenset(items)
 
 
-def in_order(items: Any, **how: Any) -> Any:
+def symbolic_sorted(items: Any, **options: Any) -> Any:
     """Implement ``sorted``; the order of symbolic servers stays unknown."""
     if type(items) is Seq:
         falling = Seq(items.count, lambda i: Num(HIGHEST(i)))
-        return falling if how == {"reverse": True} else backwards(falling)
+        return falling if options == {"reverse": True} else symbolic_reversed(falling)
     is_known = type(items) in (builtins.set, builtins.frozenset)
-    return builtins.sorted(items, **how) if is_known else items
+    return builtins.sorted(items, **options) if is_known else items
 
 
-def every(items: Any) -> bool:
+def symbolic_all(items: Any) -> bool:
     """Implement ``all``: true implies the representative item; false may be due to another."""
     found = on_items(items)
     if found is not None:
@@ -160,7 +160,7 @@ def every(items: Any) -> bool:
     return builtins.all(items) and (is_known or path().either("all others, too"))
 
 
-def of_each(choose: Callable[..., Any]) -> Callable[..., Set]:
+def as_server_set(choose: Callable[..., Any]) -> Callable[..., Set]:
     """Wrap a function that selects each server independently, to return a symbolic set."""
 
     def chosen(*arguments: Any) -> Set:
@@ -184,23 +184,23 @@ class Dict(dict[Any, Any]):
         return Table(keys.has, lambda k: z(value))
 
 
-KNOWN = (
+UNCHANGED = (
     "isinstance hasattr getattr int bool bytes str range object property __build_class__ "
     "AssertionError KeyError ValueError"
 )
 BUILTINS = {
-    **{name: vars(builtins)[name] for name in KNOWN.split()},
-    "len": length,
-    "min": least,
-    "max": greatest,
-    "enumerate": numbered,
-    "reversed": backwards,
-    "tuple": as_tuple,
+    **{name: vars(builtins)[name] for name in UNCHANGED.split()},
+    "len": symbolic_len,
+    "min": symbolic_min,
+    "max": symbolic_max,
+    "enumerate": symbolic_enumerate,
+    "reversed": symbolic_reversed,
+    "tuple": symbolic_tuple,
     "frozenset": Frozenset,
     "set": Frozenset,
-    "sorted": in_order,
-    "all": every,
+    "sorted": symbolic_sorted,
+    "all": symbolic_all,
     "dict": Dict,
-    "next": first,
+    "next": symbolic_next,
 }
 """The built-ins that rules may use. Any other raises ``NameError``, which is reported."""

@@ -18,19 +18,19 @@ from model_check.proof.prover import triggered
 from model_check.proof.symbolic import concretize
 from model_check.proof.symbolic.contracts import (
     CONTRACTS,
-    OF_PROPERTIES,
     PARTS,
+    PROPERTY_CONTRACTS,
     has_agreed,
     highest_of,
     holders,
 )
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.lift import Record, all_rules, lift, production, replace
-from model_check.proof.symbolic.obligations import Obligation, Taken, taken
-from model_check.proof.symbolic.paths import Decisions, Ended, Explorer, path
+from model_check.proof.symbolic.obligations import Obligation, SymbolicStep, execute_step
+from model_check.proof.symbolic.paths import CompletedPath, Decisions, Explorer, path
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
 from model_check.proof.symbolic.sequences import HIGHEST
-from model_check.proof.symbolic.server import CHECK_QUORUM, ME, S, a_server, either, meanings
+from model_check.proof.symbolic.server import CHECK_QUORUM, ME, S, a_server, either, set_axioms
 from model_check.proof.symbolic.unsupported import explain, is_unsupported
 from model_check.proof.symbolic.values import Num, Set, made, z
 from model_check.raft.mutants import find, modules
@@ -53,7 +53,9 @@ from spec.properties.catalog import PROPERTIES
 from spec.raft import Options
 
 z3.z3.Z3_DEBUG = False  # half of the time would go into checking arguments
-UNDECIDED = [f.name for f in fields(Options) if f.name not in ("leases", "single_server_changes")]
+SYMBOLIC_OPTIONS = [
+    f.name for f in fields(Options) if f.name not in ("leases", "single_server_changes")
+]
 HELPER_MODULES = (
     *(read_refinement, refinement_mapping, cluster, base, reads, clients, elections),
     *(check_quorum, pre_vote, transfer, logs, progress, snapshots),
@@ -66,9 +68,9 @@ UNSAT = "unsat"
 """The only answer that proves anything; other answers and exceptions do not."""
 PART_S = 4.0
 """Seconds that a worker spends on an event before it returns the remaining paths."""
-RARELY = 50_000
+GC_THRESHOLD = 50_000
 """The GC threshold. z3 terms are numerous and acyclic, so collecting more often costs 10%."""
-ENOUGH = 20
+MAX_OPEN_PATHS = 20
 """The number of open paths after which the proof of an event stops."""
 
 
@@ -138,11 +140,11 @@ class Proof:
     def __init__(self, subject: Subject) -> None:
         """Load the rules, applying the subject's mutant if it has one."""
         found = production() | (modules(find(subject.mutant)) if subject.mutant else {})
-        rooms = lift(found, CONTRACTS)
+        namespaces = lift(found, CONTRACTS)
         helpers = {module.__name__: module for module in HELPER_MODULES}
-        self.rules = all_rules(rooms)
-        self.replicas_of = rooms["spec.quorum"]["replicas_of"]
-        lifted = lift({**production(), **helpers}, OF_PROPERTIES)
+        self.rules = all_rules(namespaces)
+        self.replicas_of = namespaces["spec.quorum"]["replicas_of"]
+        lifted = lift({**production(), **helpers}, PROPERTY_CONTRACTS)
         self.lifted = {name: rule for helper in helpers for name, rule in lifted[helper].items()}
         self.real_step = found["spec.raft"].step
         self.options = options_of(subject.profile)
@@ -151,7 +153,7 @@ class Proof:
             if not prop.in_force(self.options):
                 self.lifted.pop(prop.name, None)
         self.solver = triggered(subject.seed, subject.limit_s)
-        self.solver.add(*meanings())
+        self.solver.add(*set_axioms())
         if profile_decides := PROFILES.get(subject.profile):
             self.solver.add(profile_decides.check_quorum == CHECK_QUORUM)
         self.explorers: dict[str, Explorer] = {}
@@ -166,25 +168,25 @@ class Proof:
             self.explorers[name] = Explorer(lambda: one(name))
         return self.explorers[name]
 
-    def whole(self, name: str) -> Taken:
+    def whole(self, name: str) -> SymbolicStep:
         """Execute ``step`` on a symbolic server with the named event."""
         server, event = a_server(), EVENTS[name]()
         path().notes["given"] = server, event
         step = partial(self.rules["step"], self.options, server, event)
-        return taken(step, self.lifted, server, event)
+        return execute_step(step, self.lifted, server, event)
 
-    def part(self, name: str) -> Taken:
+    def part(self, name: str) -> SymbolicStep:
         """Execute a helper rule on a symbolic server that meets its precondition."""
         server = a_server()
         part = PARTS[name]
         path().notes["given"] = server, part.event()
-        path().assume(part.may_be_asked(server))
-        path().go_on()
+        path().assume(part.precondition(server))
+        path().check_feasible()
         path().notes["about"] = path().notes["is about"] = name
         step = part.step(self.rules[name], self.options, server)
-        return taken(step, self.lifted, server, part.taken_as())
+        return execute_step(step, self.lifted, server, part.taken_as())
 
-    def agreed(self, name: str) -> Taken:
+    def agreed(self, name: str) -> SymbolicStep:
         """Execute ``agreed_index``, which must return 0 or an index that a quorum has reached."""
         path().assume(S.is_leader(ME))
         server: Any = a_server()
@@ -202,22 +204,22 @@ class Proof:
             path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
         agreed = has_agreed(at, reached, configuration)
         obligation = Obligation("a quorum has reached the agreed index", agreed, "return index")
-        return Taken(server, ElectionTimeout(), server, (), [], [], [], [obligation])
+        return SymbolicStep(server, ElectionTimeout(), server, (), [], [], [], [obligation])
 
-    def exchange(self, name: str) -> Taken:
+    def exchange(self, name: str) -> SymbolicStep:
         """Build the obligations that a round trip makes progress towards a goal."""
         return EXCHANGES[name](self.lifted)
 
-    def failed_obligations(self, ended: Ended) -> list[Obligation]:
+    def failed_obligations(self, ended: CompletedPath) -> list[Obligation]:
         """Return the obligations of a path that cannot be proved."""
-        if self.answer(z3.Not(ended.path.misses_nothing())) != UNSAT:
+        if self.answer(z3.Not(ended.path.pruning_is_sound())) != UNSAT:
             return [replace(NEVER, name="what is left out is possible")]
         if ended.error is not None:
             raised = f"{type(ended.error).__name__}: {ended.error}"
             if not is_unsupported(ended.error) and self.proves(ended, NEVER):
                 return []
             return [replace(NEVER, name=raised)]
-        step: Taken = ended.result
+        step: SymbolicStep = ended.result
         if not step.lemmas:
             return self.not_proved(ended, [*step.guards, *step.obligations])
         return self.not_proved(ended, step.guards) or self.not_proved(
@@ -225,7 +227,7 @@ class Proof:
         )
 
     def not_proved(
-        self, ended: Ended, obligations: Sequence[Obligation], *known: Any
+        self, ended: CompletedPath, obligations: Sequence[Obligation], *known: Any
     ) -> list[Obligation]:
         """Return the obligations that do not follow from the path condition and ``known``."""
         obligations = [obligation for obligation in obligations if not obligation.is_trivial]
@@ -237,7 +239,9 @@ class Proof:
             if not self.proves(ended, obligation, known=known)
         ]
 
-    def proves(self, ended: Ended, *obligations: Obligation, known: Sequence[Any] = ()) -> bool:
+    def proves(
+        self, ended: CompletedPath, *obligations: Obligation, known: Sequence[Any] = ()
+    ) -> bool:
         denied = z3.Not(z3.And([obligation.holds for obligation in obligations]))
         return self.answer(*ended.path.facts, *ended.path.rules, *known, denied) == UNSAT
 
@@ -252,10 +256,10 @@ class Proof:
 
 
 def options_of(profile: str) -> Any:
-    """Return the options of a profile; ``any`` makes those in ``UNDECIDED`` symbolic."""
+    """Return the options of a profile; ``any`` makes those in ``SYMBOLIC_OPTIONS`` symbolic."""
     if profile != "any":
         return PROFILES[profile]
-    return Record(Options, {**{name: either(name) for name in UNDECIDED}})
+    return Record(Options, {**{name: either(name) for name in SYMBOLIC_OPTIONS}})
 
 
 proof_of = lru_cache(2)(Proof)
@@ -276,15 +280,15 @@ def explore(
             failure = ended.error if is_unsupported(ended.error) else None
             if failure:  # concrete values may still refute the path
                 obligations = [replace(NEVER, name="a real step is refused")]
-            shown = concretize.shown(ended, obligations, proof.real_step, proof.options)
-            found.refuted |= shown is not None and shown.is_refuted
+            example = concretize.find_example(ended, obligations, proof.real_step, proof.options)
+            found.refuted |= example is not None and example.is_refuted
             why = "\n".join(
-                shown.lines if shown else [obligation.name for obligation in obligations]
+                example.lines if example else [obligation.name for obligation in obligations]
             )
             if failure and not found.refuted:
                 why, found.unsupported = "\n".join(explain(failure)), found.unsupported + 1
             found.open = [why] if found.refuted else [*found.open, why]
-            if found.refuted or len(found.open) >= ENOUGH:
+            if found.refuted or len(found.open) >= MAX_OPEN_PATHS:
                 paths = []
                 break
     found.queries = proof.queries - before
@@ -313,7 +317,7 @@ def prove(subject: Subject, events: Sequence[str], processes: int) -> Iterator[F
     """Prove every step for these events, and yield each event's result when it is complete."""
     found = {event: Found(event) for event in events}
     pending: dict[Future[tuple[Found, list[Decisions]]], str] = {}
-    pool = ProcessPoolExecutor(processes, initializer=gc.set_threshold, initargs=(RARELY,))
+    pool = ProcessPoolExecutor(processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,))
 
     def submit(event: str, paths: list[Decisions]) -> None:
         pending[pool.submit(explore, subject, event, paths, PART_S)] = event
@@ -327,7 +331,7 @@ def prove(subject: Subject, events: Sequence[str], processes: int) -> Iterator[F
                 event = pending.pop(part)
                 more, left = part.result()
                 found[event].add(more)
-                if found[event].refuted or len(found[event].open) >= ENOUGH:
+                if found[event].refuted or len(found[event].open) >= MAX_OPEN_PATHS:
                     left = []
                 for share in range(processes):
                     if left[share::processes]:

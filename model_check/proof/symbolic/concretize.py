@@ -19,14 +19,14 @@ from typing import Any
 import z3
 
 from model_check.proof.abstraction import Abstraction, NotRefined
-from model_check.proof.counterexample import written_out
+from model_check.proof.counterexample import expand_quantifiers
 from model_check.proof.logic import member
-from model_check.proof.prover import work
+from model_check.proof.prover import resource_limit
 from model_check.proof.reads import WholeState
 from model_check.proof.refinement import check_step
 from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.obligations import PROVED, Obligation
-from model_check.proof.symbolic.paths import BROKEN, PATHS, Ended, Path
+from model_check.proof.symbolic.paths import PATHS, RULE_ERRORS, CompletedPath, Path
 from model_check.proof.symbolic.pending_reads import ASKER, Earlier, Requests
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
@@ -34,7 +34,6 @@ from model_check.proof.symbolic.server import (
     CONFIRMED_BY,
     DURABLE_INDEX,
     FIRST,
-    HEIR,
     IN_FORCE,
     IN_TABLES,
     LEARNERS,
@@ -43,6 +42,7 @@ from model_check.proof.symbolic.server import (
     NEXT_INDEX,
     ROUND,
     SOURCE,
+    SUCCESSOR,
     TARGET,
     S,
     follows,
@@ -147,20 +147,20 @@ class Values(Path):
         return str(self.of(term)).rpartition("!")[2].encode()
 
 
-def values(ended: Ended, *more: Term) -> Values | None:
+def values(ended: CompletedPath, *more: Term) -> Values | None:
     """Return small values that satisfy the path condition and ``more``, or ``None``."""
-    rules = [written_out(rule, few) for rule in ended.path.rules]
-    facts = [*ended.path.facts, *more, *rules, *lifelike()]
-    facts += spelled_out(facts)
+    rules = [expand_quantifiers(rule, small_domain) for rule in ended.path.rules]
+    facts = [*ended.path.facts, *more, *rules, *realism_constraints()]
+    facts += expand_definitions(facts)
     solver, found = z3.Solver(), None
-    solver.set("rlimit", work(60))
+    solver.set("rlimit", resource_limit(60))
     solver.add(*facts)
-    for wish in (z3.BoolVal(True), *wishes()):
+    for preference in (z3.BoolVal(True), *preferences()):
         solver.push()
-        solver.add(wish)
+        solver.add(preference)
         if solver.check() == z3.sat:
             found = Values(ended.path, solver.model())
-            solver.set("rlimit", work(5))  # preferences get less time
+            solver.set("rlimit", resource_limit(5))  # preferences get less time
         elif found is None:
             return None
         else:
@@ -168,12 +168,12 @@ def values(ended: Ended, *more: Term) -> Values | None:
     return found
 
 
-def few(sort: Any) -> Sequence[Term]:
+def small_domain(sort: Any) -> Sequence[Term]:
     """Return the finite domain of a sort: three servers, or small numbers."""
     return CLUSTER if sort == SERVER else [z3.IntVal(-1), *PLACES]
 
 
-def spelled_out(facts: Sequence[Term]) -> Iterator[Term]:
+def expand_definitions(facts: Sequence[Term]) -> Iterator[Term]:
     """Yield ``unknown.meanings`` for the sets and configurations in the facts, over 3 servers."""
     terms, seen = list(facts), set()
     while terms:
@@ -199,16 +199,16 @@ def spelled_out(facts: Sequence[Term]) -> Iterator[Term]:
         terms += more
 
 
-def lifelike() -> Iterator[Term]:
+def realism_constraints() -> Iterator[Term]:
     """Yield constraints that make a small state realistic; most follow from the lemmas."""
     term, last, m = S.current_term(ME), S.last_index(ME), MESSAGE
     yield z3.Distinct(*CLUSTER)
     yield z3.Not(is_joint(FIRST))
-    for one in (SOURCE, HEIR, ASKER, ANY_SERVER):
+    for one in (SOURCE, SUCCESSOR, ASKER, ANY_SERVER):
         yield z3.Or([one == k for k in CLUSTER[1:]])
     yield z3.Or([S.voted_for(ME) == k for k in CLUSTER])
     numbers = [term, last, S.commit_index(ME), S.final_index(m), S.request_term(m)]
-    numbers += [f(who, i) for i in PLACES for f, who in ((S.entry_term, ME), (S.sent_term, m))]
+    numbers += [f(owner, i) for i in PLACES for f, owner in ((S.entry_term, ME), (S.sent_term, m))]
     names = (
         "read_round round_said read term last_log_index last_log_term match_index prev_log_index"
     )
@@ -220,16 +220,16 @@ def lifelike() -> Iterator[Term]:
         yield z3.And(NEXT_INDEX(k) >= 1, NEXT_INDEX(k) <= last + 1)
         learns = z3.Or(member(k, LEARNERS), z3.And(CHANGES, member(k, TARGET)))
         yield z3.Implies(z3.Or(is_member(k, IN_FORCE), learns), z3.Or(k == ME, IN_TABLES(k)))
-    stands = z3.Or(S.is_leader(ME), S.is_candidate(ME))
-    yield z3.Implies(stands, z3.And(term >= 1, S.has_voted(ME), S.voted_for(ME) == ME))
+    has_campaigned = z3.Or(S.is_leader(ME), S.is_candidate(ME))
+    yield z3.Implies(has_campaigned, z3.And(term >= 1, S.has_voted(ME), S.voted_for(ME) == ME))
     for i in range(1, LARGEST + 1):
         before, here = (S.entry_term(ME, PLACES[j]) for j in (i - 1, i))
         yield z3.Implies(i <= last, z3.And(here >= 1, here <= term, z3.Or(i == 1, before <= here)))
 
 
-def wishes() -> Iterator[Term]:
+def preferences() -> Iterator[Term]:
     """Yield optional constraints that make a counterexample easier to read."""
-    configurations = [S.entry_configuration(f(who, i)) for i in PLACES for f, who in VALUES]
+    configurations = [S.entry_configuration(f(owner, i)) for i in PLACES for f, owner in VALUES]
     yield z3.And([z3.Or([member(k, old(c)) for k in CLUSTER]) for c in (FIRST, *configurations)])
     yield S.initial_configuration() == FIRST
     yield z3.And([member(k, old(IN_FORCE)) for k in CLUSTER])
@@ -239,7 +239,7 @@ def wishes() -> Iterator[Term]:
 
 
 @contextmanager
-def on(found: Values) -> Iterator[Values]:
+def evaluating_in(found: Values) -> Iterator[Values]:
     """Evaluate symbolic values in this model for the duration of the context."""
     PATHS.append(found)
     try:
@@ -252,7 +252,7 @@ def on(found: Values) -> Iterator[Values]:
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class Example:
     """A small concrete step that violates an obligation."""
 
     lines: list[str]
@@ -260,22 +260,24 @@ class Shown:
     """Whether the bounded checks reject it too. If not, they may reject a later step."""
 
 
-def shown(ended: Ended, obligations: Sequence[Obligation], step: Any, options: Any) -> Shown | None:
+def find_example(
+    ended: CompletedPath, obligations: Sequence[Obligation], step: Any, options: Any
+) -> Example | None:
     """Return a step that violates an obligation, preferably a refuting one, or ``None``."""
     broken = None
     for obligation in obligations if "given" in ended.path.notes else ():
         found = values(ended, z3.Not(obligation.holds))
         if found is not None:
-            with on(found):
+            with evaluating_in(found):
                 before, event = map(found.real, ended.path.notes["given"])
                 chosen = found.real(options)
-            broken = taken_again(obligation, before, event, partial(step, chosen))
+            broken = replay_concretely(obligation, before, event, partial(step, chosen))
             if broken.is_refuted:
                 break
     return broken
 
 
-def taken_again(obligation: Obligation, before: Server, event: Any, step: Any) -> Shown:
+def replay_concretely(obligation: Obligation, before: Server, event: Any, step: Any) -> Example:
     """Replay the step with the real rules, describe it, and apply the bounded checks."""
     lines: list[Line] = []
     try:
@@ -285,22 +287,22 @@ def taken_again(obligation: Obligation, before: Server, event: Any, step: Any) -
         details, why = [], f"{type(broken).__name__}: {broken}"
     else:
         details = [f"changes {changes(before, after)}", *(f"effect  {show(e)}" for e in effects)]
-        why = refusal(before, event, after, effects)
+        why = rejection_reason(before, event, after, effects)
     there = [line for line in lines if obligation.written in line.text] or lines
     details = [f"before  {show(before)}", f"event   {show(event)}", *details]
     details += [f"refused {why}"] if why else []
-    return Shown(
+    return Example(
         [f"{obligation.name}{obligation.broken}", *details, f"line    {there[-1]}"], bool(why)
     )
 
 
-def refusal(before: Server, event: Any, after: Server, effects: Any) -> str:
+def rejection_reason(before: Server, event: Any, after: Server, effects: Any) -> str:
     """Return why the bounded checks reject a step; empty if they accept it or cannot tell."""
     try:
         check_step(before, event, after, effects, Abstraction(WholeState))
     except NotRefined as refused:
         return str(refused)
-    except BROKEN:
+    except RULE_ERRORS:
         pass
     step = Step(before, event, after, effects)
     return ", ".join(prop.__name__ for prop in PROVED if prop(step) is False)
@@ -341,10 +343,10 @@ class Line:
 def executed(lines: list[Line]) -> Iterator[None]:
     """Record every executed line of the rules in ``lines``."""
 
-    def trace(frame: FrameType, what: str, _: object) -> Any:
+    def trace(frame: FrameType, kind_of_event: str, _: object) -> Any:
         if "spec" not in frame.f_code.co_filename:
             return None
-        if what == "line":
+        if kind_of_event == "line":
             code = frame.f_code
             lines.append(Line(code.co_filename, frame.f_lineno, code.co_name))
         return trace

@@ -15,15 +15,15 @@ import z3
 
 from model_check.proof import lemmas
 from model_check.proof.logic import member
-from model_check.proof.symbolic.events import of_a_round, receive
+from model_check.proof.symbolic.events import receive, round_invariant
 from model_check.proof.symbolic.lift import replace, unless_idle
 from model_check.proof.symbolic.paths import Unsupported, path
 from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
 from model_check.proof.symbolic.server import (
-    HEIR,
     ME,
-    ROUND_SAID,
+    MESSAGE_ROUND,
     SOURCE,
+    SUCCESSOR,
     S,
     by_lemma,
     end_of,
@@ -78,16 +78,16 @@ def highest_of(reached: Any) -> Term:
 
     They include the lemmas that bound that server's match_index by the leader's log.
     """
-    first, who = HIGHEST(0), z3.Const("who has most", ANY_SERVER.sort())
+    first, server = HIGHEST(0), z3.Const("who has most", ANY_SERVER.sort())
     inside = member(ANY_SERVER, holders(reached.end, reached))
     is_higher = z3.Implies(inside, z3.And(HOW_MANY > 0, reached.at(ANY_SERVER) <= first))
     is_known = (
-        by_lemma(lemmas.match_index_was_acknowledged, ME, who),
-        by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, who, S.current_term(ME)),
+        by_lemma(lemmas.match_index_was_acknowledged, ME, server),
+        by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, server, S.current_term(ME)),
     )
     return z3.And(
         z3.ForAll([ANY_SERVER], is_higher, patterns=[inside]),
-        z3.Implies(HOW_MANY > 0, z3.And(reached.has(who), reached.at(who) == first)),
+        z3.Implies(HOW_MANY > 0, z3.And(reached.has(server), reached.at(server) == first)),
         *is_known,
     )
 
@@ -114,8 +114,8 @@ def agreed(agreed_index: Callable[..., Any]) -> Callable[..., Any]:
     return some
 
 
-def noting_who(answer_confirmed: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap ``answer_confirmed`` to record, for ``witness``, who confirmed each round."""
+def recording_confirmers(answer_confirmed: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap ``answer_confirmed`` to record, for ``abstract_actions``, who confirmed each round."""
 
     def called(server: Any, role: Any) -> Any:
         noted = path().notes.setdefault("confirmed", {})
@@ -127,7 +127,7 @@ def noting_who(answer_confirmed: Callable[..., Any]) -> Callable[..., Any]:
 
 
 @dataclass(frozen=True, eq=False)
-class Rest:
+class SkippedCall:
     """A placeholder, among a step's effects, for the effects of a skipped helper rule."""
 
     rule: str
@@ -139,28 +139,28 @@ class Rest:
     """The rule's other arguments."""
 
 
-def by_itself(rule: Callable[..., Any]) -> Callable[..., Any]:
+def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a helper rule so that it runs in its own proof, and is skipped elsewhere.
 
     The rule is proved for every server that meets its precondition. It must be the caller's last
-    change to the server; ``obligations.taken`` rejects a caller that changes more.
+    change to the server; ``obligations.execute_step`` rejects a caller that changes more.
     """
 
-    def called(*arguments: Any, **how: Any) -> Any:
+    def called(*arguments: Any, **named: Any) -> Any:
         notes = path().notes
         at, server = next(each for each in enumerate(arguments) if isinstance(each[1], Server))
         is_new = rule.__name__ in CHANGES and type(server.role) is Leader  # a concrete role
         if notes.pop("about", None) == rule.__name__ or is_new:
-            return rule(*arguments, **how)
+            return rule(*arguments, **named)
         left = replace(changed(server, rule.__name__))  # a copy, to check that it is kept
-        rest = Rest(rule.__name__, server, left, arguments[at + 1 :])
+        rest = SkippedCall(rule.__name__, server, left, arguments[at + 1 :])
         notes.setdefault("ends with", []).append(rest)
         return left, (rest,)
 
     return called
 
 
-def only_changing(rule: Callable[..., Any]) -> Callable[..., Any]:
+def hiding_changes(rule: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a rule so that it runs in its own proof, and elsewhere hides what it changes."""
 
     def called(server: Any, *more: Any) -> Any:
@@ -212,26 +212,26 @@ def as_quorum(can_decide: Callable[..., bool]) -> Callable[..., bool]:
     )
 
 
-OF_PROPERTIES: dict[str, Any] = {"covers": of_any_server, "can_decide": as_quorum}
+PROPERTY_CONTRACTS: dict[str, Any] = {"covers": of_any_server, "can_decide": as_quorum}
 """Replacements for the helpers of properties that read many servers at once."""
 CONTRACTS: dict[str, Any] = {
     "agreed_index": agreed,
     "match_indices": with_end,
     "first_of_term": lambda rule: lambda log, term: Num(path().fresh("first of term", INT)),
-    "successors": lambda rule: lambda server: [Id(HEIR)],
+    "successors": lambda rule: lambda server: [Id(SUCCESSOR)],
     "advance_commit_index": unless_idle,
     "next_configuration": unless_idle,
-    "with_answer": only_changing,
-    "with_answers_of_new": only_changing,
-    "answer_reads": by_itself,
-    "answer_confirmed": noting_who,
+    "with_answer": hiding_changes,
+    "with_answers_of_new": hiding_changes,
+    "answer_reads": proved_separately,
+    "answer_confirmed": recording_confirmers,
     "replicate": unless_idle,
     "replicate_to": unless_idle,
     "timeout_now": unless_idle,
     "refuse_reads": unless_idle,
-    "start_election": by_itself,
-    "become_leader": by_itself,
-    "on_heartbeat_answered": by_itself,
+    "start_election": proved_separately,
+    "become_leader": proved_separately,
+    "on_heartbeat_answered": proved_separately,
 }
 """The wrappers of rules that have a contract, and of those that often do nothing."""
 
@@ -240,10 +240,10 @@ CONTRACTS: dict[str, Any] = {
 
 
 @dataclass(frozen=True)
-class Part:
+class HelperRule:
     """A helper rule that ends other rules, and is proved for all servers that may call it."""
 
-    may_be_asked: Callable[..., Term]
+    precondition: Callable[..., Term]
     """The precondition on the server and other arguments, which default to those of ``step``."""
     event: Callable[[], Any]
     """An event that leads to the rule, for counterexamples."""
@@ -279,22 +279,22 @@ def another_answer() -> Any:
         term=Num(S.current_term(ME)),
         prev_log_index=0,
         retry_from=0,
-        round=Num(ROUND_SAID),
+        round=Num(MESSAGE_ROUND),
     )
     return made(Receive, source=Id(SOURCE), message=message)
 
 
-ANSWER = Id(SOURCE), Num(ROUND_SAID)
+ANSWER = Id(SOURCE), Num(MESSAGE_ROUND)
 """An arbitrary server and the arbitrary round that it confirms."""
 
 
 def is_answered(server: Any, *reply: Any) -> Term:
     """Return whether the sender is another server that confirmed the round, if there is one."""
     by, of_round = reply or ANSWER
-    return z3.And(by.term != ME, of_a_round(S, z(server.current_term), z(of_round), by.term))
+    return z3.And(by.term != ME, round_invariant(S, z(server.current_term), z(of_round), by.term))
 
 
-def stands(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
+def election_result(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
     """Return the result of ``start_election``: a next-term candidate that requests all votes."""
     if rules["is_outside"](server):
         return server, ()
@@ -305,34 +305,34 @@ def stands(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
 
 
 PARTS = {
-    "start_election": Part(
+    "start_election": HelperRule(
         lambda server: z3.BoolVal(not isinstance(server.role, Leader)),
         lambda: receive(made(TimeoutNow, term=Num(S.current_term(ME)))),
         lambda rule, *given: partial(rule, *given, transfer=path().decide(z3.Bool("is_transfer"))),
         writes=True,
-        known=stands,
+        known=election_result,
         properties=(messages_carry_current_term, elections_ask_all),
     ),
-    "become_leader": Part(
+    "become_leader": HelperRule(
         has_won,
         another_vote,
         writes=True,
         known=lambda rules, server: (server, (BecameLeader(term=server.current_term),)),
         properties=(messages_carry_current_term, new_leader_announces_itself),
     ),
-    "answer_reads": Part(
+    "answer_reads": HelperRule(
         lambda server, *role: z3.BoolVal(
             isinstance(server.role, Leader) and all(each is server.role for each in role)
         ),
         another_answer,
         lambda rule, _, server: partial(rule, server, server.role),
     ),
-    "with_answer": Part(
+    "with_answer": HelperRule(
         lambda server: z3.BoolVal(True),
         another_answer,
         lambda rule, _, server: lambda: (rule(server, Id(SOURCE)), ()),
     ),
-    "on_heartbeat_answered": Part(
+    "on_heartbeat_answered": HelperRule(
         is_answered,
         another_answer,
         lambda rule, _, server: partial(rule, server, *ANSWER),

@@ -1,6 +1,7 @@
 """Symbolic messages and events, constrained only by invariants.
 
-A receiver assumes of a message only what was proved when it was sent. ``said`` states both.
+A receiver assumes of a message only what was proved when it was sent. ``message_invariants`` states
+both.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from model_check.proof.symbolic.sequences import Seq
 from model_check.proof.symbolic.server import (
     ME,
     MESSAGE,
-    ROUND_SAID,
+    MESSAGE_ROUND,
     SOURCE,
     WANTED,
     S,
@@ -48,14 +49,14 @@ from spec import events, messages
 from spec.state import RequestId
 
 
-def of_a_round(s: Any, term: Term, number: Term, by: Term = None) -> Term:
+def round_invariant(s: Any, term: Term, number: Term, by: Term = None) -> Term:
     """Return the fact that a round has begun and ``by`` confirmed it. Round 0 means no round."""
     r = round_of(term, number)
-    said = s.read_begun(r), s.read_term(r) == term, True if by is None else s.read_confirmed(r, by)
-    return z3.And(number >= 0, z3.Or(number == 0, z3.And(said)))
+    facts = s.read_begun(r), s.read_term(r) == term, True if by is None else s.read_confirmed(r, by)
+    return z3.And(number >= 0, z3.Or(number == 0, z3.And(facts)))
 
 
-def said(s: Any, source: Term, to: Term, message: Any, m: Term) -> list[Term]:
+def message_invariants(s: Any, source: Term, to: Term, message: Any, m: Term) -> list[Term]:
     """Return the invariants of a message, which are proved on sending and assumed on receipt.
 
     ``m`` is the corresponding abstract request, if the message carries entries or a snapshot.
@@ -74,17 +75,20 @@ def said(s: Any, source: Term, to: Term, message: Any, m: Term) -> list[Term]:
                 prev >= 0,
                 count >= 0,
                 z3.Implies(prev == 0, z(message.prev_log_term) == 0),
-                of_a_round(s, term, z(message.round)),
+                round_invariant(s, term, z(message.round)),
             ]
         case messages.InstallSnapshot():
             covers_some = z(message.snapshot.last_included_index) >= 1
             return [*sent_by_its_leader(s, source, message, m), covers_some]
         case messages.AppendEntriesSuccess():
-            index, in_round = z(message.match_index), of_a_round(s, term, z(message.round), source)
+            index, in_round = (
+                z(message.match_index),
+                round_invariant(s, term, z(message.round), source),
+            )
             return [index >= 0, index <= s.acknowledged(source, term), in_round]
         case messages.AppendEntriesMismatch():
             retry, prev = z(message.retry_from), z(message.prev_log_index)
-            return [retry >= 1, retry <= prev, of_a_round(s, term, z(message.round), source)]
+            return [retry >= 1, retry <= prev, round_invariant(s, term, z(message.round), source)]
         case messages.ReadIndexResponse():
             return [z3.And(s.elected(term), s.leader_of(term) == source)]
         case _:
@@ -114,36 +118,40 @@ def is_request(m: Term, message: Any) -> list[Term]:
     ]
 
 
-def suppose(*facts: Any) -> None:
+def assume_of_event(*facts: Any) -> None:
     """Assume these facts about the event. The tests delete each in turn."""
     path().assume(*facts)
 
 
 def receive(message: Any, *facts: Any) -> Any:
     """Return the event that delivers the message from ``SOURCE``, and assume its invariants."""
-    implied = said(S, SOURCE, ME, message, MESSAGE)
-    suppose(*(fact for fact in implied if not z3.is_true(z3.simplify(fact))), *facts)
+    implied = message_invariants(S, SOURCE, ME, message, MESSAGE)
+    assume_of_event(*(fact for fact in implied if not z3.is_true(z3.simplify(fact))), *facts)
     return made(events.Receive, source=Id(SOURCE), message=message)
 
 
-OF_TYPE: dict[Any, Callable[[str], Any]] = {
+CONSTRUCTOR_BY_TYPE: dict[Any, Callable[[str], Any]] = {
     "Term": number,
     "Index": number,
     "bool": either,
     "ServerId": lambda name: Id(SOURCE),
-    "Round": lambda name: Num(ROUND_SAID),
+    "Round": lambda name: Num(MESSAGE_ROUND),
     "RequestId": lambda name: a_request_id(),
 }
 
 
-def arrives(kind: Any, *facts: Any, **parts: Any) -> Any:
+def receive_symbolic(kind: Any, *facts: Any, **parts: Any) -> Any:
     """Return the event that delivers a message whose fields are symbolic, except ``parts``."""
-    return receive(some(kind, **parts), *facts)
+    return receive(symbolic_message(kind, **parts), *facts)
 
 
-def some(kind: Any, name: str = "", **parts: Any) -> Any:
+def symbolic_message(kind: Any, name: str = "", **parts: Any) -> Any:
     """Return a message whose fields are symbolic, except ``parts``."""
-    unknown = {f.name: OF_TYPE[f.type](name + f.name) for f in fields(kind) if f.name not in parts}
+    unknown = {
+        f.name: CONSTRUCTOR_BY_TYPE[f.type](name + f.name)
+        for f in fields(kind)
+        if f.name not in parts
+    }
     return Record(kind, {**unknown, **parts})
 
 
@@ -162,7 +170,7 @@ def an_append_entries() -> Any:
         prev_log_term=Num(S.prev_log_term(m)),
         entries=entries,
         leader_commit=Num(S.leader_commit(m)),
-        round=Num(ROUND_SAID),
+        round=Num(MESSAGE_ROUND),
     )
     i = z3.Int("i")
     same = by_lemma(lemmas.requests_carry_what_is_committed, ME, m, i)
@@ -188,13 +196,13 @@ def a_success() -> Any:
     """Receive a symbolic acknowledgement of entries in the log of its term."""
     term = number("term")
     within = by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, SOURCE, term.term)
-    return arrives(messages.AppendEntriesSuccess, within, term=term)
+    return receive_symbolic(messages.AppendEntriesSuccess, within, term=term)
 
 
 def a_client_request() -> Any:
     """Return a symbolic ClientRequest with one or more commands."""
     count, command = z3.Int("commands"), z3.Function("command", INT, CONTENT)
-    suppose(count >= 1)
+    assume_of_event(count >= 1)
     return made(events.ClientRequest, commands=Seq(count, lambda i: Payload(command(i))))
 
 
@@ -203,7 +211,7 @@ def a_request_id() -> RequestId:
     return ONE if path().decide(z3.Bool("it is the request")) else NEW
 
 
-def anybody() -> Id:
+def any_server_id() -> Id:
     """Return the ID of this server or of another one."""
     return Id(ME if path().decide(z3.Bool("it is named itself")) else SOURCE)
 
@@ -211,7 +219,7 @@ def anybody() -> Id:
 def a_take_snapshot() -> Any:
     """Return a symbolic TakeSnapshot. Only committed entries can have been applied."""
     index = z3.Int("last_included_index")
-    suppose(index <= S.commit_index(ME))
+    assume_of_event(index <= S.commit_index(ME))
     keeps_configurations(index)
     return made(
         events.TakeSnapshot,
@@ -222,7 +230,7 @@ def a_take_snapshot() -> Any:
 
 EVENTS: dict[str, Callable[[], events.Event]] = {
     **{
-        kind.__name__: partial(arrives, kind)
+        kind.__name__: partial(receive_symbolic, kind)
         for kind in (
             messages.RequestVote,
             messages.RequestVoteResponse,
@@ -232,22 +240,22 @@ EVENTS: dict[str, Callable[[], events.Event]] = {
     },
     "AppendEntries": an_append_entries,
     "AppendEntriesSuccess": a_success,
-    "AppendEntriesMismatch": partial(arrives, messages.AppendEntriesMismatch),
+    "AppendEntriesMismatch": partial(receive_symbolic, messages.AppendEntriesMismatch),
     "InstallSnapshot": an_install_snapshot,
-    "ReadIndexRequest": partial(arrives, messages.ReadIndexRequest),
-    "ReadIndexResponse": partial(arrives, messages.ReadIndexResponse, read_id=ONE),
-    "TimeoutNow": partial(arrives, messages.TimeoutNow),
-    "StaleTerm": partial(arrives, messages.StaleTerm),
+    "ReadIndexRequest": partial(receive_symbolic, messages.ReadIndexRequest),
+    "ReadIndexResponse": partial(receive_symbolic, messages.ReadIndexResponse, read_id=ONE),
+    "TimeoutNow": partial(receive_symbolic, messages.TimeoutNow),
+    "StaleTerm": partial(receive_symbolic, messages.StaleTerm),
     "ElectionTimeout": events.ElectionTimeout,
     "HeartbeatTimeout": events.HeartbeatTimeout,
     "LeaseTimeout": events.LeaseTimeout,
     "RetryTimeout": events.RetryTimeout,
     "Replicate": lambda: made(
-        events.Replicate, to=anybody(), first_index=number("first"), count=number("count")
+        events.Replicate, to=any_server_id(), first_index=number("first"), count=number("count")
     ),
     "ClientRequest": a_client_request,
     "ReadRequest": lambda: made(events.ReadRequest, read_id=a_request_id()),
-    "TransferLeadership": lambda: made(events.TransferLeadership, to=anybody()),
+    "TransferLeadership": lambda: made(events.TransferLeadership, to=any_server_id()),
     "ChangeLearners": lambda: made(events.ChangeLearners, learners=Set.known_as(WANTED)),
     "ChangeMembership": lambda: made(events.ChangeMembership, members=Set.known_as(WANTED)),
     "DurableUpTo": lambda: made(events.DurableUpTo, term=number("term"), index=number("written")),

@@ -12,14 +12,14 @@ from typing import Any, TypeAlias
 
 import z3
 
-from model_check.proof.symbolic.builtin import BUILTINS, of_each, one_of, truth
+from model_check.proof.symbolic.builtin import BUILTINS, as_server_set, merge_numbers, truth
 from model_check.proof.symbolic.paths import Unmerged, path
 from model_check.proof.symbolic.sequences import Table
 from model_check.raft.mutants import PATCHED
 from spec import fast_replace
 from spec.state import Server
 
-Rooms: TypeAlias = dict[str, dict[str, Any]]
+Namespaces: TypeAlias = dict[str, dict[str, Any]]
 """The global namespace of each lifted module."""
 
 
@@ -62,7 +62,7 @@ def replace(record: Any, /, **changes: Any) -> Any:
     return fast_replace.replace(record, **changes)
 
 
-def at_once(rule: Callable[..., bool]) -> Callable[..., bool]:
+def merged_predicate(rule: Callable[..., bool]) -> Callable[..., bool]:
     """Wrap a predicate so that its paths merge into one decision where possible."""
 
     @wraps(rule)
@@ -75,7 +75,7 @@ def at_once(rule: Callable[..., bool]) -> Callable[..., bool]:
     return decided
 
 
-def one_number(rule: Callable[..., Any]) -> Callable[..., Any]:
+def merged_number(rule: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a function that returns a number or ``None``, to take at most one decision."""
 
     @wraps(rule)
@@ -91,7 +91,7 @@ def one_number(rule: Callable[..., Any]) -> Callable[..., Any]:
         is_known = z3.Or([condition for condition, _ in known])
         if len(known) < len(outcomes) and not now.decide(is_known):
             return None
-        return one_of(known)
+        return merge_numbers(known)
 
     return number
 
@@ -130,13 +130,13 @@ IDLE: dict[str, Callable[[Any], Any]] = {
 """The no-op result by return type. Other rules return the same server and no effects."""
 
 
-WHAT_RETURNS: dict[str, Any] = {
-    "bool": at_once,
-    "Term": one_number,
-    "Term | None": one_number,
-    "Index": one_number,
-    "Set[ServerId]": of_each,
-    "tuple[ServerId, ...]": of_each,
+WRAPPER_BY_RETURN_TYPE: dict[str, Any] = {
+    "bool": merged_predicate,
+    "Term": merged_number,
+    "Term | None": merged_number,
+    "Index": merged_number,
+    "Set[ServerId]": as_server_set,
+    "tuple[ServerId, ...]": as_server_set,
 }
 
 
@@ -147,10 +147,12 @@ class Namespace:
         self.__dict__ = names
 
 
-def all_rules(rooms: Rooms) -> dict[str, Any]:
+def all_rules(namespaces: Namespaces) -> dict[str, Any]:
     """Return the lifted functions of all modules with rules by name, which is unique among them."""
     last = PATCHED.index("spec.raft")
-    return {name: value for module in PATCHED[: last + 1] for name, value in rooms[module].items()}
+    return {
+        name: value for module in PATCHED[: last + 1] for name, value in namespaces[module].items()
+    }
 
 
 def production() -> dict[str, ModuleType]:
@@ -158,16 +160,16 @@ def production() -> dict[str, ModuleType]:
     return {name: importlib.import_module(name) for name in PATCHED}
 
 
-def lift(modules: Mapping[str, ModuleType], contracts: Mapping[str, Any]) -> Rooms:
+def lift(modules: Mapping[str, ModuleType], contracts: Mapping[str, Any]) -> Namespaces:
     """Return lifted copies of these modules' functions, with the given contracts applied."""
-    rooms: Rooms = {
+    namespaces: Namespaces = {
         name: {**vars(module), "__builtins__": BUILTINS if name in PATCHED else ALL}
         for name, module in modules.items()
     }
-    home = {id(vars(module)): rooms[name] for name, module in modules.items()}
+    home = {id(vars(module)): namespaces[name] for name, module in modules.items()}
     lifted: dict[int, Any] = {}
 
-    def twin(function: FunctionType) -> Any:
+    def lifted_copy(function: FunctionType) -> Any:
         if id(function) not in lifted:
             result = function.__annotations__.get("return")
             copy = FunctionType(
@@ -180,18 +182,18 @@ def lift(modules: Mapping[str, ModuleType], contracts: Mapping[str, Any]) -> Roo
             copy.__kwdefaults__ = function.__kwdefaults__
             copy.__annotations__ = function.__annotations__
             made: Any = copy
-            for wrap in (WHAT_RETURNS.get(str(result)), contracts.get(function.__name__)):
+            for wrap in (WRAPPER_BY_RETURN_TYPE.get(str(result)), contracts.get(function.__name__)):
                 made = wrap(made) if wrap else made
             lifted[id(function)] = made
         return lifted[id(function)]
 
     everywhere = {"IndexOf": Table, "replace": replace}
-    for room in rooms.values():
-        for name, value in list(room.items()):
+    for namespace in namespaces.values():
+        for name, value in list(namespace.items()):
             if name in everywhere:
-                room[name] = everywhere[name]
+                namespace[name] = everywhere[name]
             elif type(value) is FunctionType and id(value.__globals__) in home:
-                room[name] = twin(value)
+                namespace[name] = lifted_copy(value)
             elif type(value) is ModuleType and id(vars(value)) in home:
-                room[name] = Namespace(home[id(vars(value))])
-    return rooms
+                namespace[name] = Namespace(home[id(vars(value))])
+    return namespaces

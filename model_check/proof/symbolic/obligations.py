@@ -1,9 +1,9 @@
 """The proof obligations of one symbolic step.
 
-The actions that ``witness`` yields are run on the abstract state that the server was built from.
-Their guards must hold, the resulting server must equal the one that the rules return, and the rules
-must send only what the actions send. So each message satisfies its receiver's assumptions. The
-step's effects must also satisfy the properties of ``spec`` about effects.
+The actions that ``abstract_actions`` yields are run on the abstract state that the server was built
+from. Their guards must hold, the resulting server must equal the one that the rules return, and the
+rules must send only what the actions send. So each message satisfies its receiver's assumptions.
+The step's effects must also satisfy the properties of ``spec`` about effects.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ import z3
 from model_check.proof import actions as act
 from model_check.proof import membership as joint
 from model_check.proof import reads as reading
-from model_check.proof.refinement_mapping import Call, Seen
+from model_check.proof.refinement_mapping import Call, StepAdapter
 from model_check.proof.symbolic.builtin import truth
-from model_check.proof.symbolic.contracts import CHANGES, PARTS, Rest
-from model_check.proof.symbolic.events import is_request, said
+from model_check.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
+from model_check.proof.symbolic.events import is_request, message_invariants
 from model_check.proof.symbolic.paths import Unmerged, Unsupported, path
 from model_check.proof.symbolic.pending_reads import ASKER, IS_ASKED_HERE, ONE, Earlier, Requests
 from model_check.proof.symbolic.sequences import Seq
@@ -36,11 +36,11 @@ from model_check.proof.symbolic.server import (
     begun_by_leaders,
     by_lemma,
     content,
-    counts_on,
     has_matched,
     in_force,
+    local_invariants,
     part_of,
-    reads_count_on,
+    read_invariants,
     round_of,
 )
 from model_check.proof.symbolic.values import ANY_SERVER, SET, Num, Payload, Set, Term, term_of, z
@@ -84,7 +84,7 @@ class Obligation:
 
 
 @dataclass
-class Taken:
+class SymbolicStep:
     """One step on one path, with its proof obligations."""
 
     before: Server
@@ -100,7 +100,9 @@ class Taken:
     """The obligations about the resulting server and the effects."""
 
 
-def taken(step: Callable[[], Any], lifted: Any, before: Server, event: Event) -> Taken:
+def execute_step(
+    step: Callable[[], Any], lifted: Any, before: Server, event: Event
+) -> SymbolicStep:
     """Execute a step and its abstract actions, and collect the proof obligations."""
     after, asked = step()
     about = path().notes.get("is about")
@@ -109,35 +111,37 @@ def taken(step: Callable[[], Any], lifted: Any, before: Server, event: Event) ->
         if after is not rest.left:
             raise Unsupported(f"a rule goes on after {rest.rule}")
         after = rest.server
-    effects = tuple(effect for effect in asked if type(effect) is not Rest)
-    seen = Seen(
+    effects = tuple(effect for effect in asked if type(effect) is not SkippedCall)
+    adapter = StepAdapter(
         request=lambda message: MESSAGE,
         counted=counted,
         appended=appended,
         is_same=is_same,
         heard=lambda heartbeat: [(answer_heartbeat, (ME, heartbeat))],
-        confirmed=lambda reads: path().notes.get("confirmed", {}).get(str(reads.round), NOBODY),
+        confirmed=lambda reads: path().notes.get("confirmed", {}).get(str(reads.round), NO_SERVERS),
     )
-    calls = list(lifted["witness"](before, event, after, effects, seen))
+    calls = list(lifted["abstract_actions"](before, event, after, effects, adapter))
     state, guards, lemmas = run(S, calls)
     lifted["same_reads"](Decided(state), before, event, after, effects)
     lemmas += [] if after.log is before.log else list(configurations_kept(state, after))
     obligations = same_server(state, after) + sent(state, after, effects)
     obligations += [same_data(before, event, after), *written(before, event, after, effects)]
     for rest in others:
-        may_be_asked = PARTS[rest.rule].may_be_asked(rest.server, *rest.more)
+        precondition = PARTS[rest.rule].precondition(rest.server, *rest.more)
         text = f"{rest.rule} may be asked of this server"
-        obligations.append(Obligation(text, may_be_asked, f"{rest.rule}("))
-    obligations += of_effects(lifted, Step(before, event, after, asked), others)
+        obligations.append(Obligation(text, precondition, f"{rest.rule}("))
+    obligations += effect_obligations(lifted, Step(before, event, after, asked), others)
     if about in PARTS:
-        obligations.append(is_as_known(lifted, about, Step(before, event, after, asked)))
+        obligations.append(
+            postcondition_obligation(lifted, about, Step(before, event, after, asked))
+        )
     if about in CHANGES:
         text = f"only {' and '.join(CHANGES[about])} changes"
-        obligations.append(Obligation(text, z3.BoolVal(same_but(before, after, CHANGES[about]))))
-    return Taken(before, event, after, effects, calls, guards, lemmas, obligations)
+        obligations.append(Obligation(text, z3.BoolVal(same_except(before, after, CHANGES[about]))))
+    return SymbolicStep(before, event, after, effects, calls, guards, lemmas, obligations)
 
 
-def same_but(before: Any, after: Any, parts: Sequence[str]) -> bool:
+def same_except(before: Any, after: Any, parts: Sequence[str]) -> bool:
     """Return whether two servers are identical, except for these fields of a leader's role."""
 
     def same(one: Any, other: Any, kind: type, but: Sequence[str]) -> bool:
@@ -149,15 +153,15 @@ def same_but(before: Any, after: Any, parts: Sequence[str]) -> bool:
     return same(before, after, Server, ["role"]) and same(before.role, after.role, Leader, parts)
 
 
-NOBODY = z3.Const("nobody", SET)
+NO_SERVERS = z3.Const("nobody", SET)
 
 
 # --- The actions --------------------------------------------------------------------------------
 
 
 def counted(index: Any) -> Term:
-    """Return the quorum that the rules counted for an index, or ``NOBODY``."""
-    return path().notes.get("counted", {}).get(str(index), NOBODY)
+    """Return the quorum that the rules counted for an index, or ``NO_SERVERS``."""
+    return path().notes.get("counted", {}).get(str(index), NO_SERVERS)
 
 
 def is_same(one: Any, other: Any) -> bool:
@@ -184,8 +188,8 @@ def append_commands(s: Any, n: Term, count: Term, carried: Any) -> act.Effect:
     names["appended"] += 1
     value = z3.Function(f"appended {names['appended']}", z3.IntSort(), VALUE)
     j, now = z3.Int("j"), s.governing(lambda i: s.entry_value(n, i), s.last_index(n))
-    said = z3.And(content(value(j)) == carried(j), *governed(value(j), now))
-    path().define(z3.ForAll([j], said, patterns=[value(j)]))
+    fact = z3.And(content(value(j)) == carried(j), *governed(value(j), now))
+    path().define(z3.ForAll([j], fact, patterns=[value(j)]))
     return client_requests(s, n, count, value)
 
 
@@ -219,7 +223,7 @@ def append_configuration(s: Any, n: Term, configuration: Term) -> act.Effect:
 
 def governed(value: Term, by: joint.Governing) -> list[Term]:
     """Return the facts that a value records ``by``. Such a value exists for every ``by``."""
-    return [said == wanted for said, wanted in zip(S.said(value), by, strict=True)]
+    return [fact == wanted for fact, wanted in zip(S.governing_of(value), by, strict=True)]
 
 
 def client_requests(s: Any, n: Term, count: Term, value: Any) -> act.Effect:
@@ -246,7 +250,7 @@ def client_requests(s: Any, n: Term, count: Term, value: Any) -> act.Effect:
     )
 
 
-WRITTEN = {
+SOURCE_HINTS = {
     "start_election": "current_term=",
     "request_votes": "RequestVote(",
     "update_term": "current_term=",
@@ -281,7 +285,7 @@ def run(s: Any, calls: Iterable[Call]) -> tuple[Any, list[Obligation], list[Term
         effect = action(s, *map(argument, arguments))
         name = action.__name__
         obligations += [
-            Obligation(f"{name}: the guard {guard!r}", holds, WRITTEN[name])
+            Obligation(f"{name}: the guard {guard!r}", holds, SOURCE_HINTS[name])
             for guard, holds in effect.guards.items()
         ]
         following += effect.consequences().values()
@@ -362,9 +366,9 @@ def same_server(s: Any, server: Server) -> list[Obligation]:
     if isinstance(role, Leader):
         found.append(("match_index", has_matched(s, role, k)))
     same = [Obligation(f"{name} is what the actions make it", c, f"{name}=") for name, c in found]
-    assumed = counts_on(server, k)
+    assumed = local_invariants(server, k)
     if isinstance(role, Leader):
-        assumed += reads_count_on(s, server, k)
+        assumed += read_invariants(s, server, k)
     assumed.append(("who begins a round leads", begun_by_leaders(s)))
     return [*same, *(Obligation(name, holds, f"{name.split()[0]}=") for name, holds in assumed)]
 
@@ -377,19 +381,26 @@ def same_data(before: Server, event: Any, after: Server) -> Obligation:
     return Obligation("the data of the snapshot is what it was", z3.BoolVal(same), "data=")
 
 
-OF_EFFECTS = {
+EFFECT_PROPERTIES = {
     durable_before_sent: "replace(",
     state_machine_can_follow: "commit_index=",
     requests_are_answered: "return ",
 }
 """The properties of effects, each with source text that locates a line that may violate it."""
-OF_PROGRESS = dict.fromkeys(STEPS, "return ")
+PROGRESS_PROPERTIES = dict.fromkeys(STEPS, "return ")
 """The same for the action properties that imply the progress goals."""
-PROVED = *OF_EFFECTS, *OF_PROGRESS, new_leader_announces_itself, reads_are_not_forgotten
+PROVED = (
+    *EFFECT_PROPERTIES,
+    *PROGRESS_PROPERTIES,
+    new_leader_announces_itself,
+    reads_are_not_forgotten,
+)
 """The properties of ``spec`` that are proved in addition to the refinement."""
 
 
-def of_effects(lifted: Any, step: Step, others: Sequence[Rest]) -> Iterator[Obligation]:
+def effect_obligations(
+    lifted: Any, step: Step, others: Sequence[SkippedCall]
+) -> Iterator[Obligation]:
     """Yield the obligations that the effects on disk, state machine and clients are correct."""
     effects: Any = step.effects
     for rest in others:
@@ -397,21 +408,23 @@ def of_effects(lifted: Any, step: Step, others: Sequence[Rest]) -> Iterator[Obli
         yield Obligation(f"the effects of {rest.rule} are kept", is_kept, f"{rest.rule}(")
         is_last = z3.BoolVal(effects[-1:] == (rest,) or not PARTS[rest.rule].writes)
         yield Obligation(f"the effects of {rest.rule} come last", is_last, "return ")
-    asked = (to_write(effect) if type(effect) is Rest else [effect] for effect in effects)
+    asked = (to_write(effect) if type(effect) is SkippedCall else [effect] for effect in effects)
     writing = replace(step, effects=tuple(chain.from_iterable(asked)))
-    yield from of_properties(lifted, writing, OF_EFFECTS)
+    yield from property_obligations(lifted, writing, EFFECT_PROPERTIES)
     yield read_is_not_forgotten(writing)
     about = path().notes.get("is about")
-    of_progress = dict.fromkeys(PARTS[about].properties, "return ") if about else OF_PROGRESS
-    yield from of_properties(lifted, with_known(lifted, step), of_progress)
+    of_progress = (
+        dict.fromkeys(PARTS[about].properties, "return ") if about else PROGRESS_PROPERTIES
+    )
+    yield from property_obligations(lifted, with_postconditions(lifted, step), of_progress)
 
 
-def with_known(lifted: Any, step: Step) -> Step:
+def with_postconditions(lifted: Any, step: Step) -> Step:
     """Return the step with each call of a helper rule replaced by its contract's result."""
     asked: Any = step.effects
     after, effects = step.after, list[Any]()
     for effect in asked:
-        if type(effect) is Rest:
+        if type(effect) is SkippedCall:
             after, known = PARTS[effect.rule].known(lifted["rules"], effect.server)
             effects += known
         else:
@@ -419,26 +432,28 @@ def with_known(lifted: Any, step: Step) -> Step:
     return replace(step, after=after, effects=tuple(effects))
 
 
-def is_as_known(lifted: Any, about: str, step: Step) -> Obligation:
+def postcondition_obligation(lifted: Any, about: str, step: Step) -> Obligation:
     """Return the obligation that a helper rule satisfies its contract.
 
     Its messages are checked separately, like those of any step.
     """
     after, known = PARTS[about].known(lifted["rules"], step.before)
-    step = with_known(lifted, step)
+    step = with_postconditions(lifted, step)
     kinds = {effect.__class__ for effect in known} - {Send}
     does_it = kinds <= {effect.__class__ for effect in step.effects}
     in_term = z(after.current_term) == z(step.after.current_term)
     return Obligation(f"{about} does what others know of it", z3.And(does_it, in_term), "return ")
 
 
-def of_properties(lifted: Any, step: Step, properties: dict[Any, str]) -> Iterator[Obligation]:
+def property_obligations(
+    lifted: Any, step: Step, properties: dict[Any, str]
+) -> Iterator[Obligation]:
     """Yield an obligation for each of these properties that the options enable."""
     for prop, line in properties.items():
         if prop.__name__ not in lifted:
             continue
         try:
-            holds = z3.Not(truth(partial(is_broken, lifted[prop.__name__], step)))
+            holds = z3.Not(truth(partial(is_violated, lifted[prop.__name__], step)))
         except Unmerged:  # the property may raise an exception
             holds = z3.BoolVal(False)
         yield Obligation(prop.__name__, holds, line)
@@ -477,12 +492,12 @@ def answers(effect: Any) -> Term:
             return z3.BoolVal(False)
 
 
-def is_broken(prop: Callable[[Step], bool | None], step: Step) -> bool:
+def is_violated(prop: Callable[[Step], bool | None], step: Step) -> bool:
     """Return whether the property is violated; ``None`` means that it does not apply."""
     return prop(step) is False
 
 
-def to_write(rest: Rest) -> list[PersistEntries]:
+def to_write(rest: SkippedCall) -> list[PersistEntries]:
     """Return a stand-in for a helper rule's effects: an empty write, if the rule may write."""
     log = rest.server.log
     end: Any = Num(base_of(log) + Seq.of(log.entries).count + 1)
@@ -494,8 +509,8 @@ def written(before: Server, event: Event, after: Server, effects: Effects) -> It
     if isinstance(event, DurableUpTo) and not any(isinstance(e, PersistEntries) for e in effects):
         now, index = z(after.durable_index), z(event.index)
         is_reported = z3.And(now == index, S.entry_term(ME, index) == z(event.term))
-        said = z3.Or(now <= z(before.durable_index), is_reported)
-        yield Obligation("what is durable is what was written", said, "durable_index=")
+        fact = z3.Or(now <= z(before.durable_index), is_reported)
+        yield Obligation("what is durable is what was written", fact, "durable_index=")
 
 
 def carries(value: Term, index: Term, payload: Any) -> Term:
@@ -522,7 +537,7 @@ def sent(s: Any, after: Server, effects: Effects) -> list[Obligation]:
             own = carries_own_entries(s, after, message, m)
             now, more, _ = run(s, [(act.send_entries, (ME, m))])
             obligations += more
-        is_true = z3.And(own, *said(now, ME, z(effect.to), message, m))
+        is_true = z3.And(own, *message_invariants(now, ME, z(effect.to), message, m))
         obligations.append(
             Obligation(f"some action sends {name} as it was sent", is_true, f"{name}(")
         )

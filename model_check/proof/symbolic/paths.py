@@ -20,11 +20,11 @@ from typing import Any, TypeAlias
 import z3
 
 Decisions: TypeAlias = tuple[bool, ...]
-BROKEN = (AssertionError, KeyError, IndexError)
+RULE_ERRORS = (AssertionError, KeyError, IndexError)
 """Exceptions that a rule may raise only on an infeasible path."""
 
 
-class Cut(BaseException):
+class Infeasible(BaseException):
     """The current path appears to be infeasible."""
 
 
@@ -35,8 +35,8 @@ class Unmerged(BaseException):
 class Unsupported(Exception):
     """The executor does not support this operation on symbolic values."""
 
-    def __init__(self, what: str, instead: str = "") -> None:
-        super().__init__(what)
+    def __init__(self, operation: str, instead: str = "") -> None:
+        super().__init__(operation)
         self.instead = instead
 
 
@@ -53,9 +53,9 @@ class Path:
         """The path condition, free of quantifiers."""
         self.rules: list[Any] = []
         """Quantified definitions of fresh symbols."""
-        self.seemed: list[tuple[int, Any]] = []
+        self.pruned: list[tuple[int, Any]] = []
         """Each formula used for pruning, with the number of facts that should imply it."""
-        self.left_out = Fraction(0)
+        self.pruned_share = Fraction(0)
         """The total share of the pruned branches."""
         self.known: dict[int, tuple[Any, bool]] = dict(outer.known) if outer else {}
         """Earlier decisions by z3 term ID. The term is kept too, or z3 could reuse its ID."""
@@ -105,31 +105,31 @@ class Path:
             if truth and self._possible(z3.Not(condition)):
                 self.pending.append((*self.taken, False))
             else:
-                self.seems(condition if truth else z3.Not(condition))
-                self.left_out += Fraction(1, 2 ** (len(self.taken) + 1))
+                self.record_pruning(condition if truth else z3.Not(condition))
+                self.pruned_share += Fraction(1, 2 ** (len(self.taken) + 1))
         self.taken.append(truth)
         self.known[plain.get_id()] = plain, truth != is_denied
         self.assume(condition if truth else z3.Not(condition))
         return truth
 
-    def go_on(self) -> None:
-        """Raise ``Cut`` if the assumptions since the last decision are unsatisfiable."""
+    def check_feasible(self) -> None:
+        """Raise ``Infeasible`` if the assumptions since the last decision are unsatisfiable."""
         if len(self.taken) >= len(self.prefix) and not self._possible(z3.BoolVal(True)):
-            raise Cut
+            raise Infeasible
 
-    def seems(self, condition: Any) -> None:
+    def record_pruning(self, condition: Any) -> None:
         """Record that the facts seem to imply ``condition``, and that its negation was pruned."""
-        self.seemed.append((len(self.facts), condition))
+        self.pruned.append((len(self.facts), condition))
 
     @property
     def share(self) -> Fraction:
         """Return this path's share of all paths, including the branches that it pruned."""
-        return self.left_out + Fraction(1, 2 ** len(self.taken))
+        return self.pruned_share + Fraction(1, 2 ** len(self.taken))
 
-    def misses_nothing(self) -> Any:
+    def pruning_is_sound(self) -> Any:
         """Return the formula that says that every pruned branch is infeasible."""
         does, end = z3.BoolVal(True), len(self.facts)
-        for known, condition in reversed(self.seemed):
+        for known, condition in reversed(self.pruned):
             does = z3.And(condition, z3.Implies(z3.And(self.facts[known:end]), does))
             end = known
         return z3.Implies(z3.And(self.facts[:end]), does)
@@ -142,7 +142,7 @@ class Path:
         """
         if self.followed not in (None, kind):
             self.assume(z3.Not(is_there))
-            self.go_on()
+            self.check_feasible()
             return False
         if self.decide(is_there):
             self.followed = kind
@@ -168,7 +168,7 @@ class Path:
     def _settled(self, condition: Any) -> bool | None:
         for truth, other in (False, condition), (True, z3.Not(condition)):
             if not self._possible(other):
-                self.seems(z3.Not(other))
+                self.record_pruning(z3.Not(other))
                 return truth
         return None
 
@@ -194,9 +194,9 @@ class Path:
             try:
                 result = function()
                 found.append((z3.And(inner.facts), result))
-            except Cut:
-                inner.seems(z3.BoolVal(False))
-            except (*BROKEN, Unmerged):
+            except Infeasible:
+                inner.record_pruning(z3.BoolVal(False))
+            except (*RULE_ERRORS, Unmerged):
                 return None
             finally:
                 PATHS.pop()
@@ -204,7 +204,7 @@ class Path:
                 self.names = self.names | inner.names
             pending += inner.pending
             share += inner.share
-            self.seems(inner.misses_nothing())
+            self.record_pruning(inner.pruning_is_sound())
         if share != 1:
             raise Unsupported("paths are missing")
         return found
@@ -239,7 +239,7 @@ def _solver() -> Any:
 
 
 @dataclass
-class Ended:
+class CompletedPath:
     """A completed path, with its result or exception."""
 
     path: Path
@@ -258,24 +258,26 @@ class Explorer:
         self.sets: dict[Any, Any] = {}
         self.agreed: dict[Any, Any] = {}
 
-    def paths(self, pending: list[Decisions], seconds: float = float("inf")) -> Iterator[Ended]:
+    def paths(
+        self, pending: list[Decisions], seconds: float = float("inf")
+    ) -> Iterator[CompletedPath]:
         """Yield every path with a prefix in ``pending``; on timeout the rest stay in that list."""
         begun = time.process_time()
         while pending and time.process_time() - begun < seconds:
             yield self._one(pending.pop(), pending)
 
-    def _one(self, prefix: Decisions, pending: list[Decisions]) -> Ended:
+    def _one(self, prefix: Decisions, pending: list[Decisions]) -> CompletedPath:
         now = Path(self, prefix)
         PATHS.append(now)
         result, error = None, None
         try:
             result = self.run()
-        except (Exception, Cut) as raised:  # the caller interprets it
+        except (Exception, Infeasible) as raised:  # the caller interprets it
             error = raised
         finally:
             PATHS.pop()
             pending += now.pending
-        return Ended(now, result, error)
+        return CompletedPath(now, result, error)
 
 
 EACH = z3.Int("each")

@@ -17,9 +17,9 @@ import z3
 from model_check.proof import lemmas, snapshots
 from model_check.proof.prover import is_lower
 from model_check.proof.symbolic.builtin import truth
-from model_check.proof.symbolic.events import some
+from model_check.proof.symbolic.events import symbolic_message
 from model_check.proof.symbolic.lift import Record, replace
-from model_check.proof.symbolic.obligations import PROVED, Obligation, Taken
+from model_check.proof.symbolic.obligations import PROVED, Obligation, SymbolicStep
 from model_check.proof.symbolic.paths import Unsupported, path
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
@@ -52,9 +52,9 @@ from spec.properties.base import Step
 from spec.properties.logs import rejection_goes_back
 from spec.state import Candidate, Follower, Server, Snapshot
 
-ASKER: Any = Id(ME)
-ASKED: Any = Id(SOURCE)
-OF_A_LOG = (
+REQUESTER: Any = Id(ME)
+RESPONDER: Any = Id(SOURCE)
+LOG_LEMMAS = (
     lemmas.last_index_is_not_negative,
     lemmas.commit_index_rests_on_a_count,
     snapshots.snapshots_are_committed,
@@ -62,7 +62,7 @@ OF_A_LOG = (
 """The lemmas that keep a snapshot within its log."""
 
 
-def takes(lifted: Any, step: Step, other: Any, *properties: Callable[..., Any]) -> None:
+def assume_step(lifted: Any, step: Step, other: Any, *properties: Callable[..., Any]) -> None:
     """Assume that a step satisfies these properties; require that the first one applies.
 
     Statements about all servers are instantiated for ``other``. Each message is also assumed to
@@ -75,21 +75,21 @@ def takes(lifted: Any, step: Step, other: Any, *properties: Callable[..., Any]) 
             raise Unsupported(f"{prop.__name__} is not proved")
         FOR_ALL.append(one)
         try:
-            said = now.outcomes(partial(lifted[prop.__name__], step))
+            outcomes = now.outcomes(partial(lifted[prop.__name__], step))
         finally:
             FOR_ALL.pop()
-        now.assume(z3.Or([condition for condition, holds in said if holds is not False]))
+        now.assume(z3.Or([condition for condition, holds in outcomes if holds is not False]))
         if prop is properties[0]:
-            applies = z3.Or([condition for condition, holds in said if holds is not None])
+            applies = z3.Or([condition for condition, holds in outcomes if holds is not None])
             now.notes.setdefault("applies", []).append(
                 Obligation(f"{prop.__name__} applies", applies)
             )
 
 
-def ends(server: Any, name: str, holds: Term) -> Taken:
+def finish(server: Any, name: str, holds: Term) -> SymbolicStep:
     """Return the obligations of a completed exchange, including ``holds``."""
     obligations = [*path().notes["applies"], Obligation(name, holds)]
-    return Taken(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
+    return SymbolicStep(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
 
 
 def either(name: str) -> bool:
@@ -105,62 +105,70 @@ def servers(name: str) -> Any:
 # --- A leader can be elected --------------------------------------------------------------------
 
 
-def election(lifted: Any) -> Taken:
+def election(lifted: Any) -> SymbolicStep:
     """Show that each round trip with a voter wins its vote or raises the server's term.
 
     The ranking function is the server's distance to a term higher than those of all live servers,
     then the number of votes that it lacks. This assumes that the server may campaign, no server
     hears from a leader, no voter has a newer log, and nothing else happens to the server meanwhile.
     """
-    server, voter = waiting(ASKER), waiting(ASKED)
-    newest, alone = lifted["last_entry"](server.log), frozenset({ASKER})
+    server, voter = waiting(REQUESTER), waiting(RESPONDER)
+    newest, alone = lifted["last_entry"](server.log), frozenset({REQUESTER})
     path().assume(
         ME != SOURCE,
         truth(lambda: newest >= lifted["last_entry"](voter.log)),
-        truth(lambda: ASKED in lifted["voters"](server.configuration)),
+        truth(lambda: RESPONDER in lifted["voters"](server.configuration)),
         truth(lambda: not lifted["can_decide"](alone, server.configuration)),
         truth(lambda: not lifted["is_no_member"](server)),
     )
-    stands, before, term = either("it stands"), server.current_term, number("its new term")
-    path().assume((term.term > before.term) if stands else (term.term == before.term))
-    role = Candidate(votes_granted=servers("its votes")) if stands else server.role
+    campaigns, before, term = either("it stands"), server.current_term, number("its new term")
+    path().assume((term.term > before.term) if campaigns else (term.term == before.term))
+    role = Candidate(votes_granted=servers("its votes")) if campaigns else server.role
     asking = replace(server, current_term=term, role=role)
-    kind = messages.RequestVote if stands else messages.PreVote
-    request = some(kind, "request.", candidate_id=ASKER)
-    step = Step(server, events.ElectionTimeout(), asking, (events.Send(to=ASKED, message=request),))
-    takes(lifted, step, ASKED, progress.elections_ask_all)
+    kind = messages.RequestVote if campaigns else messages.PreVote
+    request = symbolic_message(kind, "request.", candidate_id=REQUESTER)
+    step = Step(
+        server, events.ElectionTimeout(), asking, (events.Send(to=RESPONDER, message=request),)
+    )
+    assume_step(lifted, step, RESPONDER, progress.elections_ask_all)
 
-    is_refused, after, says = term < voter.current_term, voter, elections.due_votes_are_given
+    is_refused, after, premise = term < voter.current_term, voter, elections.due_votes_are_given
     if is_refused:
-        answer, says = some(messages.StaleTerm, "answer."), elections.older_requests_are_rejected
-    elif stands and term == voter.current_term and voter.voted_for is not None:
-        return ends(server, "its term is newer", term.term > before.term)
+        answer, premise = (
+            symbolic_message(messages.StaleTerm, "answer."),
+            elections.older_requests_are_rejected,
+        )
+    elif campaigns and term == voter.current_term and voter.voted_for is not None:
+        return finish(server, "its term is newer", term.term > before.term)
     else:
-        vote = messages.RequestVoteResponse if stands else messages.PreVoteResponse
-        answer, after = some(vote, "answer."), replace(voter, current_term=number("voter's term"))
-    arrives = made(events.Receive, source=ASKER, message=request)
-    step = Step(voter, arrives, after, (events.Send(to=ASKER, message=answer),))
-    takes(lifted, step, ASKER, says)
+        vote = messages.RequestVoteResponse if campaigns else messages.PreVoteResponse
+        answer, after = (
+            symbolic_message(vote, "answer."),
+            replace(voter, current_term=number("voter's term")),
+        )
+    arrives = made(events.Receive, source=REQUESTER, message=request)
+    step = Step(voter, arrives, after, (events.Send(to=REQUESTER, message=answer),))
+    assume_step(lifted, step, REQUESTER, premise)
 
     votes, is_elected = servers("its votes then"), either("it is elected")
     role = Candidate(votes_granted=votes, pre_votes=votes)
     later = replace(asking, current_term=number("its last term"), role=role)
     elected = (made(events.BecameLeader, term=term),) if is_elected else ()
-    step = Step(asking, made(events.Receive, source=ASKED, message=answer), later, elected)
+    step = Step(asking, made(events.Receive, source=RESPONDER, message=answer), later, elected)
     if is_refused:
-        takes(lifted, step, ASKED, progress.newer_terms_are_adopted)
-        return ends(server, "its term is newer", later.current_term.term > before.term)
-    takes(lifted, step, ASKED, progress.votes_are_counted)
-    goes_on = z3.Or(is_elected, votes.has(SOURCE), later.current_term.term > term.term)
-    return ends(server, "it has another vote, or goes on", goes_on)
+        assume_step(lifted, step, RESPONDER, progress.newer_terms_are_adopted)
+        return finish(server, "its term is newer", later.current_term.term > before.term)
+    assume_step(lifted, step, RESPONDER, progress.votes_are_counted)
+    advances = z3.Or(is_elected, votes.has(SOURCE), later.current_term.term > term.term)
+    return finish(server, "it has another vote, or goes on", advances)
 
 
-def waiting(who: Any) -> Any:
+def waiting(server_id: Any) -> Any:
     """Return a symbolic follower that has not heard from a leader."""
-    n = who.term
-    path().assume(*(by_lemma(lemma, n) for lemma in OF_A_LOG))
+    n = server_id.term
+    path().assume(*(by_lemma(lemma, n) for lemma in LOG_LEMMAS))
     parts = {
-        "server_id": who,
+        "server_id": server_id,
         "configuration": Members(z3.Const(f"configuration of {n}", CONFIGURATION)),
         "configuration_index": number(f"configuration index of {n}"),
         "current_term": Num(S.current_term(n)),
@@ -175,7 +183,7 @@ def waiting(who: Any) -> Any:
 # --- A leader can commit ------------------------------------------------------------------------
 
 
-def replication(lifted: Any) -> Taken:
+def replication(lifted: Any) -> SymbolicStep:
     """Show that each round trip of a leader with a member decreases a ranking function.
 
     That is the number of entries that the leader does not know the member to have, then next_index.
@@ -186,23 +194,27 @@ def replication(lifted: Any) -> Taken:
     leader, carried = a_server(), z3.Int("carried")
     first, end = leader.role.next_index.at(SOURCE), end_of(leader.log)
     path().assume(
-        truth(lambda: ASKED in lifted["voters"](leader.configuration)),
+        truth(lambda: RESPONDER in lifted["voters"](leader.configuration)),
         leader.role.match_index.at(SOURCE) < end,
         S.current_term(SOURCE) <= S.current_term(ME),
         by_lemma(lemmas.match_index_was_acknowledged, ME, SOURCE),
         by_lemma(lemmas.who_acknowledged_reached_the_term, SOURCE, S.current_term(ME)),
         by_lemma(lemmas.match_index_is_true, ME, SOURCE, first - 1),
-        *(by_lemma(lemma, SOURCE) for lemma in OF_A_LOG),
+        *(by_lemma(lemma, SOURCE) for lemma in LOG_LEMMAS),
         carried >= 0,
     )
-    event, says = why_it_sends(lifted, first, end)
-    request = some(messages.AppendEntries, "request.", leader_id=ASKER, entries=Seq(carried, Num))
+    event, premise = sending_event(lifted, first, end)
+    request = symbolic_message(
+        messages.AppendEntries, "request.", leader_id=REQUESTER, entries=Seq(carried, Num)
+    )
     if either("it sends its snapshot"):
         snapshot = Record(Snapshot, {"last_included_index": number("covered")})
-        request = some(messages.InstallSnapshot, "request.", leader_id=ASKER, snapshot=snapshot)
-    asking = leading_on(leader, "meanwhile")
-    step = Step(leader, event, asking, (events.Send(to=ASKED, message=request),))
-    takes(lifted, step, ASKED, says, progress.only_answers_tell)
+        request = symbolic_message(
+            messages.InstallSnapshot, "request.", leader_id=REQUESTER, snapshot=snapshot
+        )
+    asking = later_leader(leader, "meanwhile")
+    step = Step(leader, event, asking, (events.Send(to=RESPONDER, message=request),))
+    assume_step(lifted, step, RESPONDER, premise, progress.only_answers_tell)
 
     has_it, its_term = either("it has the entry before"), Num(S.current_term(SOURCE))
     log = log_of(SOURCE, "its data")
@@ -210,21 +222,23 @@ def replication(lifted: Any) -> Taken:
     member: Any = Record(Server, known)
     after: Any = Record(Server, {"current_term": number("its new term"), "role": Follower()})
     kind = messages.AppendEntriesSuccess if has_it else messages.AppendEntriesMismatch
-    heard = events.HeardFromLeader(leader_id=ASKER), events.ResetElectionTimer()
-    arrives = made(events.Receive, source=ASKER, message=request)
-    answer = some(kind, "answer.")
-    step = Step(member, arrives, after, (*heard, events.Send(to=ASKER, message=answer)))
-    takes(lifted, step, ASKER, progress.leaders_are_answered, elections.leader_is_recognised)
+    heard = events.HeardFromLeader(leader_id=REQUESTER), events.ResetElectionTimer()
+    arrives = made(events.Receive, source=REQUESTER, message=request)
+    answer = symbolic_message(kind, "answer.")
+    step = Step(member, arrives, after, (*heard, events.Send(to=REQUESTER, message=answer)))
+    assume_step(
+        lifted, step, REQUESTER, progress.leaders_are_answered, elections.leader_is_recognised
+    )
 
-    says = progress.acknowledgements_are_counted if has_it else rejection_goes_back
-    later = leading_on(leader, "later")
-    step = Step(asking, made(events.Receive, source=ASKED, message=answer), later, ())
-    takes(lifted, step, ASKED, says)
-    less = is_lower(lacking(later, end), lacking(leader, end))
-    return ends(leader, "the member lacks less", less)
+    premise = progress.acknowledgements_are_counted if has_it else rejection_goes_back
+    later = later_leader(leader, "later")
+    step = Step(asking, made(events.Receive, source=RESPONDER, message=answer), later, ())
+    assume_step(lifted, step, RESPONDER, premise)
+    less = is_lower(rank(later, end), rank(leader, end))
+    return finish(leader, "the member lacks less", less)
 
 
-def why_it_sends(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:
+def sending_event(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:
     """Return an event that makes the leader send from next_index, and the property for it.
 
     If there is nothing to send, a heartbeat probes the last entry.
@@ -233,12 +247,12 @@ def why_it_sends(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[...
         return events.HeartbeatTimeout(), progress.heartbeats_reach_all
     if progress.entries_are_sent_again.__name__ in lifted and either("the retry timeout elapses"):
         return events.RetryTimeout(), progress.entries_are_sent_again
-    room = made(events.Replicate, to=ASKED, first_index=Num(first), count=number("room"))
-    path().assume(room.count.term >= 1)
-    return room, progress.missing_entries_are_sent
+    event = made(events.Replicate, to=RESPONDER, first_index=Num(first), count=number("room"))
+    path().assume(event.count.term >= 1)
+    return event, progress.missing_entries_are_sent
 
 
-def leading_on(leader: Any, when: str) -> Any:
+def later_leader(leader: Any, when: str) -> Any:
     """Return the leader at a later time, with unconstrained next_index and match_index."""
     names = "next_index", "match_index"
     indices = {name: z3.Function(f"{name} {when}", SERVER, INT) for name in names}
@@ -247,7 +261,7 @@ def leading_on(leader: Any, when: str) -> Any:
     return replace(leader, role=replace(leader.role, **tables))
 
 
-def lacking(leader: Any, end: Term) -> tuple[Term, Term]:
+def rank(leader: Any, end: Term) -> tuple[Term, Term]:
     """Return the ranking function: the member's unacknowledged entries, then next_index."""
     return end - leader.role.match_index.at(SOURCE), leader.role.next_index.at(SOURCE)
 

@@ -2,7 +2,7 @@
 
 The server is built from an abstract state: its term and entries are those of server ``ME`` in that
 state. So every lemma about abstract states applies to it. The rules also rely on local invariants
-(``counts_on``), which are assumed here and proved of the server after every step.
+(``local_invariants``), which are assumed here and proved of the server after every step.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import z3
 
 from model_check.proof import lemmas, membership, prover, snapshots
 from model_check.proof.logic import member
-from model_check.proof.symbolic.builtin import length
+from model_check.proof.symbolic.builtin import symbolic_len
 from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.paths import Unsupported, path
 from model_check.proof.symbolic.pending_reads import ASKER, Earlier, Requests
@@ -53,7 +53,7 @@ from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, S
 
 S: Any = prover.symbolic_state(WHOLE)
 """The abstract state before the step."""
-ME, SOURCE, HEIR = z3.Consts("me source heir", SERVER)
+ME, SOURCE, SUCCESSOR = z3.Consts("me source heir", SERVER)
 MESSAGE = z3.Const("message", z3.DeclareSort("Request"))
 """The incoming AppendEntries or snapshot, as an abstract request."""
 FIRST, IN_FORCE = z3.Consts("first_configuration configuration", CONFIGURATION)
@@ -63,7 +63,7 @@ NEXT_INDEX = z3.Function("next_index", SERVER, INT)
 IN_TABLES = z3.Function("in_tables", SERVER, TRUTH)
 """The servers for which a leader has a next_index and a match_index."""
 ROUND, ANY_ROUND, ANY_TERM = z3.Ints("read_round any_round any_term")
-ROUND_SAID = z3.Int("round_said")
+MESSAGE_ROUND = z3.Int("round_said")
 CONFIRMED_BY = z3.Const("confirmed_by", SET)
 CONFIRMED_EARLIER = z3.Const("confirmed_earlier", SET)
 AN_EARLIER_ROUND: Any = Record(
@@ -93,7 +93,7 @@ def follows(c: Term, d: Term) -> Term:
     return z3.If(is_joint(c), z3.And(z3.Not(is_joint(d)), old(d) == new(c)), begins)
 
 
-def meanings() -> list[Term]:
+def set_axioms() -> list[Term]:
     """Return the axioms of sets and configurations; ``quorums`` proves what the lemmas need."""
     a, b = z3.Consts("a b", SET)
     c, d = z3.Consts("c d", CONFIGURATION)
@@ -145,7 +145,7 @@ def by_lemma(lemma: Callable[..., Term], *values: Any, s: Any = S) -> Term:
     return lemma(s, *values)
 
 
-OF_A_SERVER = (
+SERVER_LEMMAS = (
     lemmas.terms_are_not_negative,
     lemmas.commit_index_rests_on_a_count,
     lemmas.leader_was_elected,
@@ -161,8 +161,8 @@ OF_A_SERVER = (
 def a_server() -> Any:
     """Return a symbolic server, which is ``ME`` in the abstract state."""
     now, last = path(), S.last_index(ME)
-    now.assume(*(by_lemma(lemma, ME) for lemma in OF_A_SERVER))
-    now.assume(*(each != ME for each in (ANY_SERVER, SOURCE, HEIR, ASKER)))
+    now.assume(*(by_lemma(lemma, ME) for lemma in SERVER_LEMMAS))
+    now.assume(*(each != ME for each in (ANY_SERVER, SOURCE, SUCCESSOR, ASKER)))
     keeps_configurations(last)
     now.define(KNOWS_THE_FIRST)
     now.define(HAS_ITS_TERMS)
@@ -181,8 +181,8 @@ def a_server() -> Any:
             "role": a_role(),
         },
     )
-    now.assume(*known_of(server))
-    for rule in known_of_rounds(server):
+    now.assume(*assumptions_about(server))
+    for rule in round_assumptions(server):
         now.define(rule)
     return server
 
@@ -203,7 +203,7 @@ def log_of(n: Term, data: str) -> Any:
 KNOWN: dict[Any, list[Term]] = {}
 
 
-def known_of(server: Any) -> list[Term]:
+def assumptions_about(server: Any) -> list[Term]:
     """Return the assumptions about the server, cached by role and presence of a snapshot."""
     key = server.log.snapshot is None, server.role.kind
     if key not in KNOWN:
@@ -216,11 +216,11 @@ def hypotheses(server: Any) -> list[tuple[str, Term]]:
     """Return the named assumptions about the server. The tests delete each in turn."""
     facts, last = in_force(S, server), S.last_index(ME)
     for k in (ANY_SERVER, SOURCE):
-        facts += counts_on(server, k)
+        facts += local_invariants(server, k)
         if isinstance(server.role, Leader):
             facts.append(("match_index", has_matched(S, server.role, k)))
     if isinstance(server.role, Leader):
-        facts += reads_count_on(S, server, ANY_SERVER)
+        facts += read_invariants(S, server, ANY_SERVER)
     kept = by_lemma(membership.server_keeps_a_configuration, ME, last, last)
     return [*facts, ("the last entry is governed by the latest configuration", kept)]
 
@@ -330,7 +330,7 @@ def a_role() -> Any:
                 "missed": Num(z3.Int("missed")),
                 "earlier": Earlier(AN_EARLIER_ROUND),
                 "transferring_to": lambda: (
-                    Id(HEIR) if path().decide(z3.Bool("transfers")) else None
+                    Id(SUCCESSOR) if path().decide(z3.Bool("transfers")) else None
                 ),
             },
         )
@@ -348,7 +348,7 @@ COUNTS, CHECK_QUORUM = z3.Bool("answers_are_counted"), z3.Bool("check_quorum")
 """Whether the leader tracks responses, and whether check-quorum is enabled."""
 
 
-def counts_on(server: Any, k: Term) -> list[tuple[str, Term]]:
+def local_invariants(server: Any, k: Term) -> list[tuple[str, Term]]:
     """Return the local invariants that the rules need besides the lemmas, for any peer ``k``."""
     configuration, commit_index = term_of(server.configuration), z(server.commit_index)
     last = end_of(server.log)
@@ -367,7 +367,7 @@ def counts_on(server: Any, k: Term) -> list[tuple[str, Term]]:
     found.append(("who stands or leads does not know to be removed", stays))
     found.append(("who stands or leads does so in a term", z(server.current_term) >= 1))
     if isinstance(server.role, Leader):
-        found += tables_count_on(server.role, configuration, last, k)
+        found += index_invariants(server.role, configuration, last, k)
         is_settled = z3.Not(z3.Or(is_uncommitted, is_joint(configuration)))
         changes = z3.Implies(is_changing(server.role), is_settled)
         found.append(("one change at a time", changes))
@@ -381,7 +381,7 @@ def has_matched(s: Any, role: Any, k: Term) -> Term:
     return s.match_index(ME, k) == z3.If(role.match_index.has(k), role.match_index.at(k), 0)
 
 
-def reads_count_on(s: Any, server: Any, k: Term) -> list[tuple[str, Term]]:
+def read_invariants(s: Any, server: Any, k: Term) -> list[tuple[str, Term]]:
     """Return the invariants of a leader's reads, for any server ``k`` and any round."""
     reads, term, index = server.role.reads, s.current_term(ME), s.commit_index(ME)
     number, confirming = z(reads.round), Requests.of(reads.confirming).some
@@ -393,8 +393,8 @@ def reads_count_on(s: Any, server: Any, k: Term) -> list[tuple[str, Term]]:
         before = round_of(term, z(each.round))
         heard = z3.Implies(Set.of(each.confirmed_by).has(k), s.read_confirmed(before, k))
         begun = z3.And(s.read_begun(before), s.read_term(before) == term)
-        goes_on = z3.And(z(each.round) >= 1, z(each.round) < number, begun, heard, confirming)
-        earlier.append(z3.Implies(is_there, goes_on))
+        is_pending = z3.And(z(each.round) >= 1, z(each.round) < number, begun, heard, confirming)
+        earlier.append(z3.Implies(is_there, is_pending))
         others = each.confirming, reads.confirming | reads.waiting
         once.append(z3.Implies(is_there, waits_once(*others)))
     confirmed = z3.Implies(Set.of(reads.confirmed_by).has(k), s.read_confirmed(last, k))
@@ -431,21 +431,23 @@ WERE_ELECTED = z3.ForAll(
 ROUNDS = [WERE_ELECTED]
 
 
-def known_of_rounds(server: Any) -> list[Term]:
+def round_assumptions(server: Any) -> list[Term]:
     """Return the invariants of reads, quantified over all rounds and servers."""
     if not isinstance(server.role, Leader):
         return ROUNDS[:1]
     if len(ROUNDS) == 1:
-        said = dict(reads_count_on(S, server, ANY_SERVER))
+        invariants = dict(read_invariants(S, server, ANY_SERVER))
         later = round_of(S.current_term(ME), ANY_ROUND)
-        ROUNDS.append(z3.ForAll([ANY_ROUND], said["no later round has begun"], patterns=[later]))
+        ROUNDS.append(
+            z3.ForAll([ANY_ROUND], invariants["no later round has begun"], patterns=[later])
+        )
         answered, member_of_it = (
-            said["who is counted has answered the round"],
+            invariants["who is counted has answered the round"],
             member(ANY_SERVER, CONFIRMED_BY),
         )
         ROUNDS.append(z3.ForAll([ANY_SERVER], answered, patterns=[member_of_it]))
         in_it = [member(ANY_SERVER, CONFIRMED_EARLIER)]
-        ROUNDS.append(z3.ForAll([ANY_SERVER], said["earlier rounds go on"], patterns=in_it))
+        ROUNDS.append(z3.ForAll([ANY_SERVER], invariants["earlier rounds go on"], patterns=in_it))
     return ROUNDS
 
 
@@ -466,10 +468,10 @@ def counts_answers(role: Any) -> Term:
     return COUNTS if type(answered) is FunctionType else z3.BoolVal(answered is not None)
 
 
-def tables_count_on(role: Any, configuration: Term, last: Term, k: Term) -> list[tuple[str, Term]]:
+def index_invariants(role: Any, configuration: Term, last: Term, k: Term) -> list[tuple[str, Term]]:
     """Return the invariants of a leader's next_index and match_index."""
     next_index, match_index = role.next_index, role.match_index
-    target, heir = part_of(role, "target"), part_of(role, "transferring_to")
+    target, successor = part_of(role, "target"), part_of(role, "transferring_to")
     asked = Set.known_as(TARGET) if type(target) is FunctionType else Set.of(target or ())
     in_target = z3.And(is_changing(role), asked.has(k))
     is_peer = z3.And(
@@ -482,7 +484,7 @@ def tables_count_on(role: Any, configuration: Term, last: Term, k: Term) -> list
         ("the tables have the same servers", next_index.has(k) == match_index.has(k)),
         ("a leader is not in its tables", z3.Not(next_index.has(ME))),
         ("next_index is within the log", z3.Implies(next_index.has(k), within)),
-        ("the heir is another server", heir.term != ME if type(heir) is Id else True),
+        ("the heir is another server", successor.term != ME if type(successor) is Id else True),
     ]
 
 
@@ -500,4 +502,4 @@ def base_of(log: Any) -> Term:
 
 
 def end_of(log: Any) -> Term:
-    return z3.simplify(base_of(log) + z(length(log.entries)))
+    return z3.simplify(base_of(log) + z(symbolic_len(log.entries)))

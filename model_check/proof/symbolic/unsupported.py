@@ -7,7 +7,7 @@ import traceback
 from model_check.proof.abstraction import NotRefined
 from model_check.proof.symbolic.builtin import BUILTINS
 from model_check.proof.symbolic.concretize import Line
-from model_check.proof.symbolic.paths import BROKEN, Cut, Unsupported
+from model_check.proof.symbolic.paths import RULE_ERRORS, Infeasible, Unsupported
 
 OPERATIONS = (
     "on numbers use + - * and comparisons; on sets of servers use in | & - == and len(), so "
@@ -17,17 +17,17 @@ OPERATIONS = (
 
 def is_unsupported(error: BaseException | None) -> bool:
     """Return whether a path ended in a failure of the executor, rather than of the rules."""
-    return error is not None and not isinstance(error, (*BROKEN, NotRefined, Cut))
+    return error is not None and not isinstance(error, (*RULE_ERRORS, NotRefined, Infeasible))
 
 
 def explain(error: BaseException) -> list[str]:
     """Return what is not supported, the innermost line of ``spec``, and what to write instead."""
-    what, instead = f"{type(error).__name__}: {error}", ""
+    problem, instead = f"{type(error).__name__}: {error}", ""
     match error:
         case Unsupported():
-            what, instead = str(error), error.instead
+            problem, instead = str(error), error.instead
         case NameError():
-            what = f"the built-in {error.name}()"
+            problem = f"the built-in {error.name}()"
             names = sorted(name for name in BUILTINS if name.islower() and name[0] != "_")
             instead = f"use only these built-ins: {', '.join(names)}"
         case TypeError() | AttributeError():
@@ -38,7 +38,7 @@ def explain(error: BaseException) -> list[str]:
         if frame.f_globals.get("__name__", "").startswith("spec.")
     ]
     return [
-        f"the executor does not support this: {what}",
+        f"the executor does not support this: {problem}",
         *(f"line    {line}" for line in lines[-1:]),
         *[f"instead {instead}"] * bool(instead),
     ]

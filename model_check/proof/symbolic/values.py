@@ -51,7 +51,7 @@ def made(kind: Any, /, **parts: Any) -> Any:
     return kind(**parts)
 
 
-class Unknown:
+class Symbolic:
     """A symbolic value, represented by the z3 term ``term``."""
 
     def __init__(self, term: Term) -> None:
@@ -68,11 +68,11 @@ class Unknown:
         return str(self.term)
 
 
-class Num(Unknown):
+class Num(Symbolic):
     """A symbolic integer."""
 
     __class__ = property(lambda self: int)
-    __hash__ = Unknown.__hash__
+    __hash__ = Symbolic.__hash__
 
     def __lt__(self, other: Any) -> bool:
         return path().decide(self.term < z(other))
@@ -101,13 +101,13 @@ class Num(Unknown):
     __radd__, __rmul__ = __add__, __mul__
 
 
-class Id(Unknown):
+class Id(Symbolic):
     """A symbolic server ID."""
 
     __class__ = property(lambda self: int)
 
 
-class Data(Unknown):
+class Data(Symbolic):
     """Symbolic bytes, which no rule inspects."""
 
     __class__ = property(lambda self: bytes)
