@@ -167,7 +167,7 @@ def new_client(client_id: ClientId) -> Client:
     return Client(client_id=client_id, known=Index(0))
 
 
-# --- How a server's driver responds to clients ---------------------------------------------------
+# --- How a server's driver responds to clients --------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

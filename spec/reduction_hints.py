@@ -150,7 +150,7 @@ def is_past(server: Server, fact: Fact) -> bool:
             assert_never(fact)
 
 
-# --- Election timeouts taken eagerly -----------------------------------------------------------
+# --- Election timeouts taken eagerly ------------------------------------------------------------
 
 
 def after_timeout(server: Server) -> Server:

@@ -267,7 +267,7 @@ class Runs:
         )
         known = server.log.snapshot.data if server.log.snapshot else b""
         if remembered(Log(entries=entries), Index(base)) != known:
-            raise NotRefined("a snapshot tells of other entries than those that it covers")
+            raise NotRefined("a snapshot's data does not match the entries that it covers")
 
     def check_lemmas(self, node: Node) -> None:
         """Evaluate each lemma, once for each combination of the tables that it reads."""

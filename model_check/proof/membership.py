@@ -153,7 +153,7 @@ def _append(s: JointState, n: Server, value: Value, guards: dict[str, Formula]) 
 
 
 def append_command(s: JointState, n: Server, value: Value) -> Effect:
-    """A leader appends an entry that leaves the configuration as it is (§5.3)."""
+    """Append an entry to a leader's log that leaves the configuration unchanged (§5.3)."""
     now, recorded = _governing(s, n), s.governing_of(value)
     unchanged = {
         "same configuration": same(recorded[:3], now[:3]),
@@ -163,7 +163,7 @@ def append_command(s: JointState, n: Server, value: Value) -> Effect:
 
 
 def append_configuration(s: JointState, n: Server, value: Value) -> Effect:
-    """A leader appends the next configuration, once the latest one is committed (§6)."""
+    """Append the next configuration to a leader's log, once the latest one is committed (§6)."""
     now, recorded = _governing(s, n), s.governing_of(value)
     committed_by = s.commit_term(n), s.commit_event(n)
     new = {
@@ -212,7 +212,7 @@ def configurations_come_in_order(s: JointState, t: Term, i: Index) -> Formula:
 
 @span("§6", lambda s, t, i, j: [(s.previous_index(s.log_value(t, i)), s.log_value(t, j))])
 def configuration_holds_until_the_next(s: JointState, t: Term, i: Index, j: Index) -> Formula:
-    """From the entry that brings a configuration to the next such entry, it governs."""
+    """A configuration governs all entries from its own up to the next configuration entry."""
     v, w = _entry(s, t, j), _entry(s, t, i)
     return implies(
         all_of(between(1, j, i), i <= s.term_last(t)),
@@ -248,7 +248,7 @@ def previous_configuration_was_committed(s: JointState, t: Term, i: Index) -> Fo
 
 @span("§6", lambda s, t, i: [(s.counted(t, i),)])
 def previous_configuration_was_committed_before(s: JointState, t: Term, i: Index) -> Formula:
-    """A count comes after the one that committed the configuration before the governing one."""
+    """When a leader commits, the commit that allowed its latest configuration came earlier."""
     v = _entry(s, t, s.count_last(t, i))
     return implies(
         all_of(s.counted(t, i), v.previous_index > 0, v.commit_term == t),
@@ -268,8 +268,8 @@ def shares(s: JointState, t: Term, a: Index, u: Term, b: Index) -> Formula:
 def configurations_are_near(s: JointState, t: Term, a: Index, u: Term, b: Index) -> Formula:
     """If each of two logs has the other's previous configuration, their configurations are near.
 
-    Either the previous ones are the same, and both follow it; or the later one of them is in force
-    in the other log.
+    Either the previous configurations are the same, and both current ones follow it, or the later
+    of them is in force in the other log.
     """
     return implies(
         all_of(
@@ -323,7 +323,7 @@ def _backed_after(
 
 
 def log_of_candidate(s: JointState, n: Server, *_: Any) -> Formula:
-    """The log of a candidate is that of the term of its last entry, up to there."""
+    """A candidate's log is a prefix of the log of the term of its last entry."""
     x, last = s.last_term(n), s.last_index(n)
     return all_of(
         any_of(
@@ -339,7 +339,7 @@ def log_of_candidate(s: JointState, n: Server, *_: Any) -> Formula:
 def candidate_has_what_was_counted(
     s: JointState, n: Server, q: ServerSet, c: Configuration, t: Term, i: Index
 ) -> Formula:
-    """A candidate with the votes of a quorum has all that was counted in older terms.
+    """A candidate with the votes of a quorum has every entry committed in an older term.
 
     As for leaders, by strong induction on (t, i).
     """

@@ -168,7 +168,7 @@ def same_reads(state: Any, before: Server, event: Event, after: Server, effects:
     if not new.confirming <= (waited if begun else old.confirming):
         raise NotRefined("a read joins a round that began before it arrived")
     if not new.waiting <= waited:
-        raise NotRefined("a read waits that nobody has asked for")
+        raise NotRefined("a read is pending that was never requested")
     changed = [new]
     if not (isinstance(before.role, Leader) and after.role.earlier is before.role.earlier):
         rounds = _of_term(before, after)
@@ -179,7 +179,7 @@ def same_reads(state: Any, before: Server, event: Event, after: Server, effects:
     for each in changed:
         for k in each.confirmed_by:
             if not state.read_confirmed((term, each.round), k):
-                raise NotRefined(f"server {k} has not answered the round under way")
+                raise NotRefined(f"server {k} has not confirmed the current round")
 
 
 def _arrives(event: Event) -> frozenset[Read]:

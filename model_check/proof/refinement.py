@@ -308,7 +308,7 @@ def same_server(state: State, server: Server, abstraction: Abstraction) -> None:
     if abstraction.snapshots:
         places["last_included_index"] = [()]
     elif base:
-        raise NotRefined("nothing is said of snapshots here")
+        raise NotRefined("the server has a snapshot, but this theory has none")
     if server.voted_for is not None:
         places["voted_for"] = [()]
     indices: list[tuple[Any, ...]] = [(i,) for i in range(base + 1, last_index(server.log) + 1)]
@@ -323,7 +323,7 @@ def same_server(state: State, server: Server, abstraction: Abstraction) -> None:
             found, wanted = getattr(state, name)(n, *more), expected[name](n, *more)
             if (known_of(found, server) == known_of(wanted, server)) is not True:
                 where = f" at {', '.join(map(str, more))}" if more else ""
-                raise NotRefined(f"{name}{where} is {wanted}, but the actions make it {found}")
+                raise NotRefined(f"{name}{where} is {wanted}, but is {found} in the abstract state")
     if isinstance(state, JointState):
         _same_configuration(state, server)
 
@@ -336,7 +336,7 @@ def _same_configuration(state: JointState, server: Server) -> None:
     wanted = server.first_configuration if at_or_before and not base else now.configuration
     index = base if at_or_before else now.index
     if (index, wanted) != (server.configuration_index, server.configuration):
-        raise NotRefined("another configuration is in force than the latest one in the log")
+        raise NotRefined("the configuration in force is not the latest one in the log")
 
 
 def same_snapshot(state: State, before: Server, event: Event, after: Server) -> None:
@@ -363,7 +363,7 @@ def same_snapshot(state: State, before: Server, event: Event, after: Server) -> 
         members(governing)
     )  # a server that is being added may know of none
     if not is_valid or snapshot.configuration != governing:
-        raise NotRefined("the snapshot is not of the entries that it covers")
+        raise NotRefined("the snapshot does not match the entries that it covers")
 
 
 def covered(state: State, server: Server, effects: Effects) -> None:

@@ -2,7 +2,7 @@
 
 ``abstract_actions`` yields the actions in order, with their arguments. This module is not trusted:
 a wrong action fails a guard or produces a different state. It runs on both concrete servers
-(``refinement``) and symbolic ones (``code``).
+(``refinement``) and symbolic ones (``symbolic``).
 """
 
 from __future__ import annotations

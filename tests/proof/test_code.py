@@ -22,7 +22,7 @@ from tests.proof.test_refinement import REFUSED
 
 
 def run_proof(capsys, *flags) -> tuple[int, str]:
-    """The exit code of ``prove --code``, and what it printed."""
+    """Run ``prove --code``, and return its exit code and output."""
     code = main(["prove", "--code", *flags])
     return code, capsys.readouterr().out
 
@@ -43,8 +43,8 @@ def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
     [
         ("B07", "RequestVote", "grant_vote: the guard 'up-to-date'", "in on_request_vote"),
         ("B31", "AppendEntriesSuccess", "guard 'own term'", "commit_index=index"),
-        ("B13", "RequestVoteResponse", "become_leader may be asked", "in "),
-        ("X36", "AppendEntries", "what the actions make it is false", "configuration="),
+        ("B13", "RequestVoteResponse", "become_leader: its precondition", "in "),
+        ("X36", "AppendEntries", "matches the abstract state is false", "configuration="),
         ("B01", "Restart", "voted_for", "in recover: voted_for"),
         ("X01", "RequestVote", "durable_before_sent is false", "voted_for=request.candidate_id"),
         ("X92", "TimeoutNow", "reads_are_not_forgotten is false", "return "),
@@ -81,13 +81,13 @@ def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> 
 
 
 def test_mutants_rejected_by_the_bounded_refinement_must_fail_the_code_proof() -> None:
-    """By ``prove --code --mutants``, which takes minutes."""
+    """``prove --code --mutants`` checks that they do fail; that takes minutes."""
     assert [name for name in REFUSED if not must_be_refused(find(name))] == []
 
 
 @pytest.mark.long
 def test_a_server_with_an_extra_role_is_not_proved(capsys) -> None:
-    """The proof is of any server, but not of one with a role of its own."""
+    """The proof covers only followers, candidates and leaders."""
     code, output = run_proof(capsys, "--mutant", "B28", "--only", "StaleTerm")
     assert code == 3
     assert "role=FormerLeader(" in output
@@ -101,14 +101,14 @@ def test_a_mutant_that_changes_no_rule_is_a_usage_error(capsys) -> None:
 
 QUICK = "RequestVote", "AppendEntries", "InstallSnapshot"
 WITHOUT_VALUES = {"it is among them", "all others, too", "first of term"}
-"""What is said of requests, servers or entries that are not looked at, and have no values."""
+"""Symbols about untracked requests, servers or entries, which have no concrete values."""
 
 
 @pytest.mark.parametrize(
     "event", [*QUICK, *(pytest.param(e, marks=pytest.mark.long) for e in EVENTS if e not in QUICK)]
 )
 def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
-    """On values that take a path, the real rules do what the path says; so it is no empty one."""
+    """On values that satisfy a path condition, the real rules produce the path's result."""
     proof, pending, same = proof_of(Subject("server")), [()], 0
     for ended in islice(proof.explorer(event).paths(pending), 10):
         random.Random(len(pending)).shuffle(pending)
@@ -118,14 +118,14 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
             before, happened = map(found.real, ended.path.notes["given"])
             predicted = [found.real(effect) for effect in ended.result.effects]
         after, effects = proof.real_step(proof.options, before, happened)
-        rest = iter(effects)  # what is done to one server is done to all
+        rest = iter(effects)  # the path tracks one peer, which represents all
         assert all(effect in rest for effect in predicted)
         same += 1
         if (
             set(map(type, predicted)) == set(map(type, effects))
             and "ends with" not in ended.path.notes
         ):
-            with evaluating_in(found):  # no rule goes on that is proved by itself
+            with evaluating_in(found):  # no helper rule was skipped
                 assert found.real(ended.result.after) == after
     assert same >= 3
 
@@ -136,7 +136,7 @@ def test_an_unknown_rule_is_a_usage_error(capsys) -> None:
 
 
 def test_a_batch_of_commands_equals_consecutive_requests() -> None:
-    """By induction: one is ``client_request``, and one more after any number is one more."""
+    """By induction: a batch of one is ``client_request``, and a batch of n + 1 extends one of n."""
     command = z3.Function("command", z3.IntSort(), S.entry_value.range())
     count, t, i = z3.Ints("count t i")
     k = z3.Const("k", ME.sort())

@@ -20,22 +20,22 @@ NEEDED = {
     "configuration_index": "StaleTerm",
     "configuration": "StaleTerm",
     "durable_index is within the log": "StaleTerm",
-    "who stands or leads does not know to be removed": "HeartbeatTimeout",
-    "who stands or leads does so in a term": "HeartbeatTimeout",
-    "the tables have all others": "HeartbeatTimeout",
-    "a leader is not in its tables": "HeartbeatTimeout",
+    "a candidate or leader does not know of its removal": "HeartbeatTimeout",
+    "a candidate or leader has a positive term": "HeartbeatTimeout",
+    "next_index has every peer": "HeartbeatTimeout",
+    "next_index has no entry for the leader": "HeartbeatTimeout",
     "next_index is within the log": "HeartbeatTimeout",
     "one change at a time": "HeartbeatTimeout",
     "match_index": "HeartbeatTimeout",
-    "a leader counts what is durable": "HeartbeatTimeout",
+    "a leader has acknowledged its durable entries": "HeartbeatTimeout",
     "rounds have numbers": "HeartbeatTimeout",
     "the last round has begun": "HeartbeatTimeout",
     "no later round has begun": "HeartbeatTimeout",
-    "who is counted has answered the round": "HeartbeatTimeout",
+    "confirmed_by has only servers that confirmed the round": "HeartbeatTimeout",
     "reads wait only if an entry of the term is committed": "HeartbeatTimeout",
     "reads wait for a round": "HeartbeatTimeout",
 }
-"""What is assumed of a server, and an event that is not proved without it."""
+"""Each assumption about a server, with an event whose proof needs it."""
 FACTS = {
     "RequestVote": 1,
     "RequestVoteResponse": 1,
@@ -52,7 +52,7 @@ FACTS = {
 
 @pytest.fixture(autouse=True)
 def fresh():
-    """Nothing of these proofs is remembered."""
+    """Clear the caches before and after each test, so that no weakened proof is reused."""
 
     def forget() -> None:
         proof_of.cache_clear()

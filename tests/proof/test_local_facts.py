@@ -24,7 +24,7 @@ A, B, C = ((number(f"{x}_term"), number(f"{x}_index")) for x in "abc")
 
 
 def up_to_date(a: Any, b: Any) -> Any:
-    """The comparison of §5.4.1, as a formula."""
+    """Return the comparison of §5.4.1 as a formula."""
     return as_formula(lambda: is_up_to_date(a, b))
 
 
@@ -34,14 +34,14 @@ def test_up_to_date_is_a_total_preorder() -> None:
     assert is_valid(z3.Implies(z3.And(up_to_date(A, B), up_to_date(B, C)), up_to_date(A, C)))
 
 
-def test_up_to_date_is_not_an_equality() -> None:
-    """The prover can say no."""
+def test_up_to_date_is_neither_universal_nor_symmetric() -> None:
+    """The prover can refute a false statement."""
     assert not is_valid(up_to_date(A, B))
     assert not is_valid(z3.Implies(up_to_date(A, B), up_to_date(B, A)))
 
 
-def test_the_guard_of_a_vote_is_that_of_spec() -> None:
-    """For all terms and indices: no bound of the refinement matters here."""
+def test_abstract_vote_guard_equals_is_up_to_date() -> None:
+    """The equality holds for all terms and indices, unlike the bounded refinement check."""
     s: Any = symbolic_state(STATIC)
     n, c = (z3.Const(x, z3.DeclareSort("Server")) for x in "nc")
     effect = actions.grant_vote(s, n, c, as_term(A[1]), as_term(A[0]))
@@ -50,8 +50,8 @@ def test_the_guard_of_a_vote_is_that_of_spec() -> None:
     assert is_valid(z3.Implies(same, up_to_date(A, mine) == effect.guards["up-to-date"]))
 
 
-def test_commit_index_is_the_larger_one() -> None:
-    known, reported, new = number("known"), number("told"), number("new")
+def test_commit_up_to_takes_the_maximum_of_old_and_new_index() -> None:
+    known, reported, new = number("known"), number("reported"), number("new")
     server = replace(follower(term=1), commit_index=known)
     for condition, index in paths(lambda: commit_up_to(server, min(reported, new))[0].commit_index):
         k, t, n = map(as_term, (known, reported, new))
@@ -60,7 +60,7 @@ def test_commit_index_is_the_larger_one() -> None:
         assert is_valid(z3.Implies(condition, as_term(index) == expected))
 
 
-def test_a_term_never_goes_back() -> None:
+def test_update_term_never_lowers_the_term() -> None:
     now, seen = number("now"), number("seen")
     server = replace(follower(term=1), current_term=now)
     for condition, after in paths(lambda: update_term(server, seen)[0].current_term):
@@ -75,7 +75,7 @@ def test_agreed_index_is_the_highest_of_a_quorum(new: frozenset[ServerId] | None
     reached = {i: number(f"reached_{i}") for i in servers}
 
     def of_quorum(index: Any) -> Any:
-        """Have majorities of old and new reached the index?"""
+        """Return whether majorities of C_old and C_new have reached the index."""
         groups = [configuration.old, *([new] if new else [])]
         return z3.And(
             [
@@ -94,17 +94,17 @@ def test_agreed_index_is_the_highest_of_a_quorum(new: frozenset[ServerId] | None
 
 
 def entries(name: str, length: int) -> tuple[Entry, ...]:
-    """Entries of unknown terms."""
+    """Return entries with symbolic terms."""
     return tuple(Entry(term=number(f"{name}{i}"), payload=NoOp()) for i in range(length))
 
 
 @pytest.mark.parametrize("length", range(4))
 @pytest.mark.parametrize("sent", range(3))
 @pytest.mark.parametrize("prev", range(3))
-def test_storing_again_changes_nothing_and_a_match_is_never_cut(
+def test_store_entries_is_idempotent_and_keeps_matching_entries(
     length: int, sent: int, prev: int
 ) -> None:
-    """For all terms (§5.3): lengths are small, and the rule looks at one entry after another."""
+    """Terms are symbolic (§5.3). Small lengths suffice, since the rule compares entry by entry."""
     if prev > length:
         return
     server = replace(follower(term=1), log=Log(entries=entries("log", length)))

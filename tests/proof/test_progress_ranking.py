@@ -25,7 +25,7 @@ PREMISES = {
 
 
 def is_open(exchange: str) -> bool:
-    """Is there a path on which it does not follow?"""
+    """Return whether the round trip has an unproved path."""
     proof = proof_of(Subject("paper"))
     ended = Explorer(lambda: proof.exchange(exchange)).paths([()])
     return any(proof.failed_obligations(each) for each in ended)
@@ -41,7 +41,7 @@ def test_an_exchange_is_proved_to_make_progress(exchange: str) -> None:
     [(name, prop) for name, properties in PREMISES.items() for prop in properties],
 )
 def test_an_exchange_needs_each_of_its_properties(monkeypatch, exchange: str, prop: str) -> None:
-    """If one says nothing, it does not follow."""
+    """The proof fails if any one property is replaced by true."""
     monkeypatch.setitem(proof_of(Subject("paper")).lifted, prop, lambda step: True)
     assert is_open(exchange)
 

@@ -33,12 +33,12 @@ from model_check.proof.symbolic.scope import ALL
 SERVER = Subject("server")
 A, B = z3.Ints("a b")
 
-# --- What is false is not proved ----------------------------------------------------------------
+# --- False obligations are not proved -----------------------------------------------------------
 
 
 @pytest.mark.parametrize("event", ALL)
 def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
-    """Not as a guard, a lemma or an obligation; an exception does not make a path infeasible."""
+    """It fails as a guard and as an obligation; an exception does not make a path infeasible."""
     proof = proof_of(SERVER)
     taken = [e for e in islice(proof.explorer(event).paths([()]), 3) if not e.error]
     real = next(ended for ended in taken if not proof.proves(ended, check.NEVER))
@@ -62,7 +62,7 @@ def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
 
 
 def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
-    """What no rule may raise is a mistake of the executor, even where nothing can happen."""
+    """An exception that no rule may raise shows a fault of the executor, on any path."""
     proof = proof_of(SERVER)
     ended = next(proof.explorer("StaleTerm").paths([()]))
     ended.path.assume(z3.BoolVal(False))
@@ -76,7 +76,7 @@ def test_an_executor_error_fails_even_on_an_infeasible_path() -> None:
 
 
 def compared() -> int:
-    """Which of two unknown numbers is larger, and by how much?"""
+    """Compare two symbolic numbers, with three feasible paths."""
     path().assume(A > 0)
     larger = path().decide(A > B)
     return larger + 2 * path().decide(A > B + 1) + 4 * path().decide(A > -1)
@@ -94,7 +94,7 @@ def test_the_paths_of_a_function_cover_all_inputs() -> None:
 
 
 def is_valid(statement: object) -> bool:
-    """Is it true of all numbers?"""
+    """Return whether the statement holds for all numbers."""
     solver = z3.Solver()
     solver.add(z3.Not(statement))
     return bool(solver.check() == z3.unsat)
@@ -102,7 +102,7 @@ def is_valid(statement: object) -> bool:
 
 @pytest.mark.parametrize("lie", [True, False])
 def test_a_branch_wrongly_pruned_as_infeasible_is_detected(monkeypatch, lie: bool) -> None:
-    """As if z3 had said so of each side that was asked for first, or second."""
+    """Simulate a solver that wrongly rejects the first, or the second, branch of each decision."""
     possible, asked = Path._possible, []
 
     def lied(self: Path, condition: object) -> bool:
@@ -134,10 +134,10 @@ def test_an_undecided_solver_excludes_nothing(monkeypatch) -> None:
 
 
 def test_a_proof_with_missing_paths_is_incomplete(monkeypatch) -> None:
-    """Whatever loses them: here the pool hands out less than it was given."""
+    """The shares of the checked paths must sum to 1, whatever the reason that some are missing."""
     found, left = explore(SERVER, "RequestVote", [()], 0.2)
     assert left
-    assert found.doubts == [f"only {float(found.checked):.1%} of all paths were judged"]
+    assert found.doubts == [f"only {float(found.checked):.1%} of all paths were checked"]
     assert found.status == "unknown"
     rest, none = explore(SERVER, "RequestVote", left, 100)
     assert not none
@@ -159,10 +159,10 @@ def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
 
 
 def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:
-    """If what is assumed contradicts itself, every obligation follows from it."""
+    """Every obligation follows from contradictory hypotheses, so such a proof is vacuous."""
     proof = proof_of(SERVER)
     proof.solver.push()
     proof.solver.add(z3.BoolVal(False))
     found, _ = explore(SERVER, "StaleTerm", [()], 100)
     proof.solver.pop()
-    assert found.doubts == ["no such step can happen"]
+    assert found.doubts == ["vacuous: no such step is feasible"]

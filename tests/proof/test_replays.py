@@ -18,14 +18,14 @@ Line = tuple[str, int]
 
 
 def lines_of(code: CodeType) -> set[Line]:
-    """The lines of a function that are executed when it is called."""
+    """Return the executable lines of a function."""
     inner = (lines_of(const) for const in code.co_consts if isinstance(const, CodeType))
     own = {line for _, line in dis.findlinestarts(code) if line and line > code.co_firstlineno}
     return {(code.co_filename, line) for line in own}.union(*inner)
 
 
 def rules() -> dict[str, CodeType]:
-    """The functions of ``spec`` that are proved."""
+    """Return the functions of ``spec`` that are proved."""
     names = set().union(*map(functions_of, ALL))
     return {
         name: value.__code__
@@ -37,13 +37,13 @@ def rules() -> dict[str, CodeType]:
 
 
 def is_subsequence(few, many) -> bool:
-    """Are these among the others, in the same order?"""
+    """Return whether ``few`` occur in ``many``, in the same order."""
     rest = iter(many)
     return all(one in rest for one in few)
 
 
 def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
-    """Those of the lines that are executed by real steps which do what a path says."""
+    """Return the missing lines that concrete replays of this event's paths execute."""
     proof, pending, found = proof_of(Subject(profile)), [()], set()
     paths, number = proof.explorer(event).paths(pending), 0
     while missing - found:
@@ -55,7 +55,7 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
         random.Random(number).shuffle(pending)
         adds = {(line.file, line.number) for line in lines} & (missing - found)
         if ended.error is not None or ended.path.names["it is among them"] or not adds:
-            continue  # it is impossible, about a request that has no value, or nothing new
+            continue  # infeasible, about an untracked request, or no new line
         if (real := values(ended)) is None:
             continue
         with evaluating_in(real):
@@ -63,11 +63,11 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
             predicted = [real.real(effect) for effect in ended.result.effects]
         with executed(lines := []):
             after, effects = proof.real_step(PROFILES[profile], before, happened)
-        if not is_subsequence(predicted, effects):  # what is done to one server is done to all
+        if not is_subsequence(predicted, effects):  # the path tracks one peer for all
             assert "match_indices" in functions_of(event), "only agreed_index may return another"
             continue
         is_whole = set(map(type, predicted)) == set(map(type, effects))
-        if is_whole and "ends with" not in ended.path.notes:  # no rule goes on that has a contract
+        if is_whole and "ends with" not in ended.path.notes:  # no helper rule was skipped
             with evaluating_in(real):
                 assert real.real(ended.result.after) == after
         found |= {(line.file, line.number) for line in lines} & missing
@@ -97,14 +97,14 @@ UNREACHED = {
         answer_confirmed: return reads, ()
         answer_reads: return server, ()
     """,
-    "no leader is asked": """
+    "it is never called for a leader": """
         has_pre_vote_quorum: case Leader():
         has_pre_vote_quorum: return False
     """,
-    "only a leader is asked": """
+    "it is called only for a leader": """
         refuse_reads: return ()
     """,
-    "only a leader that hands over is asked": """
+    "it is called only during a transfer": """
         is_target_up_to_date: return False
     """,
     "the assertion holds": """

@@ -69,5 +69,5 @@ def test_properties_count_majorities_independently_of_the_rules(monkeypatch) -> 
 
 
 def every(cluster: Cluster) -> list[Server]:
-    """All servers as they are now."""
+    """Return the current states of all servers."""
     return list(cluster.servers.values())

@@ -31,11 +31,11 @@ def test_figures_apply_every_property_and_show_every_witness() -> None:
     for path in FIGURES:
         for cluster in played(path.read_text(encoding="utf-8"))[1]:
             applied += cluster.applied
-    assert {c.name for c in PROPERTIES + WITNESSES if of_servers_alone(c)} <= set(applied)
+    assert {c.name for c in PROPERTIES + WITNESSES if needs_only_servers(c)} <= set(applied)
 
 
-def of_servers_alone(prop: SpecProperty) -> bool:
-    """Does it show in a profile, without clients, disks and learners, as transcripts do?"""
+def needs_only_servers(prop: SpecProperty) -> bool:
+    """Return whether a transcript can apply it: no clients, disks, learners or extra options."""
     if prop.feature or prop.rule in ("leases", "single_server_changes"):
         return False
     needs = prop.needs

@@ -44,7 +44,7 @@ LASTS = st.tuples(st.integers(0, 3).map(Term), INDICES)
 
 
 def subsets(servers: tuple[ServerId, ...]) -> list[frozenset[ServerId]]:
-    """All of them, also the empty one."""
+    """Return all subsets, including the empty one."""
     sizes = range(len(servers) + 1)
     return [frozenset(s) for s in chain(*(combinations(servers, size) for size in sizes))]
 
@@ -132,7 +132,7 @@ def test_append_adds_at_the_end(log: Log, terms: list[int]) -> None:
 
 
 def snapshot_of(index: int, term: int) -> Snapshot:
-    """A snapshot up to this entry."""
+    """Return a snapshot up to this entry."""
     return Snapshot(
         last_included_index=Index(index),
         last_included_term=Term(term),
@@ -142,7 +142,7 @@ def snapshot_of(index: int, term: int) -> Snapshot:
 
 
 def compacted(log: Log, upto: int) -> Log:
-    """The log with a snapshot of its first entries; the log itself if they are none."""
+    """Return the log compacted up to an index; 0 leaves it unchanged."""
     term = term_at(log, Index(upto))
     return compact(log, snapshot_of(upto, term)) if upto and term else log
 
@@ -170,9 +170,7 @@ def test_a_snapshot_hides_entries_and_changes_nothing_else(
 
 
 @given(st.data(), LOGS, TERMS)
-def test_no_conflict_with_what_a_snapshot_covers(
-    data: st.DataObject, log: Log, terms: list[int]
-) -> None:
+def test_compacted_entries_never_conflict(data: st.DataObject, log: Log, terms: list[int]) -> None:
     upto = data.draw(st.integers(0, last_index(log)))
     prev = data.draw(st.integers(0, last_index(log)).map(Index))
     short = compacted(log, upto)
@@ -209,7 +207,7 @@ def test_latest_configuration_is_the_last_one_up_to_an_index(
 
 
 def merged(log: Log, prev_log_index: int, new: tuple[Entry, ...]) -> list[Entry]:
-    """Figure 2, AppendEntries, steps 3 and 4, one entry after the other."""
+    """Apply steps 3 and 4 of AppendEntries (Figure 2), one entry after the other."""
     result = list(log.entries)
     for index, entry in enumerate(new, start=prev_log_index + 1):
         if index <= len(result) and result[index - 1].term != entry.term:
@@ -262,7 +260,7 @@ def test_later_term_wins_then_the_longer_log(
 
 
 @given(st.dictionaries(SERVER_IDS, INDICES), SERVER_IDS, INDICES)
-def test_table_behaves_like_a_dictionary(
+def test_index_of_behaves_like_a_dictionary(
     indices: dict[ServerId, Index], server_id: ServerId, index: Index
 ) -> None:
     table = IndexOf.of(indices)
@@ -276,7 +274,9 @@ def test_table_behaves_like_a_dictionary(
 
 
 @given(st.permutations([(ServerId(i), Index(i % 2)) for i in range(1, 5)]))
-def test_equal_tables_are_equal_values(items: list[tuple[ServerId, Index]]) -> None:
+def test_index_of_equality_and_hash_ignore_insertion_order(
+    items: list[tuple[ServerId, Index]],
+) -> None:
     table = IndexOf.of(dict(items))
     ascending = IndexOf.of(dict(sorted(items)))
     assert table == ascending
@@ -289,20 +289,20 @@ SIZES = st.sampled_from([0, 1, 2, CHUNK - 1, CHUNK, CHUNK + 1, 3 * CHUNK])
 
 
 class LongSequences(RuleBasedStateMachine):
-    """``Entries`` beside the tuples that they stand for; old versions stay as they were."""
+    """Compares ``Entries`` with equivalent tuples; old versions must not change."""
 
     versions = Bundle("versions")
 
     @initialize(target=versions, size=SIZES)
     def made(self, size: int) -> tuple[Entries[int], tuple[int, ...]]:
-        """Made from a tuple."""
+        """Create a sequence."""
         return Entries(range(size)), tuple(range(size))
 
     @rule(target=versions, version=versions, size=SIZES, first=st.integers(0, 9))
     def add(
         self, version: tuple[Entries[int], tuple[int, ...]], size: int, first: int
     ) -> tuple[Entries[int], tuple[int, ...]]:
-        """Items after the last one."""
+        """Append items."""
         more = tuple(range(first, first + size))
         return version[0] + more, version[1] + more
 
@@ -310,7 +310,7 @@ class LongSequences(RuleBasedStateMachine):
     def cut(
         self, version: tuple[Entries[int], tuple[int, ...]], data: st.DataObject
     ) -> tuple[Entries[int], tuple[int, ...]]:
-        """A prefix, a suffix, or what is between."""
+        """Take a slice."""
         ends = st.none() | st.integers(0, len(version[1]) + 1)
         at = slice(data.draw(ends), data.draw(ends))
         return version[0][at], version[1][at]
@@ -321,7 +321,7 @@ class LongSequences(RuleBasedStateMachine):
         version: tuple[Entries[int], tuple[int, ...]],
         other: tuple[Entries[int], tuple[int, ...]],
     ) -> None:
-        """Read in every way, and held against another."""
+        """Check every read operation, and the comparison with another version."""
         (sequence, items), (others, other_items) = version, other
         assert (len(sequence), tuple(sequence), hash(sequence)) == (len(items), items, hash(items))
         assert sequence == items
@@ -346,7 +346,7 @@ def test_the_same_log_from_both_kinds_of_sequence_is_equal() -> None:
 
 
 @pytest.mark.parametrize("steps", [1_000, 1_000_000])
-def test_a_step_copies_no_more_of_a_longer_log(steps: int) -> None:
+def test_log_operations_copy_at_most_one_chunk(steps: int) -> None:
     """Chunks that are full are shared by all versions."""
     log = Log(entries=Entries([entries(1)[0]] * steps))
     longer = append(log, entries(2))

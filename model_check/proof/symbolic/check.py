@@ -108,8 +108,10 @@ class Found:
     @property
     def doubts(self) -> list[str]:
         """Return the reasons why the event is unproved; call it after all paths are checked."""
-        missing = [f"only {float(self.checked):.1%} of all paths were judged"] * (self.checked != 1)
-        return self.open or missing or ["no such step can happen"] * (not self.happens)
+        missing = [f"only {float(self.checked):.1%} of all paths were checked"] * (
+            self.checked != 1
+        )
+        return self.open or missing or ["vacuous: no such step is feasible"] * (not self.happens)
 
     @property
     def status(self) -> str:
@@ -213,7 +215,7 @@ class Proof:
     def failed_obligations(self, ended: CompletedPath) -> list[Obligation]:
         """Return the obligations of a path that cannot be proved."""
         if self.answer(z3.Not(ended.path.pruning_is_sound())) != UNSAT:
-            return [replace(NEVER, name="what is left out is possible")]
+            return [replace(NEVER, name="a pruned branch may be feasible")]
         if ended.error is not None:
             raised = f"{type(ended.error).__name__}: {ended.error}"
             if not is_unsupported(ended.error) and self.proves(ended, NEVER):
@@ -279,7 +281,7 @@ def explore(
         if obligations := proof.failed_obligations(ended):
             failure = ended.error if is_unsupported(ended.error) else None
             if failure:  # concrete values may still refute the path
-                obligations = [replace(NEVER, name="a real step is refused")]
+                obligations = [replace(NEVER, name="a concrete step is rejected")]
             example = concretize.find_example(ended, obligations, proof.real_step, proof.options)
             found.refuted |= example is not None and example.is_refuted
             why = "\n".join(

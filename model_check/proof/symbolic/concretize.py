@@ -174,7 +174,7 @@ def small_domain(sort: Any) -> Sequence[Term]:
 
 
 def expand_definitions(facts: Sequence[Term]) -> Iterator[Term]:
-    """Yield ``unknown.meanings`` for the sets and configurations in the facts, over 3 servers."""
+    """Yield ``server.set_axioms`` for the sets and configurations in the facts, over 3 servers."""
     terms, seen = list(facts), set()
     while terms:
         term = terms.pop()
@@ -297,7 +297,7 @@ def replay_concretely(obligation: Obligation, before: Server, event: Any, step: 
 
 
 def rejection_reason(before: Server, event: Any, after: Server, effects: Any) -> str:
-    """Return why the bounded checks reject a step; empty if they accept it or cannot tell."""
+    """Return why the bounded checks reject a step; empty if they accept it or cannot decide."""
     try:
         check_step(before, event, after, effects, Abstraction(WholeState))
     except NotRefined as refused:

@@ -184,7 +184,7 @@ def changed(server: Any, rule: str) -> Any:
 
     def unseen(name: str) -> Callable[[], None]:
         def refused() -> None:
-            raise Unsupported(f"{name} is looked at after {rule}")
+            raise Unsupported(f"{name} is read after {rule}")
 
         refused.__wrapped__ = part_of(server.role, name)  # type: ignore[attr-defined]
         return refused

@@ -102,7 +102,7 @@ def sent_by_its_leader(s: Any, source: Term, message: Any, m: Term) -> list[Term
 
 
 def is_request(m: Term, message: Any) -> list[Term]:
-    """Return the facts that the message matches the abstract request ``m``, entries aside."""
+    """Return the facts that the message matches the abstract request ``m``, except for entries."""
     if isinstance(message, messages.InstallSnapshot):
         last = z(message.snapshot.last_included_index)
         prev, prev_term, commit = z3.IntVal(0), z3.IntVal(0), last

@@ -109,7 +109,7 @@ def execute_step(
     others = path().notes.get("ends with", [])
     for rest in reversed(others):
         if after is not rest.left:
-            raise Unsupported(f"a rule goes on after {rest.rule}")
+            raise Unsupported(f"a rule changes the server after {rest.rule}")
         after = rest.server
     effects = tuple(effect for effect in asked if type(effect) is not SkippedCall)
     adapter = StepAdapter(
@@ -128,7 +128,7 @@ def execute_step(
     obligations += [same_data(before, event, after), *written(before, event, after, effects)]
     for rest in others:
         precondition = PARTS[rest.rule].precondition(rest.server, *rest.more)
-        text = f"{rest.rule} may be asked of this server"
+        text = f"{rest.rule}: its precondition holds"
         obligations.append(Obligation(text, precondition, f"{rest.rule}("))
     obligations += effect_obligations(lifted, Step(before, event, after, asked), others)
     if about in PARTS:
@@ -365,11 +365,11 @@ def same_server(s: Any, server: Server) -> list[Obligation]:
         found.append(("votes_granted", s.votes_granted(n, k) == votes.has(k)))
     if isinstance(role, Leader):
         found.append(("match_index", has_matched(s, role, k)))
-    same = [Obligation(f"{name} is what the actions make it", c, f"{name}=") for name, c in found]
+    same = [Obligation(f"{name} matches the abstract state", c, f"{name}=") for name, c in found]
     assumed = local_invariants(server, k)
     if isinstance(role, Leader):
         assumed += read_invariants(s, server, k)
-    assumed.append(("who begins a round leads", begun_by_leaders(s)))
+    assumed.append(("only a leader begins a round", begun_by_leaders(s)))
     return [*same, *(Obligation(name, holds, f"{name.split()[0]}=") for name, holds in assumed)]
 
 
@@ -378,7 +378,7 @@ def same_data(before: Server, event: Any, after: Server) -> Obligation:
     given = [before.log.snapshot, event, getattr(getattr(event, "message", None), "snapshot", None)]
     known = [getattr(snapshot, "data", None) for snapshot in given]
     same = after.log.snapshot is None or any(after.log.snapshot.data is data for data in known)
-    return Obligation("the data of the snapshot is what it was", z3.BoolVal(same), "data=")
+    return Obligation("the snapshot's data is unchanged", z3.BoolVal(same), "data=")
 
 
 EFFECT_PROPERTIES = {
@@ -442,7 +442,7 @@ def postcondition_obligation(lifted: Any, about: str, step: Step) -> Obligation:
     kinds = {effect.__class__ for effect in known} - {Send}
     does_it = kinds <= {effect.__class__ for effect in step.effects}
     in_term = z(after.current_term) == z(step.after.current_term)
-    return Obligation(f"{about} does what others know of it", z3.And(does_it, in_term), "return ")
+    return Obligation(f"{about} satisfies its postcondition", z3.And(does_it, in_term), "return ")
 
 
 def property_obligations(
@@ -460,7 +460,7 @@ def property_obligations(
 
 
 def read_is_not_forgotten(step: Step) -> Obligation:
-    """Return ``reads_are_not_forgotten`` for the tracked request (see ``requests``)."""
+    """Return ``reads_are_not_forgotten`` for the tracked request (see ``pending_reads``)."""
     before, after = step.before, step.after
     arrives = isinstance(before.role, Leader) and step.event == ReadRequest(read_id=ONE)
     waited = z3.Or(waits(before.role), z3.And(arrives, IS_ASKED_HERE))
@@ -510,7 +510,7 @@ def written(before: Server, event: Event, after: Server, effects: Effects) -> It
         now, index = z(after.durable_index), z(event.index)
         is_reported = z3.And(now == index, S.entry_term(ME, index) == z(event.term))
         fact = z3.Or(now <= z(before.durable_index), is_reported)
-        yield Obligation("what is durable is what was written", fact, "durable_index=")
+        yield Obligation("durable_index follows the disk", fact, "durable_index=")
 
 
 def carries(value: Term, index: Term, payload: Any) -> Term:

@@ -187,7 +187,7 @@ class Path:
         pending: list[Decisions] = [()]
         while pending:
             inner = Path(self.explorer, pending.pop(), self)
-            inner.names = Counter(names)  # all branches must name a value alike
+            inner.names = Counter(names)  # all branches must use the same names
             inner.answers = answers
             self.solver.push()
             PATHS.append(inner)

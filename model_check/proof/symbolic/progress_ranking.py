@@ -160,7 +160,7 @@ def election(lifted: Any) -> SymbolicStep:
         return finish(server, "its term is newer", later.current_term.term > before.term)
     assume_step(lifted, step, RESPONDER, progress.votes_are_counted)
     advances = z3.Or(is_elected, votes.has(SOURCE), later.current_term.term > term.term)
-    return finish(server, "it has another vote, or goes on", advances)
+    return finish(server, "it gains a vote, a term or the election", advances)
 
 
 def waiting(server_id: Any) -> Any:
@@ -235,7 +235,7 @@ def replication(lifted: Any) -> SymbolicStep:
     step = Step(asking, made(events.Receive, source=RESPONDER, message=answer), later, ())
     assume_step(lifted, step, RESPONDER, premise)
     less = is_lower(rank(later, end), rank(leader, end))
-    return finish(leader, "the member lacks less", less)
+    return finish(leader, "the ranking function decreases", less)
 
 
 def sending_event(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..., Any]]:

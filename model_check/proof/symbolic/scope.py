@@ -37,7 +37,7 @@ IMPLIED = (
     *(prop.__name__ for prop in PROVED),
     *(goal.name for goal in GOALS),
 )
-"""Properties of ``spec`` that the theorem implies: a bug that breaks one cannot be proved."""
+"""Properties of ``spec`` that the theorem implies: a mutant that violates one cannot be proved."""
 
 ALLOWED = ("X67",)
 """Mutants that violate one of these but are safe: a joint configuration begins early."""

@@ -165,7 +165,7 @@ class Items:
 
     def __next__(self) -> Any:
         instead = "use an index or a slice, or pass a generator to next(), all() or tuple()"
-        raise Unsupported("a loop over an unknown sequence, or it is unpacked", instead)
+        raise Unsupported("a loop over a symbolic sequence, or unpacking one", instead)
 
     def has(self, index: Term) -> Term:
         first = z(self.start or 0)

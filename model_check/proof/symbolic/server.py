@@ -364,8 +364,8 @@ def local_invariants(server: Any, k: Term) -> list[tuple[str, Term]]:
     is_newer = term_of_entry(server.log, commit_index) != term_of_entry(server.log, last)
     may_be_needed = z3.And(size(old(configuration)) > 0, z3.Or(is_uncommitted, is_newer))
     stays = z3.Or(is_member(ME, configuration), may_be_needed)
-    found.append(("who stands or leads does not know to be removed", stays))
-    found.append(("who stands or leads does so in a term", z(server.current_term) >= 1))
+    found.append(("a candidate or leader does not know of its removal", stays))
+    found.append(("a candidate or leader has a positive term", z(server.current_term) >= 1))
     if isinstance(server.role, Leader):
         found += index_invariants(server.role, configuration, last, k)
         is_settled = z3.Not(z3.Or(is_uncommitted, is_joint(configuration)))
@@ -399,17 +399,20 @@ def read_invariants(s: Any, server: Any, k: Term) -> list[tuple[str, Term]]:
         once.append(z3.Implies(is_there, waits_once(*others)))
     confirmed = z3.Implies(Set.of(reads.confirmed_by).has(k), s.read_confirmed(last, k))
     return [
-        ("a leader counts what is durable", z(server.durable_index) <= s.acknowledged(ME, term)),
+        (
+            "a leader has acknowledged its durable entries",
+            z(server.durable_index) <= s.acknowledged(ME, term),
+        ),
         ("rounds have numbers", z3.And(number >= 0, z3.Implies(confirming, number >= 1))),
         (
             "the last round has begun",
             z3.Implies(number >= 1, z3.And(s.read_begun(last), s.read_term(last) == term)),
         ),
         ("no later round has begun", z3.Implies(later, number >= ANY_ROUND)),
-        ("who is counted has answered the round", confirmed),
+        ("confirmed_by has only servers that confirmed the round", confirmed),
         ("reads wait only if an entry of the term is committed", z3.Implies(some, is_known)),
         ("reads wait for a round", z3.Implies(Requests.of(reads.waiting).some, confirming)),
-        ("earlier rounds go on", z3.And(earlier)),
+        ("earlier rounds are consistent", z3.And(earlier)),
         ("a request waits once", z3.And(once)),
     ]
 
@@ -442,12 +445,14 @@ def round_assumptions(server: Any) -> list[Term]:
             z3.ForAll([ANY_ROUND], invariants["no later round has begun"], patterns=[later])
         )
         answered, member_of_it = (
-            invariants["who is counted has answered the round"],
+            invariants["confirmed_by has only servers that confirmed the round"],
             member(ANY_SERVER, CONFIRMED_BY),
         )
         ROUNDS.append(z3.ForAll([ANY_SERVER], answered, patterns=[member_of_it]))
         in_it = [member(ANY_SERVER, CONFIRMED_EARLIER)]
-        ROUNDS.append(z3.ForAll([ANY_SERVER], invariants["earlier rounds go on"], patterns=in_it))
+        ROUNDS.append(
+            z3.ForAll([ANY_SERVER], invariants["earlier rounds are consistent"], patterns=in_it)
+        )
     return ROUNDS
 
 
@@ -480,11 +485,17 @@ def index_invariants(role: Any, configuration: Term, last: Term, k: Term) -> lis
     within = z3.And(match_index.at(k) >= 0, match_index.at(k) < next_index.at(k))
     within = z3.And(within, next_index.at(k) <= last + 1)
     return [
-        ("the tables have all others", z3.Implies(is_peer, next_index.has(k))),
-        ("the tables have the same servers", next_index.has(k) == match_index.has(k)),
-        ("a leader is not in its tables", z3.Not(next_index.has(ME))),
+        ("next_index has every peer", z3.Implies(is_peer, next_index.has(k))),
+        (
+            "next_index and match_index have the same servers",
+            next_index.has(k) == match_index.has(k),
+        ),
+        ("next_index has no entry for the leader", z3.Not(next_index.has(ME))),
         ("next_index is within the log", z3.Implies(next_index.has(k), within)),
-        ("the heir is another server", successor.term != ME if type(successor) is Id else True),
+        (
+            "the transfer target is another server",
+            successor.term != ME if type(successor) is Id else True,
+        ),
     ]
 
 

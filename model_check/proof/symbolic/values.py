@@ -210,7 +210,7 @@ class Set:
             return servers
         if any(type(k) is Id and z3.eq(k.term, each) for k in servers for each in FOR_ALL):
             instead = "combine sets with | & and -"
-            raise Unsupported("a set of unknown servers is built one by one", instead)
+            raise Unsupported("a symbolic set of servers is built one by one", instead)
         unpacked = [each for each in servers if type(each) is Set]
         named = [z(each) for each in servers if type(each) is not Set]
         return Set(lambda k: z3.Or([*(k == n for n in named), *(each.has(k) for each in unpacked)]))
