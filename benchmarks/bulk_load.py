@@ -100,10 +100,10 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     yield f"| a node's disk | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
 
     away = next(i for i in ports if ports[i] != port)
-    nodes.halt(away)
+    nodes.kill_node(away)
     nodes.processes[away].wait()
     began = time.monotonic()
-    nodes.bring_back(away)
+    nodes.restart_node(away)
     last = KEY % (values - 1)
     until(lambda: soon(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
     yield f"| a node is back after | {time.monotonic() - began:.1f} s |"

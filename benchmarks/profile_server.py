@@ -185,7 +185,7 @@ class Cluster:
         self.leader.node.handle(ElectionTimeout())
         self.work()
         for member in self._members.values():
-            member.node.time.tend(CONFIGURATION)
+            member.node.time.tick(CONFIGURATION)
         self.work()
 
     def work(self) -> None:

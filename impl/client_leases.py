@@ -13,7 +13,7 @@ from typing import Any, Protocol, cast
 
 from impl.connection import Word
 from impl.errors import ClientError, Stopped
-from impl.locks import Claim
+from impl.locks import LockRequest
 
 
 class Store(Protocol):
@@ -36,48 +36,50 @@ class ClientLeases:
         """The key of the slot that was requested last, and so may be held."""
         self._position = "$"
 
-    async def acquire(self, claim: Claim) -> int | None:
+    async def acquire(self, request: LockRequest) -> int | None:
         if self._client.is_closed:
             raise Stopped("this client is closed")
-        keys = [f"lock:{claim.name}:{place}" for place in range(claim.limit)]
+        keys = [f"lock:{request.name}:{slot}" for slot in range(request.limit)]
         self._position = str(await self._client.read("REVISION"))
         values = await self._client.read("MGET", *keys)
         for limit in (value.partition(b" ")[0] for value in values if value):
-            if limit != b"%d" % claim.limit:
+            if limit != b"%d" % request.limit:
                 held = limit.decode(errors="replace")
-                raise ValueError(f"{claim.name!r} is held with the limit {held}, not {claim.limit}")
-        places = dict(zip(keys, values, strict=True))
-        if places.get(self._key) == _value(claim):
-            return await self._set(claim, "IFEQ", _value(claim))
-        for self._key in (key for key in keys if places[key] is None):
-            if (token := await self._set(claim, "NX")) is not None:
+                raise ValueError(
+                    f"{request.name!r} is held with the limit {held}, not {request.limit}"
+                )
+        slots = dict(zip(keys, values, strict=True))
+        if slots.get(self._key) == _value(request):
+            return await self._set(request, "IFEQ", _value(request))
+        for self._key in (key for key in keys if slots[key] is None):
+            if (token := await self._set(request, "NX")) is not None:
                 return token
         return None
 
-    async def _set(self, claim: Claim, *condition: str | bytes) -> int | None:
+    async def _set(self, request: LockRequest, *condition: str | bytes) -> int | None:
         async def set_key(transaction: Any) -> Any:
-            transaction.write("SET", self._key, _value(claim), *condition, "PX", _ms(claim))
+            transaction.write("SET", self._key, _value(request), *condition, "PX", _ms(request))
             transaction.write("REVISIONS", self._key)
             return transaction
 
         is_set, revisions = (await self._client.transact(set_key)).results
         return cast(list[int], revisions)[0] if is_set else None
 
-    async def renew(self, claim: Claim) -> bool:
+    async def renew(self, request: LockRequest) -> bool:
         if self._client.is_closed:
             return False
-        value = _value(claim)
-        words = "SET", self._key, value, "IFEQ", value, "PX", _ms(claim)
+        value = _value(request)
+        words = "SET", self._key, value, "IFEQ", value, "PX", _ms(request)
         return bool(await self._client.write(*words))
 
-    async def release(self, claim: Claim) -> None:
+    async def release(self, request: LockRequest) -> None:
         if self._key:
-            await self._client.write("DELEX", self._key, "IFEQ", _value(claim))
+            await self._client.write("DELEX", self._key, "IFEQ", _value(request))
 
-    async def wait(self, claim: Claim) -> None:
-        changes = self._client.watch(f"lock:{claim.name}:", self._position)
+    async def wait(self, request: LockRequest) -> None:
+        changes = self._client.watch(f"lock:{request.name}:", self._position)
         with suppress(TimeoutError, ClientError):  # the caller then checks the lock again
-            async with asyncio.timeout(claim.ttl_s), aclosing(changes):
+            async with asyncio.timeout(request.ttl_s), aclosing(changes):
                 async for change in changes:
                     if change.value is None:
                         return
@@ -87,9 +89,9 @@ class ClientLeases:
         return None if value is None else value.decode(errors="replace").split(" ", 2)[-1]
 
 
-def _value(claim: Claim) -> bytes:
-    return f"{claim.limit} {claim.holder} {claim.label}".encode()
+def _value(request: LockRequest) -> bytes:
+    return f"{request.limit} {request.holder} {request.label}".encode()
 
 
-def _ms(claim: Claim) -> int:
-    return round(1000 * claim.ttl_s)
+def _ms(request: LockRequest) -> int:
+    return round(1000 * request.ttl_s)

@@ -34,7 +34,7 @@ class Connection(asyncio.Protocol):
     @classmethod
     async def open(cls, address: str, tls: ssl.SSLContext | None = None) -> Self:
         """Connect to ``host:port``. Raises ``OSError``."""
-        host, port = place_of(address)
+        host, port = split_address(address)
         loop = asyncio.get_running_loop()
         # A name may have an address that drops packets. Only asyncio's own loop can race them.
         is_name = ":" not in host and not host.replace(".", "").isdigit()
@@ -134,7 +134,7 @@ def cause_of(error: str) -> str:
     return cause if cause.partition(" ")[0].isupper() else error
 
 
-def place_of(address: str) -> tuple[str, int]:
+def split_address(address: str) -> tuple[str, int]:
     """Split ``host:port`` into host and port. Raises ``ValueError``."""
     host, _, port = address.rpartition(":")
     if not host or "/" in host or not (port.isascii() and port.isdigit()):

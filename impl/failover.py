@@ -75,9 +75,9 @@ class Failover:
         if self._connection is not None:
             self._connection.close()
 
-    async def ask(self, *words: Word, **how: Any) -> Any:
+    async def ask(self, *words: Word, **options: Any) -> Any:
         """Send one command, and return its reply; see ``run``."""
-        return await self.run(lambda connection: connection.ask(*words), **how)
+        return await self.run(lambda connection: connection.ask(*words), **options)
 
     async def run(
         self,
@@ -97,10 +97,10 @@ class Failover:
         causes: dict[str, str] = {}  # by address
         refusals: dict[str, str] = {}
         leaders: list[str] = []
-        pause_s, hops, doubt = FIRST_PAUSE_S, MAX_HOPS, ""
+        pause_s, hops, uncertainty = FIRST_PAUSE_S, MAX_HOPS, ""
         while not self.is_closed and (left_s := deadline - _now()) > 0:
             tried = causes.keys() | refusals.keys() if self.timeout_s is None else ()
-            if not (untried := [a for a in (*leaders, *self._in_turn()) if a not in tried]):
+            if not (untried := [a for a in (*leaders, *self._by_preference()) if a not in tried]):
                 break
             connection, was_sent = None, False
             try:
@@ -113,7 +113,7 @@ class Failover:
             except OSError as error:
                 if connection is not None:
                     causes[connection.address] = cause = why_unreachable(error)
-                    doubt = f"{connection.address}: {cause}" if was_sent else doubt
+                    uncertainty = f"{connection.address}: {cause}" if was_sent else uncertainty
                     if isinstance(error, TimeoutError):
                         self._avoid(connection.address)
             except hiredis.ReplyError as error:
@@ -121,7 +121,7 @@ class Failover:
                 code, _, rest = text.partition(" ")
                 if connection is None:  # the greeting was refused
                     raise CommandFailed(text) from None
-                if code == "SESSIONEXPIRED" and is_write and doubt:
+                if code == "SESSIONEXPIRED" and is_write and uncertainty:
                     raise OutcomeUnknown(text) from None
                 if code == "NOTLEADER" and hops:
                     leaders, hops = [rest], hops - 1
@@ -131,18 +131,18 @@ class Failover:
                     refusals[connection.address] = text
                 else:
                     raise CommandFailed(text) from None
-                doubt = text if code == "UNKNOWN" else doubt
+                uncertainty = text if code == "UNKNOWN" else uncertainty
                 if code == "DISKFULL":  # another node forwards to the leader
                     self._avoid(connection.address)
             if connection is not None:
                 connection.close()
-            if doubt and not is_repeatable:
+            if uncertainty and not is_repeatable:
                 break
             if self.timeout_s is not None:
                 await asyncio.sleep(min(random.uniform(0, pause_s), max(0, deadline - _now())))
                 pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
-        if doubt and is_write:
-            raise OutcomeUnknown(CLOSED if self.is_closed else doubt)
+        if uncertainty and is_write:
+            raise OutcomeUnknown(CLOSED if self.is_closed else uncertainty)
         if self.is_closed or refusals:
             raise Unavailable(CLOSED if self.is_closed else next(iter(refusals.values())))
         raise Unreachable(causes)
@@ -153,7 +153,7 @@ class Failover:
     def _is_avoided(self, address: str) -> bool:
         return address in self._avoided and self._avoided[address] > _now()
 
-    def _in_turn(self) -> list[str]:
+    def _by_preference(self) -> list[str]:
         return sorted(self._addresses, key=self._is_avoided) if self._avoided else self._addresses
 
     async def _connected(self, addresses: list[str], causes: dict[str, str]) -> Connection:

@@ -25,7 +25,7 @@ from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.recording import Recorder
-from impl.storage.application import claim
+from impl.storage.application import bind_directory
 from impl.storage.journal import Stored
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
@@ -36,7 +36,7 @@ from spec.quorum import members
 from spec.raft import SERVER
 from spec.state import Configuration, ServerId
 
-TEND_S = 0.25
+TICK_S = 0.25
 """How often a member checks its health, its files, its evidence, and the configuration."""
 
 
@@ -130,9 +130,9 @@ class Member:
         self.admission.start()
         await self.peers.start()
         self.node.start()
-        self.keep_doing(self._tend())
+        self.run_in_background(self._tick_forever())
 
-    def keep_doing(self, work: Coroutine[None, None, None]) -> None:
+    def run_in_background(self, work: Coroutine[None, None, None]) -> None:
         """Run a background task until the member is closed. If it ends early, the member fails."""
 
         def ended(task: asyncio.Task[None]) -> None:
@@ -167,22 +167,22 @@ class Member:
             self._saving -= 1
 
         self._saving += 1
-        self.files.keep(partial(save, self.settings.data_dir, dict(book)), done)
+        self.files.write_in_background(partial(save, self.settings.data_dir, dict(book)), done)
 
     def _on_committed(self, took_s: float) -> None:
         """Save the membership records after a commit, which may be the last before a crash."""
         self._committed(took_s)
         if (now := self.node.clock.now()) >= self._saves_from:
-            self._saves_from = now + TEND_S
+            self._saves_from = now + TICK_S
             self.admission.save()
 
-    async def _tend(self) -> None:
+    async def _tick_forever(self) -> None:
         while True:
             self.health.tick()
-            await asyncio.sleep(TEND_S)
+            await asyncio.sleep(TICK_S)
             self.admission.tick()
             self.reconciler.tick()
-            self.disk.look()
+            self.disk.check_files()
             if self._book and self._book.book and not (self._saving or self.storage.gone):
                 self._save(self._book.book)
             if self.storage.lacks_snapshot:
@@ -214,7 +214,7 @@ class Member:
 
 def open_directory(settings: Settings, application: str = "") -> SqliteStorage:
     """Open or create the data directory of a server, or of an embedded ``application``."""
-    claim(settings.data_dir, application)
+    bind_directory(settings.data_dir, application)
     return open_storage(
         settings.data_dir,
         cluster_id=settings.cluster,
@@ -261,7 +261,7 @@ def recorder_of(settings: Settings) -> Recorder | None:
     return Recorder(
         settings.record,
         cluster=settings.cluster,
-        most_bytes=settings.record_size,
+        max_bytes=settings.record_size,
         with_values=settings.record_values,
     )
 
@@ -275,6 +275,6 @@ def limits_of(settings: Settings) -> Limits:
             bytes=size,
             trailing_entries=min(1000, entries // 2),
             trailing_bytes=size // 4,
-            most_bytes=4 * size,
+            max_bytes=4 * size,
         )
     )

@@ -21,11 +21,11 @@ import msgspec
 from impl.backup.saved_snapshots import Verified, head
 from impl.backup.snapshot_download import describe
 from impl.config.address import Address, ConfigError
-from impl.machine import StateMachine, restore_at_once, time_told
+from impl.machine import StateMachine, machine_time_ms, restore_at_once
 from impl.membership import address_book
 from impl.membership.address_book import Place, WithAddresses
 from impl.node.writes import commands_in
-from impl.storage.application import REPLICA, application_of, check, claim
+from impl.storage.application import REPLICA, application_of, bind_directory, check
 from impl.storage.files import (
     StorageDamaged,
     StorageError,
@@ -55,8 +55,8 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
     if not (directory / "store").is_dir():
         raise StorageError(f"{directory} is not a node's data directory")
     if scratch is not None and not os.access(directory, os.W_OK):
-        with TemporaryDirectory(dir=scratch, prefix=".") as place:
-            copy = Path(place) / directory.name
+        with TemporaryDirectory(dir=scratch, prefix=".") as temporary:
+            copy = Path(temporary) / directory.name
             shutil.copytree(directory, copy, copy_function=shutil.copyfile)
             for each in (copy, *copy.iterdir()):
                 each.chmod(0o700)
@@ -64,9 +64,12 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
                 yield found
         return
     owner = read_owner(directory / "store" / "watermark")
-    nobody = Configuration(old=frozenset())  # only a new directory would use this
+    empty_configuration = Configuration(old=frozenset())  # only a new directory would use this
     storage = open_storage(
-        directory, cluster_id=owner.cluster_id, server_id=owner.server_id, configuration=nobody
+        directory,
+        cluster_id=owner.cluster_id,
+        server_id=owner.server_id,
+        configuration=empty_configuration,
     )
     try:
         yield owner, storage
@@ -109,7 +112,7 @@ def save_directory(
                 member=owner.server_id,
                 keys=keys,
                 written=written,
-                now_ms=now_ms if is_alone else max(now_ms, time_told(machine)),
+                now_ms=now_ms if is_alone else max(now_ms, machine_time_ms(machine)),
             )
             file.write(head(msgspec.structs.replace(about, application=application)))
             contents.seek(0)
@@ -180,14 +183,16 @@ def restore(
     Raises ``StorageError``.
     """
     for directory in directories.values():
-        _must_be_free(directory)
+        _require_unused(directory)
     machine = _state_for(saved, members, cluster)
     with ExitStack() as undo:
-        drafts = {member: _draft_in(directory, undo) for member, directory in directories.items()}
+        drafts = {
+            member: _staging_directory(directory, undo) for member, directory in directories.items()
+        }
         for member, draft in drafts.items():
             _fill(draft, machine, saved, cluster, frozenset(members), member)
         for draft in drafts.values():
-            _move_up(draft, undo)
+            _publish_staged(draft, undo)
         undo.pop_all()
 
 
@@ -222,7 +227,7 @@ class _Opaque:
         return iter(self._chunks)
 
 
-def _must_be_free(directory: Path) -> None:
+def _require_unused(directory: Path) -> None:
     with disk_errors(directory):
         if directory.exists():
             found = sorted({path.name for path in directory.iterdir()} - {"lost+found"})
@@ -230,7 +235,7 @@ def _must_be_free(directory: Path) -> None:
                 raise StorageError(f"{directory} is not empty ({found[0]}): nothing is overwritten")
 
 
-def _draft_in(directory: Path, undo: ExitStack) -> Path:
+def _staging_directory(directory: Path, undo: ExitStack) -> Path:
     """Create a staging directory inside ``directory``, which may be a mount point or a symlink."""
     with disk_errors(directory):
         directory = directory.resolve()
@@ -242,7 +247,7 @@ def _draft_in(directory: Path, undo: ExitStack) -> Path:
     return draft
 
 
-def _move_up(draft: Path, undo: ExitStack) -> None:
+def _publish_staged(draft: Path, undo: ExitStack) -> None:
     """Move the staged files into the parent directory, and give them that directory's owner.
 
     The journal is moved last. A node rejects snapshots without a journal, so it cannot start from a
@@ -274,7 +279,7 @@ def _fill(
 ) -> None:
     """Create the directory of one member, with only a snapshot in it."""
     configuration = Configuration(old=members)
-    claim(directory, saved.about.application)
+    bind_directory(directory, saved.about.application)
     storage = open_storage(
         directory, cluster_id=cluster, server_id=member, configuration=configuration
     )

@@ -88,8 +88,8 @@ class Exports:
             if snapshot.last_included_index == 0:
                 raise StorageError("there is nothing to save yet: nothing was committed")
             with disk_errors(self.directory):
-                place = self.directory if self.directory.exists() else None  # gone in a rescue
-                file: IO[bytes] = TemporaryFile(dir=place)  # noqa: SIM115 (kept open)
+                parent = self.directory if self.directory.exists() else None  # gone in a rescue
+                file: IO[bytes] = TemporaryFile(dir=parent)  # noqa: SIM115 (kept open)
             try:
                 written = Chunked(self.directory, file)
                 for chunk in chunks:

@@ -20,20 +20,20 @@ from impl.cli.connection import (
     Row,
     ask_any,
     ask_one,
-    reaches_cluster,
+    connection_options,
+    output_options,
     show,
-    shows_rows,
 )
 from impl.config.address import Address
 from impl.connection import Connection, encode, why_unreachable
 
 WARM_UP_S = 0.5
 """The warm-up time before the measurement starts."""
-KEYS_AT_ONCE = 500
-FILLED_AT_ONCE = 1 << 20
+BATCH_KEYS = 500
+BATCH_BYTES = 1 << 20
 """The maximum bytes of values in one MSET that prepares the keys."""
 PERCENTILES = {"p50_ms": 50, "p90_ms": 90, "p99_ms": 99, "p999_ms": 99.9}
-ABOUT = (
+CLOSED_LOOP_NOTE = (
     "Closed loop: a client sends its next request when it has the answer to the last one. While "
     "the cluster stands still nothing is sent, so a pause is one slow request a client, not many."
 )
@@ -62,7 +62,7 @@ class Load:
             return "read", encode((b"GET", key))
         return "write", encode((b"SET", key, self.value))
 
-    def note(self, kind: str, began: float, now: float, reply: object) -> None:
+    def record(self, kind: str, began: float, now: float, reply: object) -> None:
         """Record the latency or the error of a reply."""
         if isinstance(reply, hiredis.ReplyError):
             self.errors[str(reply)[:100]] += 1
@@ -90,7 +90,7 @@ class BenchClient(Connection):
     def replied(self, reply: object) -> None:
         """Send the next request, until the time is over."""
         now = time.perf_counter()
-        self._load.note(self._kind, self._began, now, reply)
+        self._load.record(self._kind, self._began, now, reply)
         self._kind = ""
         if now >= self._load.ends:
             self.close()
@@ -133,8 +133,8 @@ class BenchClient(Connection):
     help="Key prefix. No existing key may have it; the keys are deleted at the end.",
 )
 @click.option("--spread", is_flag=True, help="Connect to all endpoints, not only the leader.")
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def bench(
     clients: int,
     seconds: float,
@@ -156,7 +156,7 @@ def bench(
     """
     names = [f"{prefix}{number}".encode() for number in range(keys)]
     load = Load(reads, names, bytes(value_size), seconds, access.password)
-    asyncio.run(_must_be_free(access, names))
+    asyncio.run(_require_unused(access, names))
     try:
         uvloop.run(_bench(access, load, clients, spread))
         rows = [
@@ -164,7 +164,7 @@ def bench(
         ]
         show(rows, form)
         if form == "table" and rows:
-            click.echo(ABOUT)
+            click.echo(CLOSED_LOOP_NOTE)
         if load.errors:
             causes = "; ".join(
                 f"{count} times {text}" for text, count in load.errors.most_common(5)
@@ -194,9 +194,9 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
         load.errors["no answer in time"] += len(late)
 
 
-async def _must_be_free(access: Access, keys: list[bytes]) -> None:
+async def _require_unused(access: Access, keys: list[bytes]) -> None:
     """Raise ``Refused`` if any of the keys exists, since the benchmark deletes them all."""
-    for part in _parts(keys, KEYS_AT_ONCE):
+    for part in _parts(keys, BATCH_KEYS):
         if await ask_any(access, "EXISTS", *part):
             name = part[0].decode(errors="replace")
             raise Refused(f"there are keys like {name!r}: remove them, or give another --prefix")
@@ -204,13 +204,13 @@ async def _must_be_free(access: Access, keys: list[bytes]) -> None:
 
 async def _prepare(access: Access, keys: list[bytes], value: bytes) -> None:
     """Give values to the keys that will be read."""
-    for part in _parts(keys, max(1, min(KEYS_AT_ONCE, FILLED_AT_ONCE // (len(value) + 1)))):
+    for part in _parts(keys, max(1, min(BATCH_KEYS, BATCH_BYTES // (len(value) + 1)))):
         words = [word for key in part for word in (key, value)]
         await ask_any(access, "MSET", *words, changes=True)
 
 
 async def _remove(access: Access, keys: list[bytes]) -> None:
-    for part in _parts(keys, KEYS_AT_ONCE):
+    for part in _parts(keys, BATCH_KEYS):
         await ask_any(access, "DEL", *part, changes=True)
 
 

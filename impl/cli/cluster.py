@@ -18,10 +18,10 @@ from impl.cli.connection import (
     Row,
     ask_any,
     ask_one,
+    connection_options,
     exit_codes,
-    reaches_cluster,
+    output_options,
     show,
-    shows_rows,
     usage,
 )
 from impl.config.address import Address, ConfigError, parse_members
@@ -46,8 +46,8 @@ def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
 
 
 @click.command()
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def status(form: str, access: Access) -> None:
     """Show the status of every node, or the reason why it is unreachable."""
     answers = asyncio.run(_status_of_all(access))
@@ -60,8 +60,8 @@ def status(form: str, access: Access) -> None:
 @click.command()
 @click.option("--endpoints-only", is_flag=True, help="Do not check the other members.")
 @click.option("--strict", is_flag=True, help="Also fail for a warning, such as a slow disk.")
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def health(endpoints_only: bool, strict: bool, form: str, access: Access) -> None:
     """Check that every member is ready, as /readyz does.
 
@@ -70,13 +70,13 @@ def health(endpoints_only: bool, strict: bool, form: str, access: Access) -> Non
     """
     answers = asyncio.run(_status_of_all(access, discovers=not endpoints_only))
     statuses = [answer for answer in answers.values() if isinstance(answer, dict)]
-    known = [place for each in statuses for place in each["addresses"]]
-    others = {place["client"] for place in known if place["role"] in ("learner", "removed")}
-    others -= {place["client"] for place in known if place["role"] in ("member", "leader")}
+    known = [entry for each in statuses for entry in each["addresses"]]
+    others = {entry["client"] for entry in known if entry["role"] in ("learner", "removed")}
+    others -= {entry["client"] for entry in known if entry["role"] in ("member", "leader")}
     others -= set(map(str, access.endpoints))
     rows = [_health_row(at, answer) for at, answer in answers.items() if at not in others]
     if not endpoints_only:  # a member that has never run has announced no address for clients
-        placed = {place["member"] for place in known if place["client"]}
+        placed = {entry["member"] for entry in known if entry["client"]}
         seen = placed | {each["member"] for each in statuses}
         unseen = sorted({m for each in statuses for m in each["members"]} - seen)
         rows += [{**_health_row("-", "its address is not known"), "node": m} for m in unseen]
@@ -134,28 +134,28 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
     """Return the row of one endpoint. A node that answers may be unreachable for its peers."""
-    silent = isinstance(answer, str)
-    said = {} if isinstance(answer, str) else answer
-    lags = {str(peer["member"]): peer["lag"] for peer in said.get("peers", ())}
-    problems = [problem["text"] for problem in said.get("problems", ())] or [
+    is_unreachable = isinstance(answer, str)
+    reply = {} if isinstance(answer, str) else answer
+    lags = {str(peer["member"]): peer["lag"] for peer in reply.get("peers", ())}
+    problems = [problem["text"] for problem in reply.get("problems", ())] or [
         f"cannot reach n{peer['member']} at {peer['address']}: {peer['problem']}"
-        for peer in said.get("peers", ())
+        for peer in reply.get("peers", ())
         if peer["problem"] and peer["member"] in running
     ]
     return {
-        "node": said.get("member"),
+        "node": reply.get("member"),
         "endpoint": endpoint,
-        "role": said.get("role"),
-        "term": said.get("term"),
-        "leader": said.get("leader"),
-        "commit": said.get("commit_index"),
-        "applied": said.get("applied_index"),
+        "role": reply.get("role"),
+        "term": reply.get("term"),
+        "leader": reply.get("leader"),
+        "commit": reply.get("commit_index"),
+        "applied": reply.get("applied_index"),
         "behind": [f"{m}:{lag}" for m, lag in lags.items() if lag is not None] or None,
-        "snapshot": said.get("snapshot_index"),
-        "bytes": said.get("log_bytes"),
-        "version": said.get("version"),
-        "uptime_s": said.get("uptime_s"),
-        "problem": answer if silent else "; ".join(problems),
+        "snapshot": reply.get("snapshot_index"),
+        "bytes": reply.get("log_bytes"),
+        "version": reply.get("version"),
+        "uptime_s": reply.get("uptime_s"),
+        "problem": answer if is_unreachable else "; ".join(problems),
     }
 
 
@@ -168,8 +168,8 @@ def member() -> None:
 
 
 @member.command("list")
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def member_list(form: str, access: Access) -> None:
     """List the members and the learners."""
     show(json.loads(_ask(access, "RAFT", "MEMBER", "LIST")), form)
@@ -186,7 +186,7 @@ _NUMBER = click.argument("number", metavar="N", type=click.IntRange(min=1))
 
 def _changes_members(command: Callable[..., None]) -> Callable[..., None]:
     dry_run = click.option("--dry-run", is_flag=True, help="Only print what would happen.")
-    return dry_run(reaches_cluster(shows_rows(command)))
+    return dry_run(connection_options(output_options(command)))
 
 
 def _one_member(text: str) -> str:
@@ -237,7 +237,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Acce
 
 @click.command()
 @_NUMBER
-@reaches_cluster
+@connection_options
 def transfer(number: int, access: Access) -> None:
     """Transfer leadership to member N."""
     _ask_once(access, "RAFT", "TRANSFER", str(number))
@@ -249,7 +249,7 @@ def transfer(number: int, access: Access) -> None:
 
 @click.command("get")
 @click.argument("key")
-@reaches_cluster
+@connection_options
 def get_command(key: str, access: Access) -> None:
     """Print the value of KEY; exit 1 if there is none."""
     value = _ask(access, "GET", key)
@@ -261,7 +261,7 @@ def get_command(key: str, access: Access) -> None:
 @click.command("set")
 @click.argument("key")
 @click.argument("value")
-@reaches_cluster
+@connection_options
 def set_command(key: str, value: str, access: Access) -> None:
     """Set KEY to VALUE."""
     _ask_once(access, "SET", key, value)
@@ -270,7 +270,7 @@ def set_command(key: str, value: str, access: Access) -> None:
 
 @click.command("del")
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
-@reaches_cluster
+@connection_options
 def del_command(keys: tuple[str, ...], access: Access) -> None:
     """Delete keys, and print how many existed."""
     click.echo(_ask_once(access, "DEL", *keys))
@@ -281,7 +281,7 @@ def del_command(keys: tuple[str, ...], access: Access) -> None:
 @click.option(
     "--after", default="$", show_default=True, help="Start after this revision; 0: oldest."
 )
-@reaches_cluster
+@connection_options
 def watch(prefix: str, after: str, access: Access) -> None:
     """Print every change to the keys that begin with PREFIX, as JSON lines, until Ctrl-C.
 
@@ -340,8 +340,8 @@ def log() -> None:
 @log.command("dump")
 @click.option("--first", type=click.IntRange(min=1), help="First index (default: oldest kept).")
 @click.option("--count", type=click.IntRange(1, 10_000), default=100, show_default=True)
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
     """Show entries of the log of the first node that can be reached."""
     words = ["RAFT", "LOG", str(first or 0), str(count)]
@@ -349,8 +349,8 @@ def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
 
 
 @click.command()
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def compact(form: str, access: Access) -> None:
     """Make every node compact its log into a snapshot now.
 

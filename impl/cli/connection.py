@@ -62,7 +62,7 @@ class Access:
         A node must answer a PING or AUTH first, so that a write to an unresponsive node does not
         end with an unknown outcome.
         """
-        who = [word for word in (self.user, self.password) if word is not None]
+        credentials = [word for word in (self.user, self.password) if word is not None]
         hint = "it does not answer as a node does: is this its client port"
         if self.tls is None:
             hint += f", and does it want TLS ({self.tls_option})"
@@ -71,7 +71,7 @@ class Access:
         return Failover(
             [str(address) for address in addresses or self.endpoints],
             attempt_s=self.timeout_s,
-            greeting=[("AUTH" if who else "PING", *who)],
+            greeting=[("AUTH" if credentials else "PING", *credentials)],
             tls=self.tls,
             hint=f"{hint}?",
         )
@@ -101,8 +101,8 @@ async def ask_any(
     A command that ``changes`` something is sent again only if it was certainly not executed.
     """
     with exit_codes(), closing(access.failover()) as failover:
-        how = {"is_write": changes, "is_repeatable": not changes, "extra_s": extra_s}
-        return await failover.ask(*map(os.fsencode, words), **how)
+        options = {"is_write": changes, "is_repeatable": not changes, "extra_s": extra_s}
+        return await failover.ask(*map(os.fsencode, words), **options)
 
 
 async def ask_one(access: Access, address: Address, *words: str, extra_s: float = 0.0) -> Any:
@@ -159,7 +159,7 @@ def _cell(value: object) -> str:
 Command = TypeVar("Command", bound=Callable[..., object])
 
 
-def reaches_cluster(command: Callable[..., None]) -> Callable[..., None]:
+def connection_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options for reaching a cluster, which the command gets as ``access``."""
 
     @wraps(command)
@@ -195,7 +195,7 @@ def usage(of: str = "") -> Iterator[None]:
         raise click.UsageError(f"{of}: {error}" if of else str(error)) from None
 
 
-def shows_rows(command: Command) -> Command:
+def output_options(command: Command) -> Command:
     """Add ``-w``, which the command gets as ``form``."""
     return click.option(
         "-w",
@@ -208,11 +208,11 @@ def shows_rows(command: Command) -> Command:
     )(command)
 
 
-def _file_option(name: str, what: str) -> Callable[[Any], Any]:
+def _file_option(name: str, help_text: str) -> Callable[[Any], Any]:
     kind = click.Path(exists=True, dir_okay=False, path_type=Path)
     known = name.replace("-", "_")
     variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a clash with a KEY argument
-    return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=what)
+    return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=help_text)
 
 
 _ACCESS: tuple[Callable[[Any], Any], ...] = (

@@ -59,15 +59,15 @@ class LocalCluster:
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.record = False
         """Whether every node records its events for replay."""
-        self.halted: set[int] = set()
+        self.killed: set[int] = set()
         """The nodes that were stopped from the web page, which can restart them."""
 
     @property
     def actions(self) -> dict[str, Callable[[int], None]]:
         """The actions that the web page offers for a node, by button name."""
         return {
-            "stop": self.halt,
-            "start": self.bring_back,
+            "stop": self.kill_node,
+            "start": self.restart_node,
             "pause": lambda i: self._signal(i, signal.SIGSTOP),
             "go on": lambda i: self._signal(i, signal.SIGCONT),
             "cut off": lambda i: self._signal(i, signal.SIGUSR1),
@@ -78,18 +78,18 @@ class LocalCluster:
         if i in self.processes:
             self.processes[i].send_signal(number)
 
-    def halt(self, i: int) -> None:
+    def kill_node(self, i: int) -> None:
         """Kill a node as a crash would."""
         if i in self.processes:
-            self.halted.add(i)
+            self.killed.add(i)
             self.processes[i].kill()
 
-    def bring_back(self, i: int) -> None:
+    def restart_node(self, i: int) -> None:
         """Start a node unless it is running."""
         process = self.processes.get(i)
         if process is None or process.poll() is not None:
             self.start_node(i)
-            self.halted.discard(i)
+            self.killed.discard(i)
 
     @classmethod
     def open(cls, directory: Path, *, size: int | None = None, port: int = PORT) -> LocalCluster:
@@ -131,7 +131,7 @@ class LocalCluster:
             signal.signal(number, signal.default_int_handler)
         members = [i for i in self.ports if i not in self.removed]
         for i in members:
-            self._must_be_free(i)
+            self._require_unused(i)
         for i in members:
             self.start_node(i)
         for i in members:
@@ -146,11 +146,11 @@ class LocalCluster:
     def _path(self, i: int, suffix: str = "") -> Path:
         return self.directory / f"n{i}{suffix}"
 
-    def _must_be_free(self, i: int) -> None:
+    def _require_unused(self, i: int) -> None:
         """Raise ``DirectoryInUse`` if node ``i`` is running, or ``OSError`` if a port is taken."""
-        place = self._path(i) / "lock"
-        if place.exists():
-            os.close(lock(place))
+        lock_file = self._path(i) / "lock"
+        if lock_file.exists():
+            os.close(lock(lock_file))
         for port in asdict(self.ports[i]).values():
             if not is_free(port):
                 raise OSError(f"another program listens on port {port}, which is that of n{i}")
@@ -178,28 +178,28 @@ class LocalCluster:
                 start_new_session=True,  # only this process gets Ctrl-C, and stops the nodes
             )
 
-    def wait(self, say: Callable[[str], None]) -> None:
+    def wait(self, report: Callable[[str], None]) -> None:
         """Wait until all nodes have ended; report each that ends by itself or is removed."""
-        while self.processes or self.halted:
+        while self.processes or self.killed:
             time.sleep(POLL_S)
             for i, process in list(self.processes.items()):
                 if process.poll() is not None and self.processes.get(i) is process:
                     del self.processes[i]
                     end = describe_end(process.returncode)
-                    say(f"n{i} ended ({end}), see {self._path(i, '.log')}")
-            for i in sorted(self._removed_now()):
+                    report(f"n{i} ended ({end}), see {self._path(i, '.log')}")
+            for i in sorted(self._removed_nodes()):
                 self.removed |= {i}
                 self._save()
                 self._stop([self.processes.pop(i)])
-                say(f"n{i} was removed from the cluster: it is stopped, and not started again")
+                report(f"n{i} was removed from the cluster: it is stopped, and not started again")
 
-    def _removed_now(self) -> set[int]:
+    def _removed_nodes(self) -> set[int]:
         """Return the running nodes that the leader does not count as members."""
         for i in self.processes:
             status = ask_http(self.http[i], "/status")
             if status.get("role") == "leader" and not status["joint"]:
-                coming = [peer["member"] for peer in status["peers"]]
-                return set(self.processes) - {*status["members"], *coming}
+                joining = [peer["member"] for peer in status["peers"]]
+                return set(self.processes) - {*status["members"], *joining}
         return set()
 
     def stop(self) -> None:

@@ -32,7 +32,7 @@ GC_THRESHOLDS = (5_000, 5, 1_000_000)
 """New objects before a collection, and how often older generations are collected."""
 SWITCH_INTERVAL_S = 0.0001
 """How long one thread may run before the others get a turn."""
-WHEN_DAMAGED = (
+CORRUPTION_REMEDY = (
     "give the node back its own directory, whole; or, while a quorum of the others is up, start it "
     "with an empty one"
 )
@@ -120,7 +120,7 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     except WrongOwner as error:
         raise click.ClickException(str(error)) from error
     except StorageDamaged as error:
-        raise click.ClickException(f"{error}: {WHEN_DAMAGED}") from error
+        raise click.ClickException(f"{error}: {CORRUPTION_REMEDY}") from error
     except (StorageError, ConfigError, OSError) as error:
         raise click.ClickException(str(error)) from error
     if failure is not None:

@@ -27,9 +27,9 @@ from impl.cli.connection import (
     OutcomeUnknown,
     Refused,
     Row,
-    reaches_cluster,
+    connection_options,
+    output_options,
     show,
-    shows_rows,
     tls_context,
     usage,
 )
@@ -40,10 +40,10 @@ from impl.errors import CommandFailed, Unavailable
 from impl.store.database import MAX_VALUE_BYTES
 from impl.store.store import DATABASES
 
-KEYS_AT_ONCE = 500
-BYTES_AT_ONCE = 4 << 20
+BATCH_KEYS = 500
+BATCH_BYTES = 4 << 20
 """The approximate limit on the bytes of values in one batch."""
-AWAY_S = 60.0
+RETRY_S = 60.0
 """How long to retry while Redis or the cluster is unavailable."""
 EARLIER_MS, LATER_MS = 100, 2_000
 """How much earlier or later a copy may expire and still count as unchanged.
@@ -51,7 +51,7 @@ EARLIER_MS, LATER_MS = 100, 2_000
 An earlier expiry is tolerated only up to the time between the two reads, because a lock must not
 expire early.
 """
-LEFT_OUT = 5
+EXIT_SKIPPED = 5
 """The exit code if some keys cannot be stored in a cluster."""
 
 
@@ -68,10 +68,10 @@ class Server:
         self._failover = access.failover()
         self.close = self._failover.close
 
-    async def ask(self, commands: Sequence[Sequence[Word]], may_be: str = "-") -> list[Any]:
+    async def ask(self, commands: Sequence[Sequence[Word]], allowed_error: str = "-") -> list[Any]:
         """Return the replies to commands, which may be executed more than once.
 
-        Errors that begin with ``may_be`` are returned; others raise ``CommandFailed``.
+        Errors that begin with ``allowed_error`` are returned; others raise ``CommandFailed``.
         """
 
         async def attempt(connection: Connection) -> list[Any]:
@@ -83,15 +83,17 @@ class Server:
                 self._selected = self.database
             replies = await connection.ask_all(commands)
             for reply in replies:
-                if isinstance(reply, hiredis.ReplyError) and not str(reply).startswith(may_be):
+                if isinstance(reply, hiredis.ReplyError) and not str(reply).startswith(
+                    allowed_error
+                ):
                     raise reply
             return replies
 
         try:
             if self._connection is None:  # a wrong address fails at once
                 await self._failover.run(lambda _: asyncio.sleep(0))
-                self._failover.timeout_s = AWAY_S
-            return await self._failover.run(attempt, extra_s=AWAY_S) if commands else []
+                self._failover.timeout_s = RETRY_S
+            return await self._failover.run(attempt, extra_s=RETRY_S) if commands else []
         except Unavailable as error:
             raise Unavailable(f"{self._name}: {error}") from None
 
@@ -102,7 +104,7 @@ class Server:
         """
         cursor, connections = b"0", self.connections
         while True:
-            ((following, keys),) = await self.ask([("SCAN", cursor, "COUNT", KEYS_AT_ONCE)])
+            ((following, keys),) = await self.ask([("SCAN", cursor, "COUNT", BATCH_KEYS)])
             if cursor != b"0" and connections != self.connections:
                 cursor = b"0"
                 yield None
@@ -138,7 +140,7 @@ class Copy:
                     self.unchanged = 0
                     self.left_out.clear()
                 else:
-                    await self._take(keys)
+                    await self._copy_batch(keys)
                     bar.update(len(keys))
 
     async def delete(self) -> None:
@@ -154,49 +156,52 @@ class Copy:
                 (count,) = await self.store.ask([("DEL", *gone)])
                 self.deleted += count
 
-    async def _take(self, keys: list[bytes]) -> None:
-        looks = [look for key in keys for look in (("TYPE", key), ("STRLEN", key))]
-        found = await self.redis.ask(looks, "WRONGTYPE")
+    async def _copy_batch(self, keys: list[bytes]) -> None:
+        queries = [look for key in keys for look in (("TYPE", key), ("STRLEN", key))]
+        found = await self.redis.ask(queries, "WRONGTYPE")
         strings, size = list[bytes](), 0
         for key, kind, length in zip(keys, found[::2], found[1::2], strict=True):
             if isinstance(length, hiredis.ReplyError):
-                self._leave_out(key, f"of type {kind.decode()}")
+                self._skip(key, f"of type {kind.decode()}")
             elif length > MAX_VALUE_BYTES:
-                self._leave_out(key, f"longer than {MAX_VALUE_BYTES} bytes")
+                self._skip(key, f"longer than {MAX_VALUE_BYTES} bytes")
             else:
                 strings.append(key)
                 size += length
-                if size > BYTES_AT_ONCE:
+                if size > BATCH_BYTES:
                     await self._copy(strings)
                     strings, size = [], 0
         await self._copy(strings)
 
     async def _copy(self, keys: list[bytes]) -> None:
-        looks = [look for key in keys for look in (("GET", key), ("PTTL", key))]
+        queries = [look for key in keys for look in (("GET", key), ("PTTL", key))]
         began = time.monotonic()
-        theirs, ours = await self.redis.ask(looks, "WRONGTYPE"), await self.store.ask(looks)
+        source_replies, target_replies = (
+            await self.redis.ask(queries, "WRONGTYPE"),
+            await self.store.ask(queries),
+        )
         passed_ms = round(1000 * (time.monotonic() - began))
         sets: list[tuple[Any, ...]] = []
-        for place, key in enumerate(keys):
-            value, left_ms = theirs[2 * place : 2 * place + 2]
-            there, there_ms = ours[2 * place : 2 * place + 2]
+        for index, key in enumerate(keys):
+            value, left_ms = source_replies[2 * index : 2 * index + 2]
+            current, current_ms = target_replies[2 * index : 2 * index + 2]
             if isinstance(value, hiredis.ReplyError):
-                self._leave_out(key, "whose type has changed meanwhile")
+                self._skip(key, "whose type has changed meanwhile")
                 continue
             if value is None or left_ms in (-2, 0):
                 continue  # it has expired or was deleted
-            is_near = -min(passed_ms, EARLIER_MS) <= there_ms - left_ms < LATER_MS
-            if value == there and (left_ms < 0) == (there_ms < 0) and is_near:
+            is_near = -min(passed_ms, EARLIER_MS) <= current_ms - left_ms < LATER_MS
+            if value == current and (left_ms < 0) == (current_ms < 0) and is_near:
                 self.unchanged += 1
             else:
                 sets.append(("SET", key, value, *(("PX", left_ms) if left_ms > 0 else ())))
         for (_, key, *_), reply in zip(sets, await self.store.ask(sets, "ERR"), strict=True):
             if isinstance(reply, hiredis.ReplyError):
-                self._leave_out(key, f"refused: {reply}")
+                self._skip(key, f"refused: {reply}")
             else:
                 self.copied += 1
 
-    def _leave_out(self, key: bytes, reason: str) -> None:
+    def _skip(self, key: bytes, reason: str) -> None:
         self.left_out[reason] += 1
         self.examples.setdefault(reason, key)
 
@@ -224,20 +229,22 @@ async def _check_source(redis: Server, *, deletes: bool) -> None:
     hello, *infos = await redis.ask(
         [("HELLO", 2), ("INFO", "replication"), ("INFO", "cluster")], ""
     )
-    facts = dict(zip(hello[::2], hello[1::2], strict=True)) if isinstance(hello, list) else {}
+    info_fields = dict(zip(hello[::2], hello[1::2], strict=True)) if isinstance(hello, list) else {}
     for info in infos:
         if isinstance(info, bytes):
-            facts |= dict(line.partition(b":")[::2] for line in info.splitlines())
-    link = facts.get(b"master_link_status")
+            info_fields |= dict(line.partition(b":")[::2] for line in info.splitlines())
+    link = info_fields.get(b"master_link_status")
     if link not in (None, b"up"):
         raise Refused("Redis is a replica whose link is down, so it may lack keys: give its master")
-    if deletes and (facts.get(b"mode") == b"cluster" or facts.get(b"cluster_enabled") == b"1"):
+    if deletes and (
+        info_fields.get(b"mode") == b"cluster" or info_fields.get(b"cluster_enabled") == b"1"
+    ):
         raise Refused("a node of a Redis Cluster has only some of the keys: leave out --delete")
-    if deletes and facts.get(b"role") != b"master" and link is None:
+    if deletes and info_fields.get(b"role") != b"master" and link is None:
         raise Refused("--delete needs to know that Redis is up to date: allow its user INFO")
 
 
-async def _survey(redis: Server, number: int | None, deletes: bool) -> dict[int, int]:
+async def _database_sizes(redis: Server, number: int | None, deletes: bool) -> dict[int, int]:
     """Check the source, and return the number of keys in each database that is to be copied."""
     sizes = {}
     for redis.database in range(1 << 16) if number is None else (number,):
@@ -261,7 +268,7 @@ async def _import(
 ) -> None:
     """Copy one database, or all that Redis has; ``copies`` records the progress."""
     with closing(Server("Redis", source)) as redis, closing(Server("the cluster", target)) as store:
-        sizes = await _survey(redis, number, deletes)
+        sizes = await _database_sizes(redis, number, deletes)
         for database, size in sizes.items():
             copies.append(copy := Copy(database, redis, store))
             if size and database < DATABASES:
@@ -269,7 +276,7 @@ async def _import(
             elif size:
                 copy.left_out[f"in a database beyond {DATABASES - 1}"] = size
         if redis.connections > 1:
-            sizes_now = await _survey(redis, number, deletes)
+            sizes_now = await _database_sizes(redis, number, deletes)
             if any(sizes_now.get(database, 0) < size for database, size in sizes.items()):
                 raise Refused("the connection to Redis broke, and it has fewer keys than before")
         for copy in copies:
@@ -287,8 +294,8 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @click.option("--source-cert", type=_FILE, help="For rediss: client certificate.")
 @click.option("--source-key", type=_FILE, help="Its private key.")
 @click.option("--delete", is_flag=True, help="Delete keys of the cluster that Redis does not have.")
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def import_command(
     source: str,
     source_password_file: Path | None,
@@ -337,7 +344,7 @@ def import_command(
         text = f"left out: {copy.left_out[reason]} keys {reason}{such_as}"
         click.echo(f"database {copy.number}: {text}", err=True)
     if left_out:
-        raise SystemExit(LEFT_OUT)
+        raise SystemExit(EXIT_SKIPPED)
 
 
 def _stop(copies: list[Copy], reason: str, if_nothing: type[click.ClickException]) -> NoReturn:

@@ -18,10 +18,10 @@ from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
     Access,
     Refused,
+    connection_options,
     exit_codes,
-    reaches_cluster,
+    output_options,
     show,
-    shows_rows,
     usage,
 )
 from impl.config.address import Address, ConfigError, parse_member, parse_members
@@ -41,7 +41,7 @@ def snapshot() -> None:
 
 
 @contextmanager
-def _refusing() -> Iterator[None]:
+def _file_errors() -> Iterator[None]:
     """End the command with one line and exit code 1 if a file cannot be read or written."""
     try:
         yield
@@ -67,8 +67,8 @@ def _refusing() -> Iterator[None]:
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     help="Save from the data directory of a stopped node, instead of from a running node.",
 )
-@reaches_cluster
-@shows_rows
+@connection_options
+@output_options
 def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Access) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
@@ -76,7 +76,7 @@ def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Acc
     point-in-time copy with every write that was acknowledged before the command began. The file is
     verified at the end; if anything fails, no file is left.
     """
-    with _refusing(), new_file(file) as draft:
+    with _file_errors(), new_file(file) as draft:
         if data_dir is None:
             asyncio.run(_fetch(access, draft, serial))
         else:
@@ -124,20 +124,20 @@ def _about(answer: bytes) -> About:
 @_FILE
 def verify_command(file: Path) -> None:
     """Verify the checksums of FILE. If it is corrupt, name the part and exit with 1."""
-    with _refusing():
+    with _file_errors():
         verified = verify(file)
     click.echo(f"{file} is whole: {verified.about.keys} keys up to index {verified.about.index}")
 
 
 @snapshot.command("inspect")
 @_FILE
-@shows_rows
+@output_options
 def inspect(file: Path, form: str) -> None:
     """Check FILE as `verify` does, and show its metadata.
 
     `sha256` is that of the file, as sha256sum prints it.
     """
-    with _refusing():
+    with _file_errors():
         _show(verify(file), form)
 
 
@@ -165,7 +165,7 @@ def _show(verified: Verified, form: str) -> None:
     help="Name of the new cluster. On the other hosts, give the name that the first printed. "
     "[default: randomly generated]",
 )
-@shows_rows
+@output_options
 def restore_command(
     file: Path, directories: Sequence[str], members: str, cluster: str | None, form: str
 ) -> None:
@@ -180,7 +180,7 @@ def restore_command(
         listed = dict(parse_members(members))
     with usage("N=DIRECTORY"):
         wanted = _directories(directories, listed)
-    with _refusing():
+    with _file_errors():
         saved = verify(file)
     former = saved.about.cluster
     if cluster is None:
@@ -188,7 +188,7 @@ def restore_command(
     with usage("--cluster"):
         if (name := parse_cluster(cluster)) == former:
             raise ConfigError(f"{name!r} is the former cluster, give another name")
-    with _refusing():
+    with _file_errors():
         restore(saved, cluster=name, members=listed, directories=wanted)
     rows = [
         {

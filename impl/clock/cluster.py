@@ -116,7 +116,7 @@ class ClusterClock:
         walls = sorted([self._wall_offset(), *(w for w in self._walls.values() if w is not None)])
         return walls[(len(walls) - 1) // 2]
 
-    def most_walls_ms(self, configuration: Configuration) -> int:
+    def median_wall_ms(self, configuration: Configuration) -> int:
         """Return the median of the wall clocks; without a quorum, at least the cluster time."""
         walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
         known = {i for i, wall in self._walls.items() if wall is not None}
@@ -150,18 +150,18 @@ class ClusterClock:
             is_alone = self.is_known and members(self._configuration) == (self.me,)
             if is_alone and TOLERATED_MS < slept_ms < LONGEST_SLEEP_MS:
                 self._offset += slept_ms
-            self.distrust()
+            self.discard_comparisons()
         oldest = self._clock.now() - VALID_S
         if self._checked_at < oldest:
             self._compare(RETRY_S)
         return self._checked_at >= oldest
 
-    def distrust(self) -> None:
+    def discard_comparisons(self) -> None:
         """Discard all earlier comparisons: the monotonic clock may have been suspended since."""
         self._checked_at = self._began_at = -inf
         self._samples = None
 
-    def tend(self, configuration: Configuration, leader: ServerId | None = None) -> None:
+    def tick(self, configuration: Configuration, leader: ServerId | None = None) -> None:
         """Compare clocks when it is due, and approach the wall clocks; call it often."""
         self._configuration, self._leader = configuration, leader
         self._walls = {i: self._walls[i] for i in members(configuration) if i in self._walls}
@@ -266,11 +266,14 @@ class ClusterClock:
                 else "to set it, save a snapshot and restore it"
             )
             text = (
-                f"the cluster's clock is {_apart(-most)} most nodes' clocks: TIME, EXPIREAT and "
-                f"EXAT differ by that; {remedy}"
+                f"the cluster's clock is {_describe_offset(-most)} most nodes' clocks: TIME, "
+                f"EXPIREAT and EXAT differ by that; {remedy}"
             )
         elif abs(own) > TOLERATED_MS:
-            text = f"this node's clock is {_apart(own)} the cluster's: check its time service (NTP)"
+            text = (
+                f"this node's clock is {_describe_offset(own)} the cluster's: check its time "
+                "service (NTP)"
+            )
         elif abs(self._drift_ms) > MAX_DRIFT * 1000 * ROUND_S:
             rate = "fast" if self._drift_ms > 0 else "slow"
             text = f"this node's monotonic clock runs {rate}: check its time service (NTP)"
@@ -292,6 +295,6 @@ def _median(bounds: list[tuple[float, float]]) -> tuple[float, float]:
     return lows[middle], highs[middle]
 
 
-def _apart(ms: float) -> str:
+def _describe_offset(ms: float) -> str:
     """Describe a difference between clocks."""
     return f"{abs(ms) / 1000:.0f} s {'ahead of' if ms > 0 else 'behind'}"

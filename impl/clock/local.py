@@ -85,13 +85,13 @@ class ElectionTimer:
         """Start the timer."""
         if not self._is_stopped:
             delay = max(0.001, self._deadline - self.clock.now())
-            self.clock.call_later(delay, self._look)
+            self.clock.call_later(delay, self._check_deadline)
 
     def stop(self) -> None:
         """Stop the timer permanently."""
         self._is_stopped = True
 
-    def _look(self) -> None:
+    def _check_deadline(self) -> None:
         if self.clock.now() < self._deadline:
             self.start()
         else:

@@ -48,7 +48,7 @@ class Address:
             return self.host == "localhost"
 
     @property
-    def is_anywhere(self) -> bool:
+    def is_wildcard(self) -> bool:
         """Whether it is a wildcard, to which no other machine can connect."""
         try:
             return ipaddress.ip_address(self.host).is_unspecified
@@ -58,7 +58,7 @@ class Address:
     @property
     def bind_host(self) -> str:
         """The host to listen on. ``[::]`` means IPv4 too, and works where IPv6 is missing."""
-        return "" if self.is_anywhere and ":" in self.host else self.host
+        return "" if self.is_wildcard and ":" in self.host else self.host
 
     def __str__(self) -> str:
         """Return the text that ``parse`` reads."""

@@ -19,7 +19,7 @@ from spec.state import ServerId
 
 Signed: TypeAlias = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
 LOCAL = x509.DNSName("localhost"), x509.IPAddress(ipaddress.ip_address("127.0.0.1"))
-BOTH_ENDS = x509.ExtendedKeyUsage(
+SERVER_AND_CLIENT_AUTH = x509.ExtendedKeyUsage(
     [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
 )
 
@@ -34,26 +34,26 @@ def make_development_certificates(directory: Path, cluster: str, members: int) -
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise ConfigError(f"{directory} cannot be made: {error.strerror}") from None
-    authority = _signed(f"development authority of {cluster}")
-    written = _write(directory, "ca", authority)
+    ca = _signed(f"development authority of {cluster}")
+    written = _write(directory, "ca", ca)
     numbers = range(1, members + 1)
     names = {f"member-{number}": member_name(cluster, ServerId(number)) for number in numbers}
     for name, uri in {**names, "client": f"raft:{cluster}/client"}.items():
-        written += _write(directory, name, _signed(name, authority, uri))
+        written += _write(directory, name, _signed(name, ca, uri))
     return written
 
 
-def _signed(name: str, authority: Signed | None = None, uri: str = "") -> Signed:
-    """Return a certificate and its key; without ``authority``, a self-signed CA certificate.
+def _signed(name: str, ca: Signed | None = None, uri: str = "") -> Signed:
+    """Return a certificate and its key; without ``ca``, a self-signed CA certificate.
 
     Python 3.13 and later require the key usage extension and both key identifiers (RFC 5280,
     4.2.1.1 to 4.2.1.3).
     """
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-    issuer, signer = (authority[0].subject, authority[1]) if authority else (subject, key)
+    issuer, signer = (ca[0].subject, ca[1]) if ca else (subject, key)
     now = datetime.datetime.now(datetime.UTC)
-    signs = authority is None
+    signs = ca is None
     use = x509.KeyUsage(not signs, False, False, False, False, signs, signs, False, False)
     own = x509.SubjectKeyIdentifier.from_public_key(key.public_key())
     signers = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
@@ -73,7 +73,7 @@ def _signed(name: str, authority: Signed | None = None, uri: str = "") -> Signed
     if not signs:
         names = x509.SubjectAlternativeName([x509.UniformResourceIdentifier(uri), *LOCAL])
         certificate = certificate.add_extension(names, critical=False)
-        certificate = certificate.add_extension(BOTH_ENDS, critical=False)
+        certificate = certificate.add_extension(SERVER_AND_CLIENT_AUTH, critical=False)
     return certificate.sign(signer, hashes.SHA256()), key
 
 

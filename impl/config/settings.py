@@ -29,7 +29,7 @@ CONFIG_FILE = "RAFT_CONFIG"
 """The variable that names the file, as ``--config`` does."""
 
 
-OF_A_SERVICE = re.compile(
+KUBERNETES_VARIABLE = re.compile(
     r"(\w+_)?(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
 )
 """Matches the variables (after ``RAFT_``) that Kubernetes sets for a Service ``raft[-...]``."""
@@ -80,7 +80,7 @@ def _parse_size(text: str) -> Size:
     return Size(number * factor)
 
 
-def _parse_room(text: str) -> Size:
+def _parse_large_size(text: str) -> Size:
     size = _parse_size(text)
     if size < 1 << 20:
         raise ConfigError(f"{text[:80]!r} is too small: give at least 1M")
@@ -88,7 +88,7 @@ def _parse_room(text: str) -> Size:
 
 
 def _parse_quota(text: str) -> Size | Literal["auto"]:
-    return "auto" if text.lower() == "auto" else Size(0) if text == "0" else _parse_room(text)
+    return "auto" if text.lower() == "auto" else Size(0) if text == "0" else _parse_large_size(text)
 
 
 def _parse_count(text: str) -> int:
@@ -105,7 +105,7 @@ def _parse_switch(text: str) -> bool:
     return switches[text.lower()]
 
 
-_MEANT_FOR_A_SHELL = re.compile(r"""^[$"'\u2018\u201c\u201e]|["']$|(?<=/)\$|\$[{(]|\s#""")
+_SHELL_SYNTAX = re.compile(r"""^[$"'\u2018\u201c\u201e]|["']$|(?<=/)\$|\$[{(]|\s#""")
 
 
 def _parse_path(text: str) -> Path:
@@ -117,7 +117,7 @@ def _parse_path(text: str) -> Path:
         return Path(text)
     if not (bare := text.strip()):
         raise ConfigError("it is empty: give a path")
-    if found := _MEANT_FOR_A_SHELL.search(bare):
+    if found := _SHELL_SYNTAX.search(bare):
         raise ConfigError(
             f"{bare[:80]!r} has {found[0].strip()!r}, which only a shell understands: give the "
             "path as it is, or make it first if that is its name"
@@ -227,10 +227,10 @@ class Settings:
         _parse_count, "minimum number of log entries before a snapshot is taken", 100_000
     )
     snapshot_bytes: Size = setting(
-        _parse_room, "minimum log size before a snapshot, if it is reached first", 64 << 20
+        _parse_large_size, "minimum log size before a snapshot, if it is reached first", 64 << 20
     )
     history_bytes: Size = setting(
-        _parse_room, "bytes of recent changes to keep for watchers", 16 << 20
+        _parse_large_size, "bytes of recent changes to keep for watchers", 16 << 20
     )
 
     record: Path | None = setting(
@@ -272,7 +272,7 @@ class Settings:
         """The address for clients that this node advertises."""
         if self.advertise_clients is not None:
             return self.advertise_clients
-        if self.listen_clients.is_anywhere:
+        if self.listen_clients.is_wildcard:
             return Address(self.advertised_peer_address.host, self.listen_clients.port)
         return self.listen_clients
 
@@ -398,8 +398,8 @@ def configure(
     file = file or (Path(named) if named else None)
     sources = (
         ("flag", {name: text for name, text in flags.items() if text is not None}),
-        ("environment", _of_environment(environment)),
-        ("file", _of_file(file) if file else {}),
+        ("environment", _from_environment(environment)),
+        ("file", _from_file(file) if file else {}),
     )
     values: dict[str, Any] = {}
     origin: dict[str, str] = {}
@@ -437,24 +437,26 @@ def _unquoted(text: str) -> str:
     return bare[1:-1] if is_quoted and not os.path.exists(text) else text
 
 
-def read_text(path: Path, what: str) -> str:
+def read_text(path: Path, description: str) -> str:
     """Read a UTF-8 text file, with or without a byte-order mark.
 
-    Raises ``ConfigError``, whose message starts with ``what``, the file's description.
+    Raises ``ConfigError``, whose message starts with ``description``, the file's description.
     """
     try:
         data = path.read_bytes()
     except OSError as error:
-        raise ConfigError(f"{what} {path}: {error.strerror}") from None
+        raise ConfigError(f"{description} {path}: {error.strerror}") from None
     if b"\0" in data:
-        raise ConfigError(f"{what} {path} is saved as UTF-16 or is no text: save it as UTF-8")
+        raise ConfigError(
+            f"{description} {path} is saved as UTF-16 or is no text: save it as UTF-8"
+        )
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
         raise ConfigError(
-            f"{what} {path} is saved in an old encoding, such as Windows-1252 (see line {line}): "
-            "save it as UTF-8"
+            f"{description} {path} is saved in an old encoding, such as Windows-1252 (see line "
+            f"{line}): save it as UTF-8"
         ) from None
 
 
@@ -466,28 +468,28 @@ def read_password(path: Path) -> str:
     return password
 
 
-def _of_environment(environment: Mapping[str, str]) -> dict[str, str]:
+def _from_environment(environment: Mapping[str, str]) -> dict[str, str]:
     given = {}
     for variable, text in environment.items():
         if not variable.startswith(ENVIRONMENT_PREFIX) or variable == CONFIG_FILE:
             continue
         name = variable.removeprefix(ENVIRONMENT_PREFIX)
-        if not _is_of_a_service(name, text):
+        if not _is_kubernetes_variable(name, text):
             given[_known(name.lower(), f"environment variable {variable}", _variable)] = text
     return given
 
 
-def _is_of_a_service(name: str, text: str) -> bool:
+def _is_kubernetes_variable(name: str, text: str) -> bool:
     """Return whether Kubernetes has set this variable for a Service.
 
     ``RAFT_PORT`` may come from a user or from Kubernetes, which sets it to a URL such as
     ``tcp://10.0.0.1:7001``.
     """
     is_url_of_port = name.rpartition("_")[2] == "PORT" and "://" in text
-    return is_url_of_port or bool(OF_A_SERVICE.fullmatch(name))
+    return is_url_of_port or bool(KUBERNETES_VARIABLE.fullmatch(name))
 
 
-def _of_file(path: Path) -> dict[str, str]:
+def _from_file(path: Path) -> dict[str, str]:
     text = read_text(path, "configuration file")
     try:
         table = tomllib.loads(text)
@@ -511,7 +513,7 @@ def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
     return ""
 
 
-def in_a_program(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
+def flags_from_keywords(given: Mapping[str, object], *, is_strict: bool = False) -> dict[str, str]:
     """Convert keyword arguments to flags, omitting ``None``. Raises ``ConfigError``.
 
     Unless ``is_strict``, an unknown or ineffective name is only logged, because existing programs

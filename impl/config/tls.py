@@ -68,19 +68,19 @@ class Files:
 class Validity:
     """The validity period of a certificate, a CA or a revocation list."""
 
-    what: str
-    begins: datetime
-    ends: datetime
+    description: str
+    not_before: datetime
+    not_after: datetime
     is_needed_by_clients: bool = False
     """Whether its expiry prevents all clients from connecting."""
 
     @property
     def replace_by(self) -> datetime:
         """The time when a tenth of the lifetime is left; automatic renewal happens earlier."""
-        return self.ends - (self.ends - self.begins) / 10
+        return self.not_after - (self.not_after - self.not_before) / 10
 
 
-class _WithClient(ssl.SSLObject):
+class _ClientHandshake(ssl.SSLObject):
     """The server side of a TLS connection, which sends an alert when it rejects a certificate.
 
     The event loop drops a connection whose handshake fails, without sending OpenSSL's alert.
@@ -109,7 +109,7 @@ class _WithClient(ssl.SSLObject):
             raise ssl.SSLWantReadError from None
 
 
-class _WithMember(_WithClient):
+class _MemberHandshake(_ClientHandshake):
     other = "member"
 
 
@@ -129,7 +129,7 @@ class Contexts:
         self.server = _context(ssl.PROTOCOL_TLS_SERVER, files)
         self.reload()
         self.server.sni_callback = self._choose
-        self.server.sslobject_class = _WithMember if owner else _WithClient
+        self.server.sslobject_class = _MemberHandshake if owner else _ClientHandshake
 
     def reload(self) -> None:
         """Reload the files for new connections.
@@ -142,7 +142,7 @@ class Contexts:
         if self._owner is not None:
             check_names(self.files.cert, *self._owner)
             check_accepted(accepting, connecting, self.files)
-        validities = list(_validities(self.files, of_clients=self._owner is None))
+        validities = list(_validities(self.files, for_client_port=self._owner is None))
         self._accepting = accepting
         self.client = connecting
         """Used for each new connection to another member."""
@@ -290,11 +290,11 @@ def _certificates(path: Path) -> list[x509.Certificate]:
         raise ConfigError(f"certificate {path} is not a PEM certificate") from None
 
 
-def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:
+def _validities(files: Files, *, for_client_port: bool) -> Iterator[Validity]:
     """Yield the validity periods that connections depend on, ignoring superseded CAs."""
     own = _certificates(files.cert)
     for each in own:
-        yield _validity(f"certificate {files.cert}", each, of_clients)
+        yield _validity(f"certificate {files.cert}", each, for_client_port)
     if files.cacert is None:
         return
     trusted = sorted(_certificates(files.cacert), key=lambda each: each.not_valid_after_utc)
@@ -302,19 +302,25 @@ def _validities(files: Files, *, of_clients: bool) -> Iterator[Validity]:
     chain = [own[-1]]
     while (signer := newest.get(chain[-1].issuer)) is not None and signer not in chain[1:]:
         chain.append(signer)
-    for each in newest.values() if of_clients else chain[1:]:  # any CA may sign for clients
-        what = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
-        yield _validity(what, each, of_clients and (each is trusted[-1] or each in chain))
+    for each in newest.values() if for_client_port else chain[1:]:  # any CA may sign for clients
+        description = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
+        yield _validity(
+            description, each, for_client_port and (each is trusted[-1] or each in chain)
+        )
     lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))
     latest = {each.issuer: each for each in sorted(lists, key=lambda each: each.last_update_utc)}
     for revoked in latest.values():
         if revoked.next_update_utc is not None:
-            what = f"revocation list in {files.cacert}"
-            yield Validity(what, revoked.last_update_utc, revoked.next_update_utc, of_clients)
+            description = f"revocation list in {files.cacert}"
+            yield Validity(
+                description, revoked.last_update_utc, revoked.next_update_utc, for_client_port
+            )
 
 
-def _validity(what: str, of: x509.Certificate, is_needed_by_clients: bool) -> Validity:
-    return Validity(what, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients)
+def _validity(description: str, of: x509.Certificate, is_needed_by_clients: bool) -> Validity:
+    return Validity(
+        description, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients
+    )
 
 
 def _uris(certificate: x509.Certificate) -> list[str]:

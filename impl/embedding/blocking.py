@@ -19,7 +19,7 @@ from impl.config.address import ConfigError
 from impl.embedding.host import Status
 from impl.embedding.replicated import Options, Replicated
 from impl.errors import OutcomeUnknown, Stopped
-from impl.locks import TTL_S, Claim, Lease, Locks, make_claim
+from impl.locks import TTL_S, Lease, LockRequest, Locks, make_lock_request
 from impl.storage.files import DirectoryInUse
 
 S = TypeVar("S")
@@ -122,31 +122,31 @@ class _Threaded:
         self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Wait for a lock, and hold it for the block. Raises ``LockLost`` at its end if it was."""
-        return self._hold(make_claim(name, 1, ttl_s), timeout_s)
+        return self._hold(make_lock_request(name, 1, ttl_s), timeout_s)
 
     def semaphore(
         self, name: str, limit: int, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Hold a ``lock`` that up to ``limit`` holders share."""
-        return self._hold(make_claim(name, limit, ttl_s), timeout_s)
+        return self._hold(make_lock_request(name, limit, ttl_s), timeout_s)
 
     def election(
         self, name: str, candidate: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Hold a ``lock``, and let ``leader(name)`` return ``candidate`` meanwhile."""
-        return self._hold(make_claim(name, 1, ttl_s, candidate), timeout_s)
+        return self._hold(make_lock_request(name, 1, ttl_s, candidate), timeout_s)
 
     def leader(self, name: str) -> str | None:
         """Return the candidate that holds an election now, if any does."""
         return self._run(lambda: self._locks.leader(name))
 
     @contextmanager
-    def _hold(self, claim: Claim, timeout_s: float | None) -> Iterator[BlockingLease]:
+    def _hold(self, request: LockRequest, timeout_s: float | None) -> Iterator[BlockingLease]:
         entered: Future[BlockingLease | None] = Future()
         left, owner = asyncio.Event(), threading.current_thread()
 
         async def hold() -> None:
-            async with self._locks._hold(claim, timeout_s, owner) as inner:
+            async with self._locks._hold(request, timeout_s, owner) as inner:
                 entered.set_result(lease := BlockingLease(inner))
                 try:
                     await left.wait()

@@ -63,7 +63,7 @@ class Comparison:
         self._finished_at, self._took_s = -float("inf"), 0.0
         application.on_check = self._on_check
         member.admission.checksums = ()
-        member.admission.on_reviewed = self._compare  # the peer may stop before the next tick
+        member.admission.on_offer_received = self._compare  # the peer may stop before the next tick
 
     def tick(self) -> None:
         """Compare with the peers, and request a check if one is due; call it regularly."""
@@ -87,7 +87,7 @@ class Comparison:
         return {
             peer: offer.checksums
             for peer, offer in self._member.peers.offers().items()
-            if offer.checksums is not None and peer in members and admission.is_heard(peer)
+            if offer.checksums is not None and peer in members and admission.is_admitted(peer)
         }
 
     def _has_unchecked_peer(self) -> bool:
@@ -167,7 +167,9 @@ class Comparison:
             if own.index > self.agreed_index and 2 * (1 + len(peers) - len(others)) > size:
                 self.agreed_index = own.index
                 self.saving += 1
-                self._member.files.keep(partial(_save, self._path, own), self._on_saved)
+                self._member.files.write_in_background(
+                    partial(_save, self._path, own), self._on_saved
+                )
 
     def _on_saved(self, _: bool) -> None:
         self.saving -= 1

@@ -17,17 +17,17 @@ from impl.clock.local import LoopClock
 from impl.conditions import Problem
 from impl.config import tls
 from impl.config.address import ConfigError
-from impl.config.settings import Settings, configure, in_a_program
+from impl.config.settings import Settings, configure, flags_from_keywords
 from impl.embedding.application import Application
 from impl.embedding.backups import save_member
 from impl.embedding.checksums import Comparison
 from impl.errors import Stopped, Unavailable
 from impl.health.checks import reaches_quorum
 from impl.machine import StateMachine
-from impl.member import TEND_S, Member, open_directory
+from impl.member import TICK_S, Member, open_directory
 from impl.node.node import Observer
 from impl.node.requests import Answer, Done, Outcome, outcome_of
-from impl.server.reconfiguration import soon
+from impl.server.reconfiguration import wait_until
 from impl.storage.files import StorageError
 from spec.identity import numbers_in
 from spec.log import last_index
@@ -55,7 +55,7 @@ def settings_of(given: Mapping[str, object], *, is_strict: bool) -> Settings:
     A setting without effect is an error if ``is_strict``, and is otherwise logged.
     """
     try:
-        flags = in_a_program(given, is_strict=is_strict)
+        flags = flags_from_keywords(given, is_strict=is_strict)
         for name in sorted(flags.keys() - MEMBER_SETTINGS):
             text = f"{name} is a setting of the server, and has no effect on an embedded member"
             if is_strict:
@@ -67,10 +67,10 @@ def settings_of(given: Mapping[str, object], *, is_strict: bool) -> Settings:
                 raise ConfigError(f"n{one} and n{other} have the same address {address}")
         return settings
     except ConfigError as error:
-        raise ConfigError(in_python(str(error))) from None
+        raise ConfigError(with_keyword_names(str(error))) from None
 
 
-def in_python(text: str) -> str:
+def with_keyword_names(text: str) -> str:
     """Spell the flags in a message of the server as keyword arguments."""
     text = re.sub(r"--(join|insecure-peers)\b", r"\1=True", text.replace(" (flag)", ""))
     for name in MEMBER_SETTINGS:
@@ -156,12 +156,12 @@ class Host:
             self._failure, self._cause, self._closing = "", None, None
             raise
         self._loop, self._pid = asyncio.get_running_loop(), os.getpid()
-        member.keep_doing(self._tend())
+        member.run_in_background(self._tick_forever())
         return self
 
-    async def _tend(self) -> None:
+    async def _tick_forever(self) -> None:
         while True:
-            await asyncio.sleep(TEND_S)
+            await asyncio.sleep(TICK_S)
             self._tick()
 
     def _tick(self) -> None:
@@ -215,7 +215,7 @@ class Host:
             raise RuntimeError(f"this {type(self).__name__} is not started: use `async with`")
         node, members = self.node, numbers_in(self.node.server.configuration)
         found = () if self._ended.is_set() else self._member.health.problems()
-        problems = [in_python(problem.text) for problem in found]
+        problems = [with_keyword_names(problem.text) for problem in found]
         return Status(
             member=self._settings.member,
             leader=None if self._ended.is_set() else node.leader,
@@ -258,7 +258,7 @@ class Host:
                 raise Stopped(self._failure or "this member is closed")
             if node.snapshot_failure:
                 raise StorageError(node.snapshot_failure)
-            await asyncio.sleep(TEND_S / 10)
+            await asyncio.sleep(TICK_S / 10)
 
     # --- End ------------------------------------------------------------------------------------
 
@@ -311,7 +311,7 @@ class Host:
         node, member = self.node, self._member
 
         async def wait_for(condition: Callable[[], object]) -> None:
-            await soon(
+            await wait_until(
                 lambda: condition() or self._failure or not reaches_quorum(member), SHUTDOWN_STEP_S
             )
 
@@ -322,10 +322,14 @@ class Host:
             self._comparison.request()
         index = last_index(node.server.log)
         await wait_for(lambda: node.applied_index >= index and not self._comparison.saving)
-        if (heir := node.heir()) is not None and not node.transfer_leadership(heir):
+        if (successor := node.choose_successor()) is not None and not node.transfer_leadership(
+            successor
+        ):
             index = last_index(node.server.log)  # followers wait for the results up to here
-            await wait_for(lambda: node.leader_id == heir or heir in member.admission.failures())
-            await wait_for(lambda: node.applied_index >= index or node.leader_id != heir)
+            await wait_for(
+                lambda: node.leader_id == successor or successor in member.admission.failures()
+            )
+            await wait_for(lambda: node.applied_index >= index or node.leader_id != successor)
 
     async def _close(self) -> None:
         loop = asyncio.get_running_loop()

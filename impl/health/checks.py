@@ -38,27 +38,27 @@ class Monitored(Protocol):
     disk: DiskThread
 
 
-def of_data(member: Monitored) -> Iterator[Problem]:
+def check_data(member: Monitored) -> Iterator[Problem]:
     """Report disk problems, data loss, and nodes that belong to no cluster or to another one."""
-    yield from _of_disk(member)
-    for peer, why in sorted(member.admission.exclusions.items()):
-        if text := _loss_of_peer(member, peer, why):
+    yield from _check_disk(member)
+    for peer, reason in sorted(member.admission.exclusions.items()):
+        if text := _loss_of_peer(member, peer, reason):
             yield Problem(kind="lost-data", text=text)
     if text := _own_loss(member):
         yield Problem(kind="lost-data", text=text, is_ready=False)
     elif text := _why_no_cluster(member):
         yield Problem(kind="no-cluster", text=text, is_ready=False)
-    yield from _strangers(member)
+    yield from _rejected_peers(member)
 
 
-def _loss_of_peer(member: Monitored, peer: ServerId, why: str) -> str:
-    if why not in (LOST, REPLACED):
+def _loss_of_peer(member: Monitored, peer: ServerId, reason: str) -> str:
+    if reason not in (LOST, REPLACED):
         return ""
     offer = member.peers.offers().get(peer)
     fence = offer and offer.evidence and offer.evidence.fence
     if fence and fence.cause is Cause.CONTRADICTED:
         return f"n{peer} has acknowledged writes that the cluster has lost: see its status"
-    if why == LOST and not member.admission.introductions[peer].has_entries and not fence:
+    if reason == LOST and not member.admission.introductions[peer].has_entries and not fence:
         return f"n{peer} has lost its data, and can rejoin when all members run this version"
     return (
         f"n{peer} has lost entries that it had acknowledged: is its directory an older copy? stop "
@@ -94,13 +94,13 @@ def _why_no_cluster(member: Monitored) -> str:
     return ""
 
 
-def _strangers(member: Monitored) -> Iterator[Problem]:
+def _rejected_peers(member: Monitored) -> Iterator[Problem]:
     """Report peers that were rejected as outdated or foreign, whichever side connected."""
     admission, peers = member.admission, member.peers
-    met = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
-    met += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
+    connections = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
+    connections += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
     own, found = show_cluster(admission.identity.cluster) or "without an ID", {}
-    for peer, offer, address in met:
+    for peer, offer, address in connections:
         if offer is None:
             continue
         if admission.identity.cluster is not None and offer.introduction is None:
@@ -117,8 +117,8 @@ def _strangers(member: Monitored) -> Iterator[Problem]:
 
 def _own_loss(member: Monitored) -> str:
     where, admission, fence = member.settings.data_dir, member.admission, member.node.fence
-    if member.storage.gone is not None and member.disk.barred:
-        cause = f"was touched, and cannot be opened again ({member.disk.barred})"
+    if member.storage.gone is not None and member.disk.access_error:
+        cause = f"was touched, and cannot be opened again ({member.disk.access_error})"
         return f"{member.storage.gone} {cause}, so this node writes nothing: repair its disk"
     if member.storage.gone is not None:
         return (
@@ -157,7 +157,7 @@ def _own_loss(member: Monitored) -> str:
     )
 
 
-def _of_disk(member: Monitored) -> Iterator[Problem]:
+def _check_disk(member: Monitored) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
@@ -172,10 +172,12 @@ def _of_disk(member: Monitored) -> Iterator[Problem]:
         late = f"has not finished a write for {node.disk_busy_s:.0f} s"
         text = f"the disk of {where} {late}: check it"
         yield Problem(kind="disk-hangs", text=text, is_ready=False)
-    elif member.disk.barred:
-        text = f"the next start would fail: {member.disk.barred}; see its mount, owner and mode"
+    elif member.disk.access_error:
+        text = (
+            f"the next start would fail: {member.disk.access_error}; see its mount, owner and mode"
+        )
         if os.strerror(EMFILE) in text:
-            text = f"{member.disk.barred}: let the system allow this node more (ulimit -n)"
+            text = f"{member.disk.access_error}: let the system allow this node more (ulimit -n)"
         yield Problem(kind="disk-barred", text=text)
     elif failure := node.snapshot_failure:
         text = f"no snapshot can be stored, so that the log only grows: {failure}"
@@ -189,28 +191,28 @@ def _of_disk(member: Monitored) -> Iterator[Problem]:
         yield Problem(kind="disk-slow", text=text)
 
 
-def of_addresses(member: Monitored) -> Iterator[Problem]:
+def check_addresses(member: Monitored) -> Iterator[Problem]:
     """Report duplicate member numbers, and that peers cannot connect to this node's address."""
     peers, settings = member.peers, member.settings
-    twins = {
+    duplicates = {
         each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
         for each in peers.incoming
-        if peers.has_twin(each) and each.peer and each.offer
+        if peers.is_confirmed_duplicate(each) and each.peer and each.offer
         for host in each.transport.get_extra_info("peername", ("an unknown host",))[:1]
     }
     answers = {i: link.answer for i, link in peers.links.items() if link.answer is not None}
     for answer in answers.values():
         if answer.is_twin:
-            twins[settings.member] = answer.looks_at, f"this one, at {settings.peer_address}"
-    for number, (one, other) in sorted(twins.items()):
+            duplicates[settings.member] = answer.looks_at, f"this one, at {settings.peer_address}"
+    for number, (one, other) in sorted(duplicates.items()):
         text = f"two processes say that they are n{number}: {one} and {other}"
         text += "; stop the second, or give it a number of its own and --join"
         yield Problem(kind="twin", text=text, is_ready=number != settings.member)
-    away = [i for i, failure in peers.failures().items() if failure == ONE_WAY and i in answers]
-    if away and settings.member not in twins:
-        places = " and ".join(sorted({answers[i].looks_at or "another address" for i in away}))
+    one_way = [i for i, failure in peers.failures().items() if failure == ONE_WAY and i in answers]
+    if one_way and settings.member not in duplicates:
+        places = " and ".join(sorted({answers[i].looks_at or "another address" for i in one_way}))
         text = (
-            f"the others ({', '.join(f'n{i}' for i in away)}) look for n{settings.member} at "
+            f"the others ({', '.join(f'n{i}' for i in one_way)}) look for n{settings.member} at "
             f"{places} in vain, and it listens at {settings.peer_address}: see --members, "
             "--listen-peers, and what lies between"
         )
@@ -223,7 +225,7 @@ def unreachable(member: Monitored, servers: Iterable[ServerId]) -> dict[ServerId
     return {i: f"n{member_of(i)} {failures[i]}" for i in servers if i in failures}
 
 
-def show_reach(member: Monitored) -> str:
+def describe_reachability(member: Monitored) -> str:
     """Describe how many members the node reaches, and why it does not reach the others."""
     everyone = members(member.node.server.configuration)
     missing = unreachable(member, everyone)
@@ -239,7 +241,7 @@ def reaches_quorum(member: Monitored) -> bool:
     )
 
 
-def of_membership(member: Monitored) -> Problem | None:
+def check_membership(member: Monitored) -> Problem | None:
     """Report a node that is outside of its cluster, or reaches too few of the members."""
     node, name = member.node, f"n{member.settings.member}"
     if not members(node.server.configuration):
@@ -258,11 +260,13 @@ def of_membership(member: Monitored) -> Problem | None:
         )
         return Problem(kind="removed", text=text, is_ready=False)
     if not reaches_quorum(member):
-        return Problem(kind="no-quorum", text=f"no quorum: {show_reach(member)}", is_ready=False)
+        return Problem(
+            kind="no-quorum", text=f"no quorum: {describe_reachability(member)}", is_ready=False
+        )
     return None
 
 
-def absent_peers(member: Monitored) -> Iterator[Problem]:
+def check_peers(member: Monitored) -> Iterator[Problem]:
     """Report unreachable members. This is only logged, because the node itself is healthy."""
     everyone = numbers_in(member.node.server.configuration)
     remedy = "start it, repair the network, or replace it, before another member is stopped"
@@ -271,7 +275,7 @@ def absent_peers(member: Monitored) -> Iterator[Problem]:
             yield Problem(kind="away", text=f"n{peer} cannot be reached ({reason}): {remedy}")
 
 
-def of_links(member: Monitored) -> Iterator[Problem]:
+def check_links(member: Monitored) -> Iterator[Problem]:
     """Report slow links: elections fail if votes take longer than the next timeout."""
     slow_s = member.settings.election_timeout_min / 2
     times = {peer: heard.round_trip_s for peer, heard in sorted(member.peers.heard.items())}
@@ -284,7 +288,7 @@ def of_links(member: Monitored) -> Iterator[Problem]:
         yield Problem(kind="slow-link", text=text)
 
 
-def of_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
+def check_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
     """Warn before the quota is reached. The node stays ready, since reads and deletions work."""
     if 0 < NEARLY_FULL * quota < used_bytes:
         state = "are" if used_bytes > quota else "will soon be"
@@ -296,20 +300,20 @@ def of_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
         yield Problem(kind="memory", text=text)
 
 
-def of_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator[Problem]:
+def check_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator[Problem]:
     """Report expiring certificates. Open connections outlive them, which would hide the expiry."""
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
     for validity in validities:
         if now > validity.replace_by:
-            text = f"{validity.what} is valid until {validity.ends:%Y-%m-%d %H:%M} UTC"
-            is_ready = now <= validity.ends or not validity.is_needed_by_clients
+            text = f"{validity.description} is valid until {validity.not_after:%Y-%m-%d %H:%M} UTC"
+            is_ready = now <= validity.not_after or not validity.is_needed_by_clients
             yield Problem(kind="certificate", text=f"{text}: replace it", is_ready=is_ready)
 
 
-def of_clients(crowd: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
-    """Report that new clients are refused; see ``ClientListener.crowd``."""
-    if crowd is not None:
-        count, host, theirs = crowd
+def check_clients(usage: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
+    """Report that new clients are refused; see ``ClientListener.usage``."""
+    if usage is not None:
+        count, host, theirs = usage
         is_limited = count < max_clients
         remedy = "allow it more open files (ulimit -n)" if is_limited else "raise max-clients"
         text = f"it has {count} clients ({theirs} from {host}) and takes no more"

@@ -28,7 +28,7 @@ log = logging.getLogger("impl.admin.logs")
 BURST = 5
 """The number of lines of one kind that are logged in each window."""
 WINDOW_S = 10.0
-MOST_LINES = 1000
+MAX_LINES = 1000
 """The maximum number of lines queued for writing."""
 FINISH_S = 1.0
 """How long an exiting node waits for its last lines to be written."""
@@ -117,7 +117,7 @@ class NonBlockingStream:
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        self._lines: Queue[str] = Queue(MOST_LINES)
+        self._lines: Queue[str] = Queue(MAX_LINES)
         self._lost = 0
         Thread(target=self._write_all, name="log", daemon=True).start()
         atexit.register(self.finish)

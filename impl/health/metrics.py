@@ -40,7 +40,7 @@ from spec.state import ServerId, Term
 PAGE = Path(__file__).with_name("page.html")
 LATENCY_BUCKETS = tuple(2**i * 1e-4 for i in range(17))
 """The histogram buckets, from 0.1 ms to 6.6 s."""
-MOST_CONNECTIONS = 24
+MAX_CONNECTIONS = 24
 """The maximum number of concurrent HTTP connections."""
 SOON_S = 0.01
 EXPOSITION = {"Content-Type": "text/plain; version=0.0.4"}
@@ -93,8 +93,8 @@ class Metrics(Collector):
         self._node, self._commands, self._errors = node, commands, errors
         self.registry.register(self)
 
-    def count_refused(self, why: str) -> None:
-        self.rejected_frames.labels(why).inc()
+    def count_refused(self, reason: str) -> None:
+        self.rejected_frames.labels(reason).inc()
 
     def note_leader(self, leader: ServerId, term: Term) -> None:
         """Count a leader change, unless the same leader of the same term has merely reappeared."""
@@ -223,7 +223,7 @@ def application(
 async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRunner, int]:
     """Start the HTTP server; return the runner, which the caller must clean up, and the port.
 
-    Beyond ``MOST_CONNECTIONS`` the oldest connections are closed, so that clients which leak
+    Beyond ``MAX_CONNECTIONS`` the oldest connections are closed, so that clients which leak
     connections cannot exhaust the node's file descriptors.
     """
     listeners: list[asyncio.Server] = []
@@ -238,12 +238,12 @@ async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRun
     server = runner.server
     assert server is not None, "it was set up"
 
-    def make_room() -> None:
-        for oldest in server.connections[:-MOST_CONNECTIONS]:
+    def close_oldest() -> None:
+        for oldest in server.connections[:-MAX_CONNECTIONS]:
             oldest.force_close()
 
     def accept() -> asyncio.Protocol:
-        loop.call_later(SOON_S, make_room)  # the server has not registered this one yet
+        loop.call_later(SOON_S, close_oldest)  # the server has not registered this one yet
         return server()
 
     loop = asyncio.get_running_loop()

@@ -23,9 +23,9 @@ from spec.state import ServerId
 
 log = logging.getLogger("impl.faults")
 
-LASTS_S = 2.0
+MIN_DURATION_S = 2.0
 """A condition that ends sooner than this, such as an election, is not logged."""
-EFFECTS = ("no-leader", "behind")
+TRANSIENT_KINDS = ("no-leader", "behind")
 """The transient conditions that every start and every election cause."""
 PROBE_S = 1.0
 """The pause between two probe reads."""
@@ -52,11 +52,11 @@ class Monitor:
 
     def problems(self) -> tuple[Problem, ...]:
         """Return all present conditions; causes come before their effects."""
-        return tuple(chain(self._of_member(), *(source() for source in self.sources)))
+        return tuple(chain(self._member_problems(), *(source() for source in self.sources)))
 
     def refusal(self) -> NotDone:
         """Return the error for a request that the node cannot serve."""
-        causes = [problem for problem in self._of_member() if not problem.is_ready]
+        causes = [problem for problem in self._member_problems() if not problem.is_ready]
         code = "DISKFULL" if self._member.disk.is_refusing and not self.is_stopped else "NOLEADER"
         return NotDone("; ".join(cause.text for cause in causes) or self._why_reads_wait(), code)
 
@@ -68,7 +68,9 @@ class Monitor:
     @property
     def is_down(self) -> bool:
         """Whether the node has been unready for longer than an election or a start takes."""
-        return self._unready_since is not None and self._now() - self._unready_since > LASTS_S
+        return (
+            self._unready_since is not None and self._now() - self._unready_since > MIN_DURATION_S
+        )
 
     def quorum_contact_s(self) -> float | None:
         """Return the seconds since the node heard from a quorum, directly or through its leader."""
@@ -100,7 +102,7 @@ class Monitor:
         elif self._unready_since is None:
             self._unready_since = now
         self._member.peers.is_down = self.is_down
-        self._log_changes(problems, checks.absent_peers(self._member))
+        self._log_changes(problems, checks.check_peers(self._member))
 
     def _on_probe(self, outcome: Outcome) -> None:
         self._next_probe_at = self._now()
@@ -110,21 +112,21 @@ class Monitor:
             self._reads_wait_since = None
             self._next_probe_at += PROBE_S
 
-    def _of_member(self) -> Iterator[Problem]:
+    def _member_problems(self) -> Iterator[Problem]:
         member = self._member
-        yield from checks.of_data(member)
-        yield from checks.of_addresses(member)
-        if (problem := checks.of_membership(member) or self._of_progress()) is not None:
+        yield from checks.check_data(member)
+        yield from checks.check_addresses(member)
+        if (problem := checks.check_membership(member) or self._check_progress()) is not None:
             yield problem
         if self._node.time.problem is not None:
             yield self._node.time.problem
-        yield from checks.of_links(member)
+        yield from checks.check_links(member)
 
-    def _of_progress(self) -> Problem | None:
+    def _check_progress(self) -> Problem | None:
         """Check that there is a leader, that proposals get committed, and that reads return."""
         node, now = self._node, self._now()
         if self.is_stopped:
-            return None  # ``checks.of_data`` has the cause
+            return None  # ``checks.check_data`` has the cause
         if node.refusal is not None and node.refusal.code == "SHUTDOWN":
             return Problem(kind="stopped", text=node.refusal.reason, is_ready=False)
         contact_s = self.quorum_contact_s()
@@ -134,7 +136,9 @@ class Monitor:
         is_stalled = node.server.commit_index == self._commit_index and stalled_s > max(
             node.disk_timeout_s, 2 * node.timing.election_timeout_s[1]
         )
-        is_behind = self._reads_wait_since is not None and now - self._reads_wait_since > LASTS_S
+        is_behind = (
+            self._reads_wait_since is not None and now - self._reads_wait_since > MIN_DURATION_S
+        )
         is_blocked = node.leads and node.is_log_full and node.snapshot_failure
         if is_blocked or (is_stalled and (node.leads or not is_behind)):
             return Problem(kind="no-commit", text=self._why_no_commit(), is_ready=False)
@@ -155,7 +159,7 @@ class Monitor:
             return f"{self._name} has neither bootstrapped nor joined a cluster yet"
         if node.leads:
             return f"a majority has not answered {self._name}, which leads"
-        return f"no leader is known: {checks.show_reach(self._member)}"
+        return f"no leader is known: {checks.describe_reachability(self._member)}"
 
     def _why_no_commit(self) -> str:
         node = self._node
@@ -175,7 +179,9 @@ class Monitor:
 
     def lasting(self) -> tuple[str, ...]:
         """Return the problem texts to send to peers, omitting transient ones such as elections."""
-        return tuple(p.text for p in self.problems() if p.kind not in EFFECTS or self.is_down)
+        return tuple(
+            p.text for p in self.problems() if p.kind not in TRANSIENT_KINDS or self.is_down
+        )
 
     def reports(self) -> dict[ServerId, str]:
         """Return the conditions that each peer has reported about itself."""
@@ -189,7 +195,7 @@ class Monitor:
         found |= {_key(problem): (logging.ERROR, problem) for problem in errors}
         self._since = {key: self._since.get(key, now) for key in found}
         for key, (level, problem) in found.items():
-            if key not in self._logged and now - self._since[key] >= LASTS_S:
+            if key not in self._logged and now - self._since[key] >= MIN_DURATION_S:
                 self._logged[key] = problem.text
                 log.log(logging.INFO if problem.kind == "not-voter" else level, "%s", problem.text)
         for key in sorted(self._logged.keys() - found.keys()):

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from impl.config.address import Address, ConfigError
-from impl.machine import Result, StateMachine, backlog_of, decided, room_of, time_told
+from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
 from impl.storage.files import disk_errors, publish
 from spec.identity import member_numbers, numbers_in
 from spec.state import Leader, Server, ServerId
@@ -43,7 +43,7 @@ class Place:
     """It has lost its data: the leader removes it, and adds it again."""
 
     @property
-    def is_coming(self) -> bool:
+    def is_joining(self) -> bool:
         """Does it belong to the cluster, even if it is no member?"""
         return self.learner or self.returns
 
@@ -51,9 +51,9 @@ class Place:
 Book = Mapping[ServerId, Place]
 
 
-def note(member: ServerId, place: Place) -> bytes:
+def address_command(member: ServerId, place: Place) -> bytes:
     """The command that writes a member's addresses into the book."""
-    return PREFIX + msgspec.msgpack.encode(_plain({member: place}))
+    return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
 
 
 class WithAddresses:
@@ -70,7 +70,7 @@ class WithAddresses:
     @property
     def time_ms(self) -> int:
         """The latest time that the log has told, as far as the machine keeps it."""
-        return time_told(self.machine)
+        return machine_time_ms(self.machine)
 
     @property
     def backlog(self) -> int:
@@ -99,7 +99,7 @@ class WithAddresses:
         results: list[Result] = []
         for command in commands:
             if command.startswith(PREFIX):
-                self._learn(_read(command.removeprefix(PREFIX)))
+                self._learn(_decode(command.removeprefix(PREFIX)))
                 results.append("OK")
             else:
                 results += self.machine.apply(time_ms, [command])
@@ -111,7 +111,7 @@ class WithAddresses:
 
     def snapshot(self) -> Iterator[bytes]:
         """The book in the first chunk, then the machine's chunks."""
-        head = msgspec.msgpack.encode(_plain(self.book))
+        head = msgspec.msgpack.encode(_serialize(self.book))
         return chain([len(head).to_bytes(4) + head], self.machine.snapshot())
 
     def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
@@ -127,7 +127,7 @@ class WithAddresses:
         rest = chain([data[end:]] if data[end:] else [], stream)
         yield from self.machine.restore(rest) or ()
         self.book = {}
-        self._learn(_read(data[4:end]))
+        self._learn(_decode(data[4:end]))
 
     def _learn(self, book: Book) -> None:
         for member, place in book.items():
@@ -140,23 +140,23 @@ class WithAddresses:
         self.learned(self.book)
 
 
-_Plain = dict[str, tuple[str, str, bool]]
+_Serialized = dict[str, tuple[str, str, bool]]
 """By number. That of a member that returns has a plus sign, which former versions pass over."""
 
 
-def _plain(book: Book) -> _Plain:
+def _serialize(book: Book) -> _Serialized:
     return {
         f"{'+' * p.returns}{member}": (str(p.peers), str(p.clients or ""), p.learner)
         for member, p in sorted(book.items())
     }
 
 
-def _read(data: bytes) -> dict[ServerId, Place]:
-    """Raises ``msgspec.ValidationError`` or ``ConfigError`` on what ``_plain`` has not made."""
-    return _of_plain(msgspec.msgpack.decode(data, type=_Plain))
+def _decode(data: bytes) -> dict[ServerId, Place]:
+    """Raises ``msgspec.ValidationError`` or ``ConfigError`` on what ``_serialize`` has not made."""
+    return _deserialize(msgspec.msgpack.decode(data, type=_Serialized))
 
 
-def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
+def _deserialize(serialized: _Serialized) -> dict[ServerId, Place]:
     return {
         ServerId(int(member)): Place(
             Address.parse(peers),
@@ -164,7 +164,7 @@ def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
             learner,
             "+" in member,
         )
-        for member, (peers, clients, learner) in plain.items()
+        for member, (peers, clients, learner) in serialized.items()
     }
 
 
@@ -173,7 +173,7 @@ def _of_plain(plain: _Plain) -> dict[ServerId, Place]:
 
 def save(directory: Path, book: Book) -> None:
     """Write the file unless it is right; a reader sees the old or the new one, never a mixture."""
-    content = json.dumps(_plain(book), indent=2).encode() + b"\n"
+    content = json.dumps(_serialize(book), indent=2).encode() + b"\n"
     with suppress(OSError):
         if (directory / FILE).read_bytes() == content:
             return
@@ -186,7 +186,7 @@ def load(directory: Path) -> dict[ServerId, Place]:
     """The book in the file; empty if there is no file. Raises ``ConfigError`` if it is damaged."""
     path = directory / FILE
     try:
-        return _of_plain(msgspec.json.decode(path.read_bytes(), type=_Plain))
+        return _deserialize(msgspec.json.decode(path.read_bytes(), type=_Serialized))
     except FileNotFoundError:
         return {}
     except (OSError, msgspec.DecodeError, ValueError, ConfigError) as error:
@@ -199,7 +199,7 @@ def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
     """Return whether a peer was removed. If it is not in the book, only a leader knows."""
     everyone = numbers_in(server.configuration)
     place, role = book.get(peer), server.role
-    if peer in everyone or (place is not None and place.is_coming):
+    if peer in everyone or (place is not None and place.is_joining):
         return False
     if isinstance(role, Leader):
         return peer not in member_numbers((role.target or frozenset()) | role.learners)

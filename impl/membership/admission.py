@@ -88,7 +88,7 @@ class Admission:
         self.has_waited = False
         self.checksums: tuple[Checksum, ...] | None = None
         """What an embedded member offers for comparison."""
-        self.on_reviewed: Callable[[], None] = lambda: None
+        self.on_offer_received: Callable[[], None] = lambda: None
         """Is called when an offer has arrived."""
         self._routes: dict[ServerId, ServerId] = {}
         """The member number at which each server is reached."""
@@ -111,7 +111,7 @@ class Admission:
 
     def _end_wait(self) -> None:
         self.has_waited = True
-        self._review()
+        self._reevaluate()
 
     @property
     def identity(self) -> Identity:
@@ -172,7 +172,7 @@ class Admission:
         if type(message) is AppendEntries:
             self.evidence = check_message(self.evidence, self._node.server, message)
             if self.evidence.fence is not None:
-                self._review()
+                self._reevaluate()
         self._node.receive(source, message)
 
     def failures(self) -> Mapping[ServerId, str]:
@@ -213,14 +213,14 @@ class Admission:
 
     def on_offer(self) -> None:
         """Decide again, since a peer has sent an offer."""
-        self._review()
-        self.on_reviewed()
+        self._reevaluate()
+        self.on_offer_received()
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether the sender of an offer is bound to another cluster."""
         return is_foreign(self.introduction, introduction_in(peer, offer))
 
-    def is_heard(self, peer: ServerId) -> bool:
+    def is_admitted(self, peer: ServerId) -> bool:
         """Return whether messages from this member number count."""
         return peer in self._sources
 
@@ -229,13 +229,13 @@ class Admission:
         if (source := self._sources.get(member)) is not None:
             self._node.disconnected(source)
         self._routes = {server: at for server, at in self._routes.items() if at != member}
-        self._review()
+        self._reevaluate()
 
     # --- Deciding ---------------------------------------------------------------------------
 
     def tick(self) -> None:
         """Update, store and send the evidence; call it several times a second."""
-        self._review()
+        self._reevaluate()
         if self._records.error:
             self._choose_identity()
         self.save()
@@ -256,7 +256,7 @@ class Admission:
         if self._node.is_term_durable or self.evidence.fence is not None:
             self._records.close(self.evidence)
 
-    def _review(self) -> None:
+    def _reevaluate(self) -> None:
         offers = self._peers.offers()
         before = self._node.fence, self._routes
         self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
@@ -295,9 +295,9 @@ class Admission:
             self._node.restart_as(as_identified(self.identity, self._node.server, self._initial))
         if self.identity.cluster not in (None, former.cluster):
             is_new = is_incarnation(self._node.server.server_id)
-            what = "joins cluster %s as a new server" if is_new else "is a founder of cluster %s"
-            log.info(what, show_cluster(self.identity.cluster))
-        self._review()
+            message = "joins cluster %s as a new server" if is_new else "is a founder of cluster %s"
+            log.info(message, show_cluster(self.identity.cluster))
+        self._reevaluate()
         self._peers.offer_changes()
 
     def _collect_evidence(self, offers: Mapping[ServerId, Offer]) -> None:
@@ -343,9 +343,11 @@ class Admission:
     def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
         """Return the server that has sent an offer, if messages are exchanged with it."""
         peer = introduction_in(member, offer)
-        is_heard = self._node.fence is None and exchanges_messages(self.introduction, peer)
+        is_admitted = self._node.fence is None and exchanges_messages(self.introduction, peer)
         return (
-            peer.identity.server_id if is_heard and not self._why_excluded(member, offer) else None
+            peer.identity.server_id
+            if is_admitted and not self._why_excluded(member, offer)
+            else None
         )
 
     def _why_excluded(self, member: ServerId, offer: Offer) -> str:

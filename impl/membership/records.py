@@ -75,7 +75,7 @@ class Records:
                 self.identity = identity
             done()
 
-        self._files.keep(write, finish)
+        self._files.write_in_background(write, finish)
 
     def write_evidence(self, evidence: Evidence) -> None:
         """Store the evidence if it has changed; fsync it if it has a new fence or a new peer."""
@@ -90,7 +90,9 @@ class Records:
             self._is_writing, self._written = False, content
             self._must_sync |= must_sync and not is_written
 
-        self._files.keep(partial(self._storage.write_marks, content, is_durable=must_sync), done)
+        self._files.write_in_background(
+            partial(self._storage.write_marks, content, is_durable=must_sync), done
+        )
 
     def close(self, evidence: Evidence) -> None:
         """Store the evidence a last time, after the thread has ended."""
@@ -131,8 +133,8 @@ def _load_identity(
 def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:
     """Return the stored evidence; of the marks of 60b23bd, keep which peers have had data."""
     blank = HighWaterMark(incarnation=identity.incarnation)
-    met = tuple(HighWaterMark(incarnation=member) for member in sorted(marks.marks))
-    evidence = marks.evidence or Evidence(own=blank, witnessed=met)
+    witnessed = tuple(HighWaterMark(incarnation=member) for member in sorted(marks.marks))
+    evidence = marks.evidence or Evidence(own=blank, witnessed=witnessed)
     if evidence.own.incarnation != identity.incarnation:
         evidence = replace(evidence, own=blank)
     if marks.missed_by is not None:

@@ -26,13 +26,13 @@ from spec.state import Server, ServerId, Snapshot
 
 log = logging.getLogger("impl.node.fetching")
 
-MOST_PIECES = 32
+MAX_PIECES = 32
 """The most pieces in flight."""
 QUEUE_S = 0.020
 """A piece that takes this much longer than the fastest one is assumed to have been queued."""
 
 PAUSE_S = 10.0
-"""The delay before fetching again after a file could not be stored; see also ``GIVING_S``."""
+"""The delay before a download that could not be stored is retried; see ``TRANSFER_IDLE_S``."""
 
 
 @dataclass(slots=True, eq=False)
@@ -52,7 +52,7 @@ class Fetch:
     """The sender's piece size, learned from the first piece."""
     in_flight: deque[tuple[int, float]] = field(default_factory=deque)
     """The offset and request time of each piece in flight."""
-    at_once: int = 1
+    window: int = 1
     fastest_s: float = float("inf")
     is_finishing: bool = False
 
@@ -95,9 +95,9 @@ class Fetching:
             if fetch.is_finishing or self.clock.now() - fetch.heard_at <= fetch.lost_after_s:
                 return
             if is_same:
-                self._begin_again(fetch)
+                self._retry(fetch)
                 return
-        self._give_up()
+        self._abort()
         if self.clock.now() < self._not_before:
             return
         try:
@@ -108,7 +108,7 @@ class Fetching:
             return
         now = self.clock.now()
         self._fetch = Fetch(source, snapshot, message, receiver, size, now, self.lost_after_s)
-        self._go_on(self._fetch)
+        self._request_more(self._fetch)
 
     def on_piece(self, piece: SnapshotPiece) -> None:
         """Store a piece; ignore it if it is stale or out of order."""
@@ -116,7 +116,7 @@ class Fetching:
         if fetch is None or fetch.snapshot.data != piece.reference or fetch.is_finishing:
             return
         if not piece.data:
-            self._give_up()  # the sender has a newer snapshot, which it will send
+            self._abort()  # the sender has a newer snapshot, which it will send
             return
         if piece.offset != fetch.receiver.offset:
             return
@@ -124,10 +124,10 @@ class Fetching:
             fetch.receiver.write(piece.offset, piece.data)
         except StorageError as error:
             self._fail(error)
-            self._give_up()
+            self._abort()
             return
         self._adapt(fetch, piece)
-        self._go_on(fetch)
+        self._request_more(fetch)
 
     def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
         """Widen the window while latency stays low, and narrow it otherwise."""
@@ -139,18 +139,18 @@ class Fetching:
             fetch.fastest_s = min(fetch.fastest_s, took_s)
             fetch.lost_after_s = max(fetch.lost_after_s, 4 * took_s)
             if took_s <= fetch.fastest_s + QUEUE_S:
-                fetch.at_once = min(fetch.at_once + 1, MOST_PIECES)
-            elif fetch.at_once > 1:
-                fetch.at_once -= 1
+                fetch.window = min(fetch.window + 1, MAX_PIECES)
+            elif fetch.window > 1:
+                fetch.window -= 1
 
-    def _go_on(self, fetch: Fetch) -> None:
+    def _request_more(self, fetch: Fetch) -> None:
         """Request the next pieces, or finish the file if it is complete."""
         if fetch.receiver.offset >= fetch.size:
             if not fetch.is_finishing:
                 fetch.is_finishing = True
-                self.finish(fetch.receiver, lambda is_whole: self._on_finished(fetch, is_whole))
+                self.finish(fetch.receiver, lambda is_intact: self._on_finished(fetch, is_intact))
             return
-        while len(fetch.in_flight) < fetch.at_once:
+        while len(fetch.in_flight) < fetch.window:
             last = (
                 fetch.in_flight[-1][0] + fetch.piece_bytes
                 if fetch.in_flight
@@ -161,20 +161,20 @@ class Fetching:
             fetch.in_flight.append((last, self.clock.now()))
             self.send(fetch.source, FetchSnapshot(reference=fetch.snapshot.data, offset=last))
 
-    def _begin_again(self, fetch: Fetch) -> None:
+    def _retry(self, fetch: Fetch) -> None:
         """Repeat the requests after a timeout, with a window of one piece."""
         fetch.in_flight.clear()
-        fetch.at_once = 1
+        fetch.window = 1
         fetch.lost_after_s *= 2
         fetch.heard_at = self.clock.now()
-        self._go_on(fetch)
+        self._request_more(fetch)
 
-    def _on_finished(self, fetch: Fetch, is_whole: bool) -> None:
+    def _on_finished(self, fetch: Fetch, is_intact: bool) -> None:
         """Install the snapshot as if the latest leader had sent it: its log has the same prefix."""
         if self._fetch is not fetch:
             return
         self._fetch = None
-        if is_whole:
+        if is_intact:
             self._failure = ""
             log.info("received a snapshot of n%d", member_of(fetch.source))
             message = replace(fetch.message, snapshot=fetch.snapshot)
@@ -183,7 +183,7 @@ class Fetching:
             sender = f"n{member_of(fetch.source)}"
             self._fail(StorageError(f"the snapshot of {sender} arrived damaged or was not stored"))
 
-    def _give_up(self) -> None:
+    def _abort(self) -> None:
         if self._fetch is not None:
             self._fetch.receiver.close()
             self._fetch = None

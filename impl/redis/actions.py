@@ -44,10 +44,10 @@ class Local(msgspec.Struct, frozen=True):
 class Admin(msgspec.Struct, frozen=True):
     """A ``RAFT ...`` command. The node's reply is sent unchanged."""
 
-    words: list[bytes]
+    args: list[bytes]
 
 
-class _Asking(msgspec.Struct, eq=False):
+class _Request(msgspec.Struct, eq=False):
     protocol: int
 
     def render(self, result: Result) -> bytes:
@@ -55,11 +55,11 @@ class _Asking(msgspec.Struct, eq=False):
         return encode(result, self.protocol)
 
 
-class Script(_Asking):
+class Script(_Request):
     """EVAL or a related command, which ``impl.redis.scripts`` runs."""
 
     database: int
-    words: list[bytes]
+    args: list[bytes]
     answer: Callable[[list[bytes]], bytes]
     """Returns the reply to a non-data command that the script calls."""
     call: tuple[int, int, int] | None = None
@@ -80,10 +80,10 @@ class Queued(Script):
 class Later(msgspec.Struct, frozen=True):
     """An unparsed command after an EXEC that may or may not select another database."""
 
-    words: list[bytes]
+    args: list[bytes]
 
 
-class Write(_Asking):
+class Write(_Request):
     """A command that goes through the log."""
 
     packed: bytes
@@ -99,7 +99,7 @@ class Grow(Write):
     """A write that builds a value which is longer than the command."""
 
 
-class Read(_Asking):
+class Read(_Request):
     """A command that queries the state machine."""
 
     query: Operation
@@ -117,11 +117,11 @@ class Read(_Asking):
 class DerivedRead(Read):
     """A read whose reply is derived from a value; nil if the key does not exist."""
 
-    tell: Callable[[bytes], object]
+    derive: Callable[[bytes], object]
 
     def render(self, result: Result) -> bytes:
-        told = self.tell(result) if isinstance(result, bytes) else result
-        return encode(told, self.protocol)
+        derived = self.derive(result) if isinstance(result, bytes) else result
+        return encode(derived, self.protocol)
 
 
 class LoggedRead(Write):

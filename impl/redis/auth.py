@@ -39,7 +39,7 @@ class Identity:
         """Return to the state of a new connection."""
         self.protocol = 2
         self.name = b""
-        self.is_known = self._password is None
+        self.is_authenticated = self._password is None
         """Whether the client has authenticated, or need not."""
 
     @property
@@ -47,31 +47,31 @@ class Identity:
         """The client's host."""
         return self.address.rpartition(":")[0]
 
-    def auth(self, words: list[bytes]) -> str:
+    def auth(self, args: list[bytes]) -> str:
         """Handle ``AUTH [user] password``."""
-        if len(words) > 3:
+        if len(args) > 3:
             raise Refused(SYNTAX)
-        self._check_password(*words[1:])
+        self._check_password(*args[1:])
         return "OK"
 
-    def _check_password(self, *words: bytes) -> None:
-        user, given = words if len(words) == 2 else (b"default", words[0])
+    def _check_password(self, *args: bytes) -> None:
+        user, given = args if len(args) == 2 else (b"default", args[0])
         if self._password is None:
-            if len(words) == 2 and user == b"default":
+            if len(args) == 2 and user == b"default":
                 return
-            if len(words) == 2:
+            if len(args) == 2:
                 raise Refused(_WRONG_PASSWORD)
             text = "AUTH <password> called without any password configured for the default user."
             raise Refused(Failure("ERR", f"{text} Are you sure your configuration is correct?"))
         is_right = hmac.compare_digest(given, self._password.encode())
         if user != b"default" or not is_right:
             raise Refused(_WRONG_PASSWORD)
-        self.is_known = True
+        self.is_authenticated = True
 
-    def hello(self, words: list[bytes]) -> dict[bytes, object]:
+    def hello(self, args: list[bytes]) -> dict[bytes, object]:
         """Handle ``HELLO [version [AUTH user password] [SETNAME name]]``."""
         protocol, name = self.protocol, self.name
-        rest: Iterator[bytes] = iter(words[1:])
+        rest: Iterator[bytes] = iter(args[1:])
         if (version := next(rest, None)) is not None:
             if integer(version) is None:
                 text = "Protocol version is not an integer or out of range"
@@ -90,7 +90,7 @@ class Identity:
                 case _:
                     text = f"Syntax error in HELLO option '{shown(option)}'"
                     raise Refused(Failure("ERR", text))
-        if not self.is_known:
+        if not self.is_authenticated:
             text = "HELLO must be called with the client already authenticated"
             raise Refused(Failure("NOAUTH", f"{text}, otherwise use HELLO <proto> AUTH"))
         self.protocol, self.name = protocol, name

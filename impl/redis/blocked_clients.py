@@ -32,9 +32,9 @@ class StreamRead:
 
     def answer(self, results: Sequence[Result] = ()) -> None:
         """Schedule a check for changes, since thousands of readers may become ready at once."""
-        self.listener.stream_turns.add(self._look)
+        self.listener.stream_turns.add(self._poll)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         if self.is_over:
             return
         xread = self.action.xread
@@ -45,9 +45,11 @@ class StreamRead:
             return
         self._stop_watching = self.listener.watchers.add(xread, self.answer)
         if xread.block_ms and self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(xread.block_ms / 1000, self.give_up)
+            self._timer = asyncio.get_running_loop().call_later(
+                xread.block_ms / 1000, self.time_out
+            )
 
-    def give_up(self) -> None:
+    def time_out(self) -> None:
         """Stop blocking, as at a timeout."""
         if self.blocks and not self.is_over:
             self._end()

@@ -24,7 +24,7 @@ _FIELDS = (
 )
 """The fields of CLIENT LIST, in Redis' order. Fields that a node lacks are 0."""
 _TYPES = (b"normal", b"pubsub", b"master", b"replica", b"slave")
-_NOBODY = Failure("ERR", "No such client")
+_NO_SUCH_CLIENT = Failure("ERR", "No such client")
 _UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
 
 
@@ -70,15 +70,15 @@ class ClientRegistry:
 
         def matches(client: Client) -> bool:
             identity = client.session.identity
-            facts = {
+            attributes = {
                 b"ID": b"%d" % identity.number,
                 b"ADDR": identity.address.encode(),
                 b"LADDR": identity.local_address.encode(),
             }
             return (
-                all(value in given.get(name, [value]) for name, value in facts.items())
+                all(value in given.get(name, [value]) for name, value in attributes.items())
                 and kind in (b"", _TYPES[bool(client.session.subscriptions)])
-                and self._now() - client.came_at >= age_s
+                and self._now() - client.arrived_at >= age_s
             )
 
         return sorted(filter(matches, self._clients), key=lambda c: c.session.identity.number)
@@ -88,48 +88,48 @@ class ClientRegistry:
         return next((c for c in self._clients if c.session.identity.number == number), None)
 
     @property
-    def asking_hosts(self) -> set[str]:
+    def sentinel_client_hosts(self) -> set[str]:
         """The hosts from which clients use this node as a sentinel."""
-        asking = (c.session.identity for c in self.followers if c.session.takes_for_sentinel)
+        asking = (c.session.identity for c in self.followers if c.session.is_sentinel_client)
         return {identity.host for identity in asking}
 
     # --- Killing and unblocking -----------------------------------------------------------------
 
-    def kill(self, words: Sequence[bytes], given: Options, asker: Session) -> object:
+    def kill(self, args: Sequence[bytes], given: Options, requester: Session) -> object:
         """Handle ``CLIENT KILL ip:port``, or its form with filters, which spares the caller."""
-        is_old = len(words) == 3
+        is_old = len(args) == 3
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):
             raise Refused(Failure("ERR", "client-id should be greater than 0"))
-        spares = given.get(b"SKIPME", [b"no" if is_old else b"yes"])[-1].lower()
-        if spares not in (b"yes", b"no"):
+        skip_me = given.get(b"SKIPME", [b"no" if is_old else b"yes"])[-1].lower()
+        if skip_me not in (b"yes", b"no"):
             raise Refused(SYNTAX)
-        found = self._matching({b"ADDR": [words[2]]} if is_old else given)
-        found = [client for client in found if client.session is not asker or spares == b"no"]
+        found = self._matching({b"ADDR": [args[2]]} if is_old else given)
+        found = [client for client in found if client.session is not requester or skip_me == b"no"]
         if is_old and not found:
-            raise Refused(_NOBODY)
+            raise Refused(_NO_SUCH_CLIENT)
         for client in found:
-            if client.session is asker:
+            if client.session is requester:
                 client.close()  # after the reply is sent
             else:
                 client.disconnect()
         return "OK" if is_old else len(found)
 
-    def unblock(self, words: Sequence[bytes]) -> int:
+    def unblock(self, args: Sequence[bytes]) -> int:
         """Handle ``CLIENT UNBLOCK id [TIMEOUT | ERROR]``, which ends a client's XREAD."""
-        wanted, how = number(words[2]), b"".join(words[3:]).upper() or b"TIMEOUT"
-        if how not in (b"TIMEOUT", b"ERROR"):
+        wanted, mode = number(args[2]), b"".join(args[3:]).upper() or b"TIMEOUT"
+        if mode not in (b"TIMEOUT", b"ERROR"):
             text = "CLIENT UNBLOCK reason should be TIMEOUT or ERROR"
             raise Refused(Failure("ERR", text))
-        refusal = _UNBLOCKED if how == b"ERROR" else None
+        refusal = _UNBLOCKED if mode == b"ERROR" else None
         client = self.find(wanted)
         return int(client is not None and client.unblock(refusal))
 
     # --- Pausing --------------------------------------------------------------------------------
 
-    def pause(self, words: Sequence[bytes]) -> str:
+    def pause(self, args: Sequence[bytes]) -> str:
         """Handle ``CLIENT PAUSE``. A second pause neither shortens nor weakens the first."""
-        how, timeout_ms = b"".join(words[3:]).upper() or b"ALL", integer(words[2])
-        if how not in (b"WRITE", b"ALL"):
+        mode, timeout_ms = b"".join(args[3:]).upper() or b"ALL", integer(args[2])
+        if mode not in (b"WRITE", b"ALL"):
             raise Refused(Failure("ERR", "CLIENT PAUSE mode must be WRITE or ALL"))
         if timeout_ms is None:
             raise Refused(Failure("ERR", "timeout is not an integer or out of range"))
@@ -139,7 +139,7 @@ class ClientRegistry:
             self._end.cancel()
         loop, now = asyncio.get_running_loop(), self._now()
         self._ends_at = max(self._ends_at, now + min(timeout_ms / 1000, 1e8))
-        self._stops_reads |= how == b"ALL"
+        self._stops_reads |= mode == b"ALL"
         self.is_paused, self._end = True, loop.call_later(self._ends_at - now, self.resume)
         return "OK"
 
@@ -160,5 +160,5 @@ class ClientRegistry:
         if self.is_paused:
             self.is_paused, self._stops_reads, self._ends_at = False, False, 0.0
             for client in self._clients:
-                asyncio.get_running_loop().call_soon(client.go_on)
+                asyncio.get_running_loop().call_soon(client.proceed)
         return "OK"

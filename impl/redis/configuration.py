@@ -62,12 +62,12 @@ class RedisConfig:
         lowered = [pattern.lower() for pattern in patterns]
         return {name: known[name] for name in known if any(matches(p, name) for p in lowered)}
 
-    def set(self, words: Sequence[bytes]) -> str:
+    def set(self, args: Sequence[bytes]) -> str:
         """Handle ``CONFIG SET name value ...``: all settings change, or none."""
-        if len(words) % 2:
+        if len(args) % 2:
             raise Refused(SYNTAX)
         wanted: dict[str, str] = {}
-        for word, value in zip(words[::2], words[1::2], strict=True):
+        for word, value in zip(args[::2], args[1::2], strict=True):
             name, text = shown(word).lower(), value.decode(errors="replace")
             if name not in self._all():
                 problem = "Unknown option or number of arguments for CONFIG SET"

@@ -57,22 +57,22 @@ class LogTurns:
     """A queue of large write requests."""
 
     def __init__(self) -> None:
-        self._under_way = 0
+        self._in_flight = 0
         self._waiting: deque[tuple[int, Callable[[], None]]] = deque()
 
     def take(self, cost: int, begin: Callable[[], None]) -> None:
         """Call ``begin`` when a large request of this cost may begin: now or later."""
         self._waiting.append((cost, begin))
-        self._go_on()
+        self._start_waiting()
 
     def end(self, cost: int) -> None:
         """Note that a large request was answered."""
-        self._under_way -= cost
-        self._go_on()
+        self._in_flight -= cost
+        self._start_waiting()
 
-    def _go_on(self) -> None:
+    def _start_waiting(self) -> None:
         waiting = self._waiting
-        while waiting and (not self._under_way or self._under_way + waiting[0][0] <= MAX_IN_FLIGHT):
+        while waiting and (not self._in_flight or self._in_flight + waiting[0][0] <= MAX_IN_FLIGHT):
             cost, begin = waiting.popleft()
-            self._under_way += cost
+            self._in_flight += cost
             begin()

@@ -15,8 +15,8 @@ UNCOUNTED = 64 << 10
 class ClientMemory:
     """Tracks the memory of each connection that holds more than ``UNCOUNTED``."""
 
-    def __init__(self, most: int) -> None:
-        self.most = most
+    def __init__(self, limit: int) -> None:
+        self.limit = limit
         self.total = 0
         self._sizes: dict[Callable[[int], None], int] = {}
         """Keyed by the function that closes the connection, which is called with the limit."""
@@ -29,8 +29,8 @@ class ClientMemory:
         if size:
             self._sizes[close] = size
         self.total += size - before
-        while self.total > self.most:
-            greediest = max(self._sizes, key=self._sizes.__getitem__)
-            self.total -= self._sizes.pop(greediest)
-            greediest(self.most)
+        while self.total > self.limit:
+            close_largest = max(self._sizes, key=self._sizes.__getitem__)
+            self.total -= self._sizes.pop(close_largest)
+            close_largest(self.limit)
         return self._sizes.get(close, 0)

@@ -44,8 +44,8 @@ def error(code: str, text: str = "") -> bytes:
 
 def code_of(reply: bytes) -> str:
     """Return the entry of ``CODES`` under which an error reply is counted."""
-    words = reply[1:40].decode("latin-1").removeprefix(f"{RETRIED} ").split()
-    return words[0] if words and words[0] in CODES else "other"
+    args = reply[1:40].decode("latin-1").removeprefix(f"{RETRIED} ").split()
+    return args[0] if args and args[0] in CODES else "other"
 
 
 def encode(value: object, protocol: int = 2) -> bytes:

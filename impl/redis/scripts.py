@@ -128,9 +128,9 @@ class Process:
                     await self._start()
                 began_at = monotonic()
                 try:
-                    computed = await self._tell(job)
+                    computed = await self._round_trip(job)
                     while computed.question is not None:
-                        computed = await self._tell(ask(computed.question))
+                        computed = await self._round_trip(ask(computed.question))
                 finally:
                     self.took_s = monotonic() - began_at
                 return computed
@@ -146,7 +146,7 @@ class Process:
             "ERR", f"the script was not carried out: its process ended ({code}, {cause})"
         )
 
-    async def _tell(self, message: Job | Result) -> Computed:
+    async def _round_trip(self, message: Job | Result) -> Computed:
         data = _encode(message)
         self._writer.write(len(data).to_bytes(4) + data)
         size = int.from_bytes(await self._reader.readexactly(4))
@@ -162,7 +162,7 @@ class Process:
         return code
 
 
-class Lanes:
+class WorkerPool:
     """Two workers, one of them for scripts that were slow the last time.
 
     So a short script, such as the release of a lock, does not wait behind a long one.
@@ -199,7 +199,7 @@ Request: TypeAlias = Callable[[Sequence[Any], Answer], None]
 class Scripts:
     """Caches and runs the scripts of one node."""
 
-    process: Process | Lanes
+    process: Process | WorkerPool
     read: Request
     query: Callable[[object], Result]
     write: Request
@@ -212,17 +212,17 @@ class Scripts:
 
     async def run(self, action: Script) -> Outcome:
         """Handle SCRIPT, EVAL or a related command."""
-        words, call = action.words, action.call
+        args, call = action.args, action.call
         try:
-            if words[0].upper() == b"SCRIPT":
-                return _done(await self._manage(words))
-            job = self._job(words)
+            if args[0].upper() == b"SCRIPT":
+                return _done(await self._manage(args))
+            job = self._job(args)
             # A SESSION CALL may be retried on any node, including one that cannot handle
             # pre-rendered replies, so it always uses RESP2.
             job.database, job.protocol = action.database, 2 if call else action.protocol
         except Refused as refused:
             return _done(refused.failure)
-        turn = self._turns.setdefault(b"".join(words[3:4]), asyncio.Lock())
+        turn = self._turns.setdefault(b"".join(args[3:4]), asyncio.Lock())
         try:
             async with asyncio.timeout(WAIT_FOR_KEY_S):
                 await turn.acquire()
@@ -239,14 +239,14 @@ class Scripts:
 
         def ask(question: Operation) -> Result:
             match question:
-                case ["answer", words]:
-                    return action.answer(cast(list[bytes], words))
+                case ["answer", args]:
+                    return action.answer(cast(list[bytes], args))
             return self.query(question)
 
         known = {job.database: job.keys}
         for _ in range(ATTEMPTS):
-            looks = [key_query(number, keys) for number, keys in known.items()]
-            found = await outcome_of(partial(self.read, looks))
+            queries = [key_query(number, keys) for number, keys in known.items()]
+            found = await outcome_of(partial(self.read, queries))
             if not isinstance(found, Done):
                 return found
             job.found = [(*item, x) for item, x in zip(known.items(), found.results, strict=True)]
@@ -259,8 +259,8 @@ class Scripts:
                 log.log(LEVELS[level], "a script says: %s", shown(text))
             condition = computed.condition
             if not computed.changes and call is None:
-                looked_once = len(condition) == sum(map(len, known.values()))
-                if looked_once or self.query(("exec", condition, [])) is not None:
+                was_read_atomically = len(condition) == sum(map(len, known.values()))
+                if was_read_atomically or self.query(("exec", condition, [])) is not None:
                     return _reply(job, computed.reply)
             else:
                 # Replicate the reply with the changes, so that a retried request gets the same
@@ -285,29 +285,29 @@ class Scripts:
                 known.setdefault(other[0] if other else 0, []).append(key)
         return NotDone("others kept changing the keys of the script", "TRYAGAIN")
 
-    def _job(self, words: list[bytes]) -> Job:
+    def _job(self, args: list[bytes]) -> Job:
         """Parse EVAL or a related command."""
-        name = words[0].lower()
-        if len(words) < 3:
+        name = args[0].lower()
+        if len(args) < 3:
             raise Refused(wrong_number(name.decode()))
-        count = number(words[2])
-        if count > len(words) - 3:
+        count = number(args[2])
+        if count > len(args) - 3:
             raise _refused("Number of keys can't be greater than number of args")
         if count < 0:
             raise _refused("Number of keys can't be negative")
         if name.startswith(b"evalsha"):
-            source = self._known.get(words[1].lower())
+            source = self._known.get(args[1].lower())
             if source is None:
                 raise Refused(Failure("NOSCRIPT", "No matching script. Please use EVAL."))
         else:
-            source = words[1]
-        name = self._learn(source)
+            source = args[1]
+        name = self._cache(source)
         source, only_reads = without_shebang(source)
-        keys, arguments = words[3 : 3 + count], words[3 + count :]
-        may_write = not (only_reads or words[0].lower().endswith(b"_ro"))
+        keys, arguments = args[3 : 3 + count], args[3 + count :]
+        may_write = not (only_reads or args[0].lower().endswith(b"_ro"))
         return Job(source, keys, arguments, may_write, self.max_value, name)
 
-    def _learn(self, source: bytes) -> bytes:
+    def _cache(self, source: bytes) -> bytes:
         """Cache a script as the most recently used, and return its digest."""
         name, known = digest(source), self._known
         known.pop(name, None)
@@ -316,18 +316,18 @@ class Scripts:
             del known[next(iter(known))]
         return name
 
-    async def _manage(self, words: list[bytes]) -> Result:
+    async def _manage(self, args: list[bytes]) -> Result:
         """Handle SCRIPT LOAD, EXISTS and FLUSH for this node; clients reload after NOSCRIPT."""
-        match words[1].upper():
+        match args[1].upper():
             case b"LOAD":
-                source = words[2]
+                source = args[2]
                 check = b"do return end " + without_shebang(source)[0]  # compiled but not executed
                 computed = await self.process.compute(Job(check, [], [], False, 0), self.query)
                 if isinstance(computed, Failure):
                     return computed
-                return decode_result(computed.reply) or self._learn(source)
+                return decode_result(computed.reply) or self._cache(source)
             case b"EXISTS":
-                return [int(name.lower() in self._known) for name in words[2:]]
+                return [int(name.lower() in self._known) for name in args[2:]]
         self._known.clear()  # FLUSH
         return "OK"
 

@@ -57,30 +57,30 @@ class Sentinel:
         self._names = (cluster.encode(), DEFAULT_NAME)
         self.members = members
 
-    def answer(self, words: list[bytes]) -> object:
+    def answer(self, args: list[bytes]) -> object:
         """Handle ``SENTINEL subcommand ...``. The command table has validated the subcommand."""
-        match [words[1].upper(), *words[2:]]:
+        match [args[1].upper(), *args[2:]]:
             case [b"GET-MASTER-ADDR-BY-NAME", name]:
                 leader = self.members().leader
                 return _place(leader) if leader and name in self._names else None
             case [b"MASTERS"]:
                 return [self._master(name) for name in dict.fromkeys(self._names)]
             case [b"MASTER", name]:
-                self._must_know(name)
+                self._require_known_name(name)
                 if self.members().leader is None:  # only an error makes node-redis move on
                     raise Refused(Failure("ERR", "the master is down: ask the next sentinel"))
                 return self._master(name)
             case [b"REPLICAS" | b"SLAVES", name]:
-                self._must_know(name)
+                self._require_known_name(name)
                 return self._replicas()
             case [b"SENTINELS", name]:
-                self._must_know(name)
+                self._require_known_name(name)
                 members = self.members()
                 others = [a for a in members.everyone if a != members.own]
                 flagged = [_instance(a, members.flags(a, "sentinel")) for a in others]
                 return [{**other, b"voted-leader": b"?"} for other in flagged]
             case [b"CKQUORUM", name]:
-                self._must_know(name)
+                self._require_known_name(name)
                 members = self.members()
                 usable = len(members.everyone) - len(members.down)
                 text = f"{usable} usable Sentinels."
@@ -122,7 +122,7 @@ class Sentinel:
                 return {"role": "master", "connected_slaves": len(others), **named}
         raise AssertionError("there are no other roles")
 
-    def _must_know(self, name: bytes) -> None:
+    def _require_known_name(self, name: bytes) -> None:
         if name not in self._names:
             raise Refused(Failure("ERR", "No such master with that name"))
 
@@ -206,27 +206,27 @@ class Subscriptions:
         """Return the number of subscriptions."""
         return len(self._channels) + len(self._patterns)
 
-    def change(self, words: list[bytes]) -> list[list[object]]:
+    def change(self, args: list[bytes]) -> list[list[object]]:
         """Handle (P)SUBSCRIBE or (P)UNSUBSCRIBE; return one reply for each channel or pattern."""
-        kind = words[0].lower()
+        kind = args[0].lower()
         is_pattern = kind.startswith(b"p")
         of = self._patterns if is_pattern else self._channels
         if kind.endswith(b"unsubscribe"):
-            return self._leave(kind, of, words[1:])
-        if not all(word.startswith(_FIRST[is_pattern]) for word in words[1:]):
+            return self._leave(kind, of, args[1:])
+        if not all(word.startswith(_FIRST[is_pattern]) for word in args[1:]):
             text = "only Sentinel's channels, such as +switch-master, can be subscribed to"
             raise Refused(Failure("ERR", f"{text}: use XREAD to follow changes of keys"))
         replies: list[list[object]] = []
-        for word in words[1:]:
+        for word in args[1:]:
             if word not in of:
                 self.size += SUBSCRIPTION_COST + len(word)
             of[word] = None
             replies.append([kind, word, len(self)])
         return replies
 
-    def _leave(self, kind: bytes, of: dict[bytes, None], words: list[bytes]) -> list[list[object]]:
+    def _leave(self, kind: bytes, of: dict[bytes, None], args: list[bytes]) -> list[list[object]]:
         replies: list[list[object]] = []
-        for word in words or list(of):
+        for word in args or list(of):
             if word in of:
                 self.size -= SUBSCRIPTION_COST + len(word)
                 del of[word]

@@ -40,9 +40,9 @@ class Transaction:
         self.steps.append(step)
 
 
-def operation_in_queue(command: Command[Convert], words: list[bytes]) -> Operation:
+def operation_in_queue(command: Command[Convert], args: list[bytes]) -> Operation:
     """Return a command's operation; a wrong argument becomes a step that fails at EXEC."""
     try:
-        return command.operation(words)
+        return command.operation(args)
     except Refused as refused:
         return "fail", refused.failure.code, refused.failure.text

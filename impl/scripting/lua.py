@@ -60,7 +60,7 @@ MAX_NOTES, MAX_NOTE_BYTES = 100, 1024
 """The limits on the number and length of the lines that a script writes to the node's log."""
 MAX_DEPTH = 100
 """The deepest nesting of tables in a reply."""
-DRAWS = 20
+RANDOMKEY_ATTEMPTS = 20
 """How often RANDOMKEY tries to find a key that the script has not touched."""
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -81,7 +81,7 @@ class Interpreter:
     def run(self, job: Job, time_ms: int, ask: Ask) -> Computed:
         """Run a script, without a time limit."""
         calls = _Calls(self._store, job, time_ms, ask)
-        is_known = all(calls.learn(*found) for found in job.found)
+        is_known = all(calls.load(*found) for found in job.found)
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
         for number, keys in calls.known.items():
             self._store.apply(time_ms, [_encode(within(number, ("del", *keys)))])
@@ -96,7 +96,7 @@ class _Calls:
         self._database = job.database
         self._flushed: set[int] = set()
         """The databases that the script has flushed."""
-        self._room = MAX_CHANGED_BYTES
+        self._remaining_bytes = MAX_CHANGED_BYTES
         self.protocol = 2
         """The version of RESP in which the script sees replies."""
         self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
@@ -105,7 +105,7 @@ class _Calls:
         self.changes: list[msgspec.Raw] = []
         self.notes: list[tuple[int, bytes]] = []
 
-    def learn(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
+    def load(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
         """Load keys from the result of ``key_query``; return ``False`` if they are too large."""
         revisions, left_ms, values = found
         if not isinstance(values, list):
@@ -126,48 +126,48 @@ class _Calls:
             return _error("Please specify at least one argument for this redis lib call")
         if not {type(word) for word in given} <= {bytes, int, float}:
             return _error("Lua redis lib command arguments must be strings or integers")
-        words = [word if isinstance(word, bytes) else text_of(word) for word in given]
-        command = COMMANDS.get(words[0].decode("latin-1").lower())
+        args = [word if isinstance(word, bytes) else text_of(word) for word in given]
+        command = COMMANDS.get(args[0].decode("latin-1").lower())
         if command is None:
-            return self._other(words)
-        if not command.least <= len(words) <= command.most:
+            return self._other(args)
+        if not command.min_args <= len(args) <= command.max_args:
             return _error("Wrong number of args calling Redis command from script")
         if command.writes and not self._job.may_write:
             return _error("Write commands are not allowed from read-only scripts.")
         if command.name == "time":
             return [b"%d" % part for part in divmod(self._job.time_us, 1_000_000)]
         try:
-            return self._execute(command, words)
+            return self._execute(command, args)
         except Refused as refused:
             return refused.failure
 
-    def _execute(self, command: Command[Convert], words: list[bytes]) -> Result:
+    def _execute(self, command: Command[Convert], args: list[bytes]) -> Result:
         first, last, step = command.keys
         if not first:
-            reply: Result = self._on_all_keys(command, words)
+            reply: Result = self._on_all_keys(command, args)
             return reply
-        missing = {*words[first : last + 1 or None : step]} - self.known[self._database].keys()
-        if missing and not self._look(sorted(missing)):
+        missing = {*args[first : last + 1 or None : step]} - self.known[self._database].keys()
+        if missing and not self._fetch(sorted(missing)):
             return TOO_MUCH
-        longest = max(map(len, words)) if command.writes else 0
+        longest = max(map(len, args)) if command.writes else 0
         if command.name == "append":
-            longest = max(longest, len(words[2]) + self._query(("strlen", words[1])))
-        elif command.name == "setrange" and words[3]:
-            longest = max(longest, len(words[3]) + (integer(words[2]) or 0))
+            longest = max(longest, len(args[2]) + self._query(("strlen", args[1])))
+        elif command.name == "setrange" and args[3]:
+            longest = max(longest, len(args[3]) + (integer(args[2]) or 0))
         if longest > self._job.max_value:
             return _error(too_long(longest, self._job.max_value))
-        return self._apply(command.operation(words))
+        return self._apply(command.operation(args))
 
-    def _look(self, keys: list[bytes]) -> bool:
+    def _fetch(self, keys: list[bytes]) -> bool:
         """Fetch further keys from the node."""
         if self._database in self._flushed:
             self.known[self._database] |= dict.fromkeys(keys, False)
             return True
-        return self.learn(self._database, keys, self._ask(key_query(self._database, keys)))
+        return self.load(self._database, keys, self._ask(key_query(self._database, keys)))
 
-    def _on_all_keys(self, command: Command[Convert], words: list[bytes]) -> Any:
+    def _on_all_keys(self, command: Command[Convert], args: list[bytes]) -> Any:
         """Run a command on a whole database: merge the node's result with the script's changes."""
-        number, operation = self._database, command.operation(words)
+        number, operation = self._database, command.operation(args)
         if command.writes:
             flushed = {number} if command.name == "flushdb" else {*range(DATABASES)}
             self._flushed |= flushed
@@ -175,29 +175,29 @@ class _Calls:
                 self.known[one] = dict.fromkeys(self.known[one], False)
             return self._apply(operation, always=True)
 
-        def there(*_: object) -> Any:
+        def query_node(*_: object) -> Any:
             query = within(number, operation)
             return _EMPTY.query(0, query) if number in self._flushed else self._ask(query)
 
-        known, found, mine = self.known[number], there(), self._query(operation)
+        known, found, local = self.known[number], query_node(), self._query(operation)
         if isinstance(found, Failure):
             return found
         match operation:
             case ["dbsize"]:
-                return found - sum(known.values()) + mine
+                return found - sum(known.values()) + local
             case ["keys", _]:
-                return [key for key in found if key not in known] + mine
+                return [key for key in found if key not in known] + local
             case ["scan", _, pattern, _]:
                 last = self._query(("scan", 0, pattern, MAX_SCAN))[1] if found[0] == b"0" else []
                 return [found[0], [key for key in found[1] if key not in known] + last]
             case ["randomkey", _]:
-                drawn = map(there, range(DRAWS))
-                return next((k for k in drawn if k is not None and k not in known), mine)
+                candidates = map(query_node, range(RANDOMKEY_ATTEMPTS))
+                return next((k for k in candidates if k is not None and k not in known), local)
         return found
 
-    def _other(self, words: list[bytes]) -> Result:
+    def _other(self, args: list[bytes]) -> Result:
         """Execute a non-data command."""
-        match [words[0].lower(), *words[1:]]:
+        match [args[0].lower(), *args[1:]]:
             case [b"ping"]:
                 return "PONG"
             case [b"ping" | b"echo", text]:
@@ -209,12 +209,12 @@ class _Calls:
                     return _error("DB index is out of range")
                 self._database = number
                 return "OK"
-        if find(KNOWN, words[:1]) is None:
+        if find(KNOWN, args[:1]) is None:
             return _error("Unknown Redis command called from script")
-        command = find(KNOWN, words)
+        command = find(KNOWN, args)
         if command is None or {"noscript", "no_multi"} & {*command.flags}:
             return _error("This Redis command is not allowed from script")
-        reply = cast(bytes, self._ask(("answer", words)))
+        reply = cast(bytes, self._ask(("answer", args)))
         reader = hiredis.Reader()
         reader.feed(reply)
         found: Any = reader.gets()
@@ -238,8 +238,8 @@ class _Calls:
     def _apply(self, operation: Operation, *, always: bool = False) -> Result:
         """Run an operation, and record it if it changes anything."""
         packed = _encode(within(self._database, operation))
-        self._room -= len(packed)
-        if self._room < 0 or len(self.changes) == MAX_CHANGES:
+        self._remaining_bytes -= len(packed)
+        if self._remaining_bytes < 0 or len(self.changes) == MAX_CHANGES:
             return _error("the script asks for too much")
         before = self._store.timeline.revision
         (result,) = self._store.apply(self._time_ms, [packed])
@@ -258,12 +258,12 @@ def _run(job: Job, calls: _Calls) -> bytes:
         max_memory=MAX_BYTES,
     )
 
-    def call(*words: object) -> object:
-        return _to_lua(lua, calls.call(*words), calls.protocol)
+    def call(*args: object) -> object:
+        return _to_lua(lua, calls.call(*args), calls.protocol)
 
     node = {
         b"call": call,
-        b"call_many": lambda words, size: call(*(words[n] for n in range(1, int(size) + 1))),
+        b"call_many": lambda args, size: call(*(args[n] for n in range(1, int(size) + 1))),
         b"note": calls.note,
         b"set_protocol": calls.set_protocol,
         b"knows": lambda name: find(KNOWN, [name]) is not None,
@@ -383,32 +383,32 @@ def main() -> None:
     """Run each job from standard input, until end of file."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the worker exits with the node
     given = {*resource.getrlimit(resource.RLIMIT_AS)} - {resource.RLIM_INFINITY}
-    most = min({MAX_PROCESS_BYTES, *given})  # never raise a limit set by the operator
+    limit = min({MAX_PROCESS_BYTES, *given})  # never raise a limit set by the operator
     with suppress(ValueError, OSError):  # macOS refuses; Lua's own memory limit still holds
-        resource.setrlimit(resource.RLIMIT_AS, (most, most))
+        resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
     interpreter = Interpreter()
-    questions, answers = sys.stdin.buffer, sys.stdout.buffer
+    source, sink = sys.stdin.buffer, sys.stdout.buffer
 
-    def next_question() -> bytes:
-        return questions.read(int.from_bytes(questions.read(4)))
+    def receive() -> bytes:
+        return source.read(int.from_bytes(source.read(4)))
 
-    def tell(message: Computed) -> None:
+    def send(message: Computed) -> None:
         answer = _encode(message)
-        answers.write(len(answer).to_bytes(4) + answer)
-        answers.flush()
+        sink.write(len(answer).to_bytes(4) + answer)
+        sink.flush()
 
     def ask(query: Operation) -> Result:
-        tell(Computed(b"", [], [], [], query))
-        if not (found := next_question()):
+        send(Computed(b"", [], [], [], query))
+        if not (found := receive()):
             os._exit(0)  # the node has ended
         return decode_result(found)
 
-    while question := next_question():
+    while question := receive():
         job = _decode(question)
         signal.setitimer(signal.ITIMER_PROF, MAX_SECONDS)
         computed = interpreter.run(job, job.time_us // 1000, ask)
         signal.setitimer(signal.ITIMER_PROF, 0)
-        tell(computed)
+        send(computed)
 
 
 if __name__ == "__main__":

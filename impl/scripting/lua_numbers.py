@@ -42,8 +42,8 @@ def bytes_of(form: bytes, number: float) -> bytes:
             return struct.pack("<" + form.decode(), number)
         except OverflowError:
             return struct.pack("<f", math.copysign(math.inf, number))
-    is_there = math.isfinite(number) and -1 << 63 <= number < 1 << 64
-    return (int(number) % (1 << 64) if is_there else 1 << 63).to_bytes(8, "little")
+    is_in_range = math.isfinite(number) and -1 << 63 <= number < 1 << 64
+    return (int(number) % (1 << 64) if is_in_range else 1 << 63).to_bytes(8, "little")
 
 
 def number_from(form: bytes, data: bytes) -> float:

@@ -28,12 +28,12 @@ from impl.config.address import ConfigError, parse_member, whole
 from impl.health.checks import reaches_quorum
 from impl.health.status import Status
 from impl.member import Member
-from impl.membership.address_book import Place, WithAddresses, note
+from impl.membership.address_book import Place, WithAddresses, address_command
 from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
-from impl.server.reconfiguration import MembershipChanges, Refusal, must_be_done, soon
+from impl.server.reconfiguration import MembershipChanges, Refusal, require_done, wait_until
 from impl.storage.files import StorageError
 from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, entry_at, last_index
@@ -48,8 +48,8 @@ TRANSFER_S = 2.0
 """The timeout of a leadership transfer."""
 COMPACT_S = 300.0
 """The timeout of ``RAFT COMPACT``."""
-TEND_S = 0.2
-"""The polling interval of ``tend``."""
+TICK_S = 0.2
+"""The polling interval of ``announce_addresses``."""
 
 
 @dataclass(eq=False, kw_only=True)
@@ -70,7 +70,7 @@ class Administration:
 
     # --- The book -------------------------------------------------------------------------------
 
-    async def tend(self) -> None:
+    async def announce_addresses(self) -> None:
         """Keep this node's addresses in the address book, until cancelled.
 
         Each process announces them at least once. So every run of a node acknowledges an entry,
@@ -78,16 +78,16 @@ class Administration:
         """
         announced_at: Index | None = None
         while True:
-            await asyncio.sleep(TEND_S)
+            await asyncio.sleep(TICK_S)
             me, own = self.member.settings.member, self.own()
             known = self.machine.book.get(me)
             is_known = known and (known.peers, known.clients) == (own.peers, own.clients)
             is_due = announced_at is None or (
                 not is_known and self.node.applied_index >= announced_at
             )
-            has_address = not own.peers.is_anywhere or me in dict(self.member.settings.members)
+            has_address = not own.peers.is_wildcard or me in dict(self.member.settings.members)
             if is_due and has_address and self.node.leader and self.node.applied_index:
-                outcome = await self._changes.do(note(me, own))
+                outcome = await self._changes.propose(address_command(me, own))
                 announced_at = outcome.index if isinstance(outcome, Done) else announced_at
             self.exports.close_idle()
 
@@ -103,12 +103,12 @@ class Administration:
                     return _json(self._describe())
                 case "LEADER", []:
                     return encode(self._changes.leader_address())
-                case "MEMBER", [what, *rest]:
-                    return _json(await self._member(what.upper(), rest))
+                case "MEMBER", [subcommand, *rest]:
+                    return _json(await self._member(subcommand.upper(), rest))
                 case "LOG", [first, count]:
                     return _json(self._log(parse_number(first), parse_number(count)))
-                case "SNAPSHOT", [what, *rest]:
-                    return await self._snapshot(what.upper(), rest)
+                case "SNAPSHOT", [subcommand, *rest]:
+                    return await self._snapshot(subcommand.upper(), rest)
                 case "COMPACT", []:
                     return _json(await self._compact())
                 case "TRANSFER", [number]:
@@ -139,7 +139,7 @@ class Administration:
 
     def _row(self, member: ServerId, place: Place) -> dict[str, Any]:
         is_member = member in numbers_in(self.node.server.configuration)
-        role = "member" if is_member else "learner" if place.is_coming else "removed"
+        role = "member" if is_member else "learner" if place.is_joining else "removed"
         return {
             "member": member,
             "role": "leader" if member == self.node.leader else role,
@@ -148,30 +148,30 @@ class Administration:
             "problem": self.network.failures().get(member, ""),
         }
 
-    async def _member(self, what: str, words: list[str]) -> Any:
-        if what == "LIST" and not words:
-            await self._must_belong()
+    async def _member(self, subcommand: str, words: list[str]) -> Any:
+        if subcommand == "LIST" and not words:
+            await self._require_membership()
             if reaches_quorum(self.member):
                 await self._confirm()  # a follower may otherwise miss the latest change
             # A new cluster has a leader a moment before its log has the addresses of its members.
-            await soon(lambda: self.machine.book, TRANSFER_S)
+            await wait_until(lambda: self.machine.book, TRANSFER_S)
             rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
             return [row for row in rows if row["role"] != "removed"]
-        return await self._changes.ask(what, words)
+        return await self._changes.ask(subcommand, words)
 
-    async def _must_belong(self) -> None:
+    async def _require_membership(self) -> None:
         """Refuse if this node was removed or not added yet, since its view is then out of date."""
         if self.node.removed_by is not None or not members(self.node.server.configuration):
-            must_be_done(await self._confirm())
+            require_done(await self._confirm())
 
-    async def _snapshot(self, what: str, words: list[str]) -> bytes:
-        match what, [word.upper() for word in words[:1]], words[1:]:
+    async def _snapshot(self, subcommand: str, words: list[str]) -> bytes:
+        match subcommand, [word.upper() for word in words[:1]], words[1:]:
             case "TAKE", [], []:
-                must_be_done(await self._confirm())
+                require_done(await self._confirm())
                 return await self._take()
             case "TAKE", ["SERIAL"], []:
-                await self._must_belong()
-                self._must_know_what_counts()
+                await self._require_membership()
+                self._require_known_commit_index()
                 return await self._take()
             case "READ", [_], [offset]:
                 piece = self.exports.read(words[0], parse_number(offset))
@@ -180,7 +180,7 @@ class Administration:
                 return encode(piece)
         raise Refusal("ERR", "give SNAPSHOT TAKE [SERIAL], or SNAPSHOT READ sha256 offset")
 
-    def _must_know_what_counts(self) -> None:
+    def _require_known_commit_index(self) -> None:
         """Refuse if this node has not learned from a leader which of its entries are committed."""
         server = self.node.server
         unknown = last_index(server.log) - server.commit_index
@@ -210,7 +210,7 @@ class Administration:
         index = self.node.applied_index
         node = self.node
         node.compact()
-        if not await soon(
+        if not await wait_until(
             lambda: base_index(node.server.log) >= index or node.snapshot_failure, COMPACT_S
         ):
             text = f"no snapshot was complete within {COMPACT_S:g} s: look at this node's log"
@@ -229,7 +229,7 @@ class Administration:
     async def _transfer(self, member: ServerId) -> dict[str, Any]:
         if self.node.leader == member:
             return {"leader": member}
-        await self._changes.must_lead()
+        await self._changes.require_leadership()
         failure = self.network.failures().get(member)
         if failure:
             raise Refusal("REFUSED", f"n{member} cannot be reached ({failure})")
@@ -237,22 +237,24 @@ class Administration:
         if refusal:
             raise Refusal("REFUSED", f"{refusal}; nothing was changed")
         node, failures = self.node, self.network.failures
-        await soon(lambda: node.leader == member or member in failures(), TRANSFER_S)
+        await wait_until(lambda: node.leader == member or member in failures(), TRANSFER_S)
         if node.leader != member:
             failure = self.network.failures().get(member)
-            why = f"cannot be reached ({failure})" if failure else "did not take over in time"
+            reason = f"cannot be reached ({failure})" if failure else "did not take over in time"
             cause = self.member.health.reports().get(member, "look at status")
-            raise Refusal("REFUSED", f"n{member} {why}: {cause}")
+            raise Refusal("REFUSED", f"n{member} {reason}: {cause}")
         return {"leader": member}
 
-    async def hand_over(self) -> None:
+    async def transfer_before_exit(self) -> None:
         """Transfer leadership before this node stops, preferably to a healthy member."""
-        ill = set(filter(None, map(self.member.admission.server_at, self.member.health.reports())))
-        heir = self.node.heir(ill=ill)
-        if heir is None:
+        unhealthy = set(
+            filter(None, map(self.member.admission.server_at, self.member.health.reports()))
+        )
+        successor = self.node.choose_successor(unhealthy=unhealthy)
+        if successor is None:
             return
         try:
-            await self._transfer(member_of(heir))
+            await self._transfer(member_of(successor))
         except Refusal as error:
             log.warning("leadership is not handed over: %s", error)
 

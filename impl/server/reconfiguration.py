@@ -19,7 +19,7 @@ from typing import Any
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.health.checks import unreachable
 from impl.member import Member
-from impl.membership.address_book import Place, WithAddresses, note
+from impl.membership.address_book import Place, WithAddresses, address_command
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from spec.fast_replace import replace
 from spec.identity import member_numbers, member_of
@@ -49,7 +49,7 @@ class _Change:
     staying: frozenset[ServerId]
     """The server IDs of the remaining members. The other fields use member numbers."""
     new: Mapping[ServerId, Address]
-    away: Mapping[ServerId, Address] = field(default_factory=dict)
+    cancelled: Mapping[ServerId, Address] = field(default_factory=dict)
     """Learners and rejoining members that must no longer be added."""
 
 
@@ -65,17 +65,17 @@ class MembershipChanges:
         self.node, self.network = self.member.node, self.member.peers
         self._busy = False
 
-    async def ask(self, what: str, words: list[str]) -> dict[str, Any]:
+    async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
         """Execute ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
         dry_run = bool(words) and words[-1].upper() == "DRYRUN"
         words = words[:-1] if dry_run else words
-        await self.must_lead()
+        await self.require_leadership()
         current = self.node.server.configuration
-        match what, words:
+        match subcommand, words:
             case "LEARN", [place]:
-                return await self._learner(_one(place), dry_run)
+                return await self._learner(_parse_one_member(place), dry_run)
             case "ADD", [place]:
-                change = self._adding(current, _one(place))
+                change = self._adding(current, _parse_one_member(place))
             case "PROMOTE", [number]:
                 change = self._promoting(current, parse_member(number))
             case "REMOVE", [number]:
@@ -84,15 +84,15 @@ class MembershipChanges:
                     raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
             case "REPLACE", [number, place]:
                 removed = self._removing(current, parse_member(number))
-                added = self._adding(current, _one(place))
-                change = _Change(removed.staying, added.new, removed.away)
+                added = self._adding(current, _parse_one_member(place))
+                change = _Change(removed.staying, added.new, removed.cancelled)
             case _:
-                raise Refusal("ERR", f"MEMBER {what} is not known or has the wrong arguments")
+                raise Refusal("ERR", f"MEMBER {subcommand} is not known or has the wrong arguments")
         return await self._change(current, change, dry_run)
 
-    async def must_lead(self) -> None:
+    async def require_leadership(self) -> None:
         """Raise ``Refusal`` unless this node is the leader. Wait for an election to end first."""
-        await soon(lambda: self.node.leads or self.leader_address(), ELECTION_S)
+        await wait_until(lambda: self.node.leads or self.leader_address(), ELECTION_S)
         if not self.node.leads:
             if address := self.leader_address():
                 raise Refusal("NOTLEADER", address.decode())
@@ -107,14 +107,14 @@ class MembershipChanges:
             place = self.machine.book.get(leader) if leader is not None else None
         return str(place.clients).encode() if place and place.clients else None
 
-    async def do(self, *commands: bytes) -> Outcome:
+    async def propose(self, *commands: bytes) -> Outcome:
         """Propose commands, and wait for their outcome."""
         return await outcome_of(partial(self.node.write, commands))
 
     def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Change:
         if new[0] in member_numbers(current.old):
             raise Refusal("REFUSED", f"n{new[0]} is a member already")
-        if new[1].is_anywhere:
+        if new[1].is_wildcard:
             raise Refusal(
                 "REFUSED", f"peers cannot connect to {new[1]}: give the host of n{new[0]}"
             )
@@ -128,18 +128,18 @@ class MembershipChanges:
 
     def _removing(self, current: Configuration, member: ServerId) -> _Change:
         place = self.machine.book.get(member)
-        stays_away = {member: place.peers} if place and place.is_coming else {}
+        cancelled = {member: place.peers} if place and place.is_joining else {}
         staying = frozenset(i for i in current.old if member_of(i) != member)
-        if staying == current.old and not stays_away:
+        if staying == current.old and not cancelled:
             raise Refusal("REFUSED", f"n{member} is no member")
-        return _Change(staying, {}, stays_away)
+        return _Change(staying, {}, cancelled)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
         change = self._adding(self.node.server.configuration, new)
         await self._reach(change)
         if not dry_run:
             place = Place(new[1], learner=True)
-            must_be_done(await self.do(note(new[0], place)))
+            require_done(await self.propose(address_command(new[0], place)))
             self.member.reconciler.tick()
         return {"learner": new[0], "done": not dry_run}
 
@@ -151,15 +151,17 @@ class MembershipChanges:
         self._busy = True
         try:
             after = change.staying | await self._reach(change)
-            self._must_be_wise(after)
+            self._require_reachable_quorum(after)
             index = 0
             if not dry_run:
-                notes = [note(m, Place(address)) for m, address in change.away.items()]
+                updates = [
+                    address_command(m, Place(address)) for m, address in change.cancelled.items()
+                ]
                 for m, address in change.new.items():  # a learner stays one if this is interrupted
                     is_learner = m in self.machine.book and self.machine.book[m].learner
-                    notes.append(note(m, Place(address, learner=is_learner)))
-                if notes:
-                    must_be_done(await self.do(*notes))
+                    updates.append(address_command(m, Place(address, learner=is_learner)))
+                if updates:
+                    require_done(await self.propose(*updates))
                 index = await self._execute(current, after)
         finally:
             self._busy = False
@@ -184,12 +186,12 @@ class MembershipChanges:
             missing = [m for m in change.new if m in failures or server_at(m) is None]
             return [f"n{m} {failures.get(m, 'has not answered')}" for m in missing]
 
-        if not await soon(lambda: not obstacles(), CONNECT_S):
+        if not await wait_until(lambda: not obstacles(), CONNECT_S):
             remedy = "start it with --join and check its address; nothing was changed"
             raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
         return frozenset(filter(None, map(server_at, change.new)))
 
-    def _must_be_wise(self, after: frozenset[ServerId]) -> None:
+    def _require_reachable_quorum(self, after: frozenset[ServerId]) -> None:
         missing = unreachable(self.member, after)
         reached, causes = after - missing.keys(), ", ".join(missing.values())
         if not is_quorum(Configuration(old=after), reached):
@@ -234,14 +236,14 @@ class MembershipChanges:
             await asyncio.sleep(POLL_S)
 
 
-def _one(text: str) -> tuple[ServerId, Address]:
+def _parse_one_member(text: str) -> tuple[ServerId, Address]:
     found = parse_members(text)
     if len(found) != 1:
         raise ConfigError(f"{text!r}: give one member, as n=host:port")
     return found[0]
 
 
-def must_be_done(outcome: Outcome) -> None:
+def require_done(outcome: Outcome) -> None:
     """Raise ``Refusal`` unless the commands were executed."""
     match outcome:
         case Done():
@@ -252,10 +254,10 @@ def must_be_done(outcome: Outcome) -> None:
             raise Refusal("UNKNOWN", reason)
 
 
-async def soon(is_so: Callable[[], object], within_s: float) -> bool:
-    """Poll ``is_so`` for at most ``within_s`` seconds, and return whether it became true."""
+async def wait_until(condition: Callable[[], object], within_s: float) -> bool:
+    """Poll ``condition`` for at most ``within_s`` seconds, and return whether it became true."""
     with suppress(TimeoutError):
         async with asyncio.timeout(within_s):
-            while not is_so():
+            while not condition():
                 await asyncio.sleep(POLL_S)
-    return bool(is_so())
+    return bool(condition())

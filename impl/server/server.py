@@ -25,7 +25,7 @@ from impl.conditions import Problem, printable
 from impl.config import tls
 from impl.config.address import Address, ConfigError
 from impl.config.settings import Settings, read_password
-from impl.health.checks import of_certificates, of_clients, of_memory, reaches_quorum
+from impl.health.checks import check_certificates, check_clients, check_memory, reaches_quorum
 from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
 from impl.health.status import PeerStatus, Status, resident_bytes, version
@@ -35,8 +35,8 @@ from impl.membership.admission import show_cluster
 from impl.node.node import Observer, Probes
 from impl.redis.auth import VERSION
 from impl.redis.change_stream import Watchers
-from impl.redis.listener import ClientLimits, ClientListener, room_for_clients
-from impl.redis.scripts import Lanes
+from impl.redis.listener import ClientLimits, ClientListener, raise_file_limit
+from impl.redis.scripts import WorkerPool
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import About
 from impl.server.raft_commands import Administration
@@ -63,14 +63,14 @@ class Server:
         self,
         settings: Settings,
         storage: SqliteStorage,
-        read_again: Callable[[], Settings],
+        reload_settings: Callable[[], Settings],
         clock: LoopClock | None = None,
         observe: Observer | None = None,
-        interpreter: Lanes | None = None,
+        interpreter: WorkerPool | None = None,
     ) -> None:
         """Assemble a server. ``clock`` gives time and randomness; ``interpreter`` runs Lua."""
         self._settings = settings
-        self._read_again = read_again
+        self._reload_settings = reload_settings
         self._loop = asyncio.get_running_loop()
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
@@ -107,7 +107,7 @@ class Server:
             cluster=settings.cluster,
             member=settings.member,
             count_keys=lambda: self.machine.key_count,
-            now_ms=lambda: self.node.time.most_walls_ms(self.node.server.configuration),
+            now_ms=lambda: self.node.time.median_wall_ms(self.node.server.configuration),
         )
         self.administration = Administration(
             member=member,
@@ -116,11 +116,11 @@ class Server:
             status=self.status,
             exports=self.exports,
         )
-        self._sentinel = Sentinel(settings.cluster, self._where_clients_go)
+        self._sentinel = Sentinel(settings.cluster, self._client_addresses)
         self.listener = ClientListener(
             node=self.node,
             limits=ClientLimits(
-                connections=room_for_clients(settings.max_clients),
+                connections=raise_file_limit(settings.max_clients),
                 value=settings.max_value,
                 memory=settings.max_client_memory,
             ),
@@ -131,7 +131,7 @@ class Server:
             query=lambda query: store.query(self.node.time.exact_ms(), query),
             password=read_password(settings.password_file) if settings.password_file else None,
             sentinel=self._sentinel,
-            interpreter=interpreter or Lanes(),
+            interpreter=interpreter or WorkerPool(),
         )
         self.metrics.observe(self, self.listener.commands, self.listener.errors)
 
@@ -141,9 +141,9 @@ class Server:
         Resolve a wildcard host from the address book.
         """
         peers, clients = self._settings.advertised_peer_address, self._settings.client_address
-        if peers.is_anywhere and (known := self.machine.book.get(self._settings.member)):
+        if peers.is_wildcard and (known := self.machine.book.get(self._settings.member)):
             peers = known.peers
-        return Place(peers, Address(peers.host, clients.port) if clients.is_anywhere else clients)
+        return Place(peers, Address(peers.host, clients.port) if clients.is_wildcard else clients)
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """Return this node's lasting health problems, and whether the peer was removed."""
@@ -156,12 +156,12 @@ class Server:
 
     def _problems(self) -> Iterator[Problem]:
         """Yield the health conditions that only a server has."""
-        yield from of_memory(self._store.used_bytes, self._store.quota)
-        yield from of_certificates(self._validities, self.node.clock.wall_ms())
+        yield from check_memory(self._store.used_bytes, self._store.quota)
+        yield from check_certificates(self._validities, self.node.clock.wall_ms())
         for error in self._unusable.values():
             text = f"the next start would fail: {error}; correct it, and send SIGHUP"
             yield Problem(kind="settings", text=text)
-        yield from of_clients(self.listener.crowd, self._settings.max_clients)
+        yield from check_clients(self.listener.saturation, self._settings.max_clients)
 
     async def run(self, stop: asyncio.Event) -> str | None:
         """Serve until ``stop`` is set or a fatal error occurs; return the error, if any."""
@@ -173,18 +173,18 @@ class Server:
             await self.listener.start(
                 settings.listen_clients, contexts.server if contexts else None
             )
-        http = await self._observe()
+        http = await self._start_http()
         scheme = "rediss" if contexts else "redis"
         log.info("serves %s://%s", scheme, self._settings.listen_clients)
         notify_systemd("READY=1")
-        self.member.keep_doing(self.administration.tend())
+        self.member.run_in_background(self.administration.announce_addresses())
         if any(self._tls):
-            self.member.keep_doing(self._watch_certificates())
+            self.member.run_in_background(self._watch_certificates())
         stopping = self._loop.create_task(stop.wait())
         ends: list[asyncio.Future[Any]] = [stopping, self._failure]
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         if not self._failure.done():
-            await self.administration.hand_over()
+            await self.administration.transfer_before_exit()
         stopping.cancel()
         failure = self._failure.result() if self._failure.done() else None
         self.node.stop(failure or "this node is shutting down")
@@ -195,7 +195,7 @@ class Server:
         await self.member.close()
         return failure
 
-    async def _observe(self) -> AppRunner | None:
+    async def _start_http(self) -> AppRunner | None:
         """Open the HTTP port, if one is configured."""
         address = self._settings.listen_http
         if address is None:
@@ -215,15 +215,15 @@ class Server:
         """Reload certificates, password and log level; log the settings that need a restart."""
         self._reload_certificates()
         if (file := self._settings.password_file) is not None:
-            with self._or_former("password stays"):
+            with self._keeping_previous_on_error("password stays"):
                 self.listener.password = read_password(file)
                 log.info("the password was read again")
-        with self._or_former("settings stay"):
-            self._use(self._read_again())
+        with self._keeping_previous_on_error("settings stay"):
+            self._apply_settings(self._reload_settings())
 
     def _reload_certificates(self) -> None:
         if any(self._tls):
-            with self._or_former("certificates stay"):
+            with self._keeping_previous_on_error("certificates stay"):
                 for contexts in filter(None, self._tls):
                     contexts.reload()
                 log.info("certificates were read again")
@@ -244,15 +244,15 @@ class Server:
                 self._reload_certificates()
 
     @contextmanager
-    def _or_former(self, what: str) -> Iterator[None]:
-        self._unusable.pop(what, None)
+    def _keeping_previous_on_error(self, subject: str) -> Iterator[None]:
+        self._unusable.pop(subject, None)
         try:
             yield
         except ConfigError as error:
-            log.error("the former %s in use: %s", what, error)
-            self._unusable[what] = str(error)
+            log.error("the former %s in use: %s", subject, error)
+            self._unusable[subject] = str(error)
 
-    def _use(self, settings: Settings) -> None:
+    def _apply_settings(self, settings: Settings) -> None:
         before = self._settings
         self._settings = replace(before, log_level=settings.log_level)
         if settings.log_level != before.log_level:
@@ -277,7 +277,7 @@ class Server:
         everyone = numbers_in(server.configuration)
         identity, problems = self.member.admission.identity, self.health.problems()
         unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
-        validities = sorted(self._validities, key=lambda validity: validity.ends)
+        validities = sorted(self._validities, key=lambda validity: validity.not_after)
         return Status(
             member=self._settings.member,
             cluster=self._settings.cluster,
@@ -301,7 +301,8 @@ class Server:
             data_bytes=self._store.used_bytes,
             maxmemory=self._store.quota,
             certificates={
-                validity.what: validity.ends.timestamp() for validity in reversed(validities)
+                validity.description: validity.not_after.timestamp()
+                for validity in reversed(validities)
             },
             clients=len(self.listener.clients),
             queued=node.queued,
@@ -341,7 +342,7 @@ class Server:
             speaks=self.peers.versions().get(peer),
         )
 
-    def _where_clients_go(self) -> Members:
+    def _client_addresses(self) -> Members:
         """Return the members' client addresses. During an election this node names itself."""
         book, leader = self.machine.book, self.node.leader
         own = self._own_place().clients or self._settings.client_address
@@ -416,10 +417,10 @@ class Server:
         }
 
 
-async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str | None:
+async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> str | None:
     """Open the data directory and serve until SIGTERM or SIGINT; return the fatal error, if any.
 
-    On SIGHUP, ``read_again`` returns the current settings or raises ``ConfigError``. SIGUSR1
+    On SIGHUP, ``reload_settings`` returns the current settings or raises ``ConfigError``. SIGUSR1
     simulates a network partition between this node and the other members; SIGUSR2 ends it.
     """
     stop = asyncio.Event()
@@ -427,7 +428,7 @@ async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str |
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
-    server: Server = Server(settings, open_directory(settings), read_again)
+    server: Server = Server(settings, open_directory(settings), reload_settings)
     loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
     loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
     return await server.run(stop)
@@ -436,8 +437,8 @@ async def serve(settings: Settings, read_again: Callable[[], Settings]) -> str |
 def notify_systemd(state: str) -> None:
     """Send a state to systemd, if it has started this process (``Type=notify``)."""
     if place := os.environ.get("NOTIFY_SOCKET"):
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as speaker, suppress(OSError):
-            speaker.sendto(state.encode(), re.sub("^@", "\0", place))
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notifier, suppress(OSError):
+            notifier.sendto(state.encode(), re.sub("^@", "\0", place))
 
 
 @contextmanager

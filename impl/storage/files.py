@@ -32,7 +32,7 @@ class DirectoryInUse(StorageError):
     """Another process has locked the directory."""
 
 
-NO_ROOM = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 
 
 @contextmanager
@@ -41,17 +41,17 @@ def disk_errors(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        kind = DiskFull if error.errno in NO_ROOM else StorageError
+        kind = DiskFull if error.errno in DISK_FULL_ERRNOS else StorageError
         raise kind(f"{path}: {error.strerror or error}") from error
 
 
 @contextmanager
-def if_there_is_room() -> Iterator[None]:
+def ignoring_disk_full() -> Iterator[None]:
     """Suppress disk-full errors, for writes that can be skipped without losing data."""
     try:
         yield
     except OSError as error:
-        if error.errno not in NO_ROOM:
+        if error.errno not in DISK_FULL_ERRNOS:
             raise
 
 
@@ -140,6 +140,6 @@ def grow(path: Path, size: int) -> None:
     This is only an optimisation, and is skipped on a full disk. It writes page by page, because the
     kernel may cache one large write as a single unit and then scan all of it on each small write.
     """
-    with if_there_is_room(), open(path, "ab", buffering=0) as file:
+    with ignoring_disk_full(), open(path, "ab", buffering=0) as file:
         for _ in range(file.tell(), size, mmap.PAGESIZE):
             file.write(bytes(mmap.PAGESIZE))

@@ -45,52 +45,52 @@ class DryRun:
         self.store = store = type(real)()
         store.timeline.time_ms = real.timeline.now_ms
         store.timeline.revision = real.timeline.revision
-        words: set[bytes] = set()
+        keys: set[bytes] = set()
         for command in commands:
             with suppress(*NOT_AN_OPERATION):
-                words.update(parts_of(_decode(command), bytes))
+                keys.update(parts_of(_decode(command), bytes))
         self._other_bytes = {}
         """By database, the memory of the keys that were not copied."""
         for number in real.key_counts:
-            there, here = real.database(number), store.database(number)
-            for key in words:
-                if (record := there.records.get(key)) is not None:
-                    here.load(key, record)
-            self._other_bytes[number] = there.used_bytes - here.used_bytes
+            source, copy = real.database(number), store.database(number)
+            for key in keys:
+                if (record := source.records.get(key)) is not None:
+                    copy.load(key, record)
+            self._other_bytes[number] = source.used_bytes - copy.used_bytes
 
-    def run(self, command: bytes, longest: int = 0, quota: int = 0) -> bytes:
+    def run(self, command: bytes, max_value: int = 0, quota: int = 0) -> bytes:
         """Run a command, and return it or its substitute for the log. A limit of 0 means none."""
         with suppress(*NOT_AN_OPERATION):
             operation = _decode(command)
             used = self.store.used_bytes + sum(self._other_bytes.values())
             if 0 < quota < used and not ADDING.isdisjoint(parts_of(operation, str)):
                 return _encode(_out_of_memory(operation))
-            allowed = self._run(operation, longest or MAX_VALUE_BYTES, 0)
+            allowed = self._run(operation, max_value or MAX_VALUE_BYTES, 0)
             return command if allowed == operation else _encode(allowed)
         return command
 
-    def _run(self, operation: list[Any], longest: int, number: int) -> list[Any]:
+    def _run(self, operation: list[Any], max_value: int, number: int) -> list[Any]:
         """Run an operation on a database; return it, with a failure where a value gets too long."""
         match operation:
             case ["in", int(other), inner]:
-                return ["in", other, self._run(inner, longest, other)]
+                return ["in", other, self._run(inner, max_value, other)]
             case ["session_call", *call, inner]:
-                return ["session_call", *call, self._run(inner, longest, number)]
+                return ["session_call", *call, self._run(inner, max_value, number)]
             case ["exec", watched, inner]:
                 if self.store.are_unchanged(watched):
-                    inner = [self._run(each, longest, number) for each in inner]
+                    inner = [self._run(each, max_value, number) for each in inner]
                 return ["exec", watched, inner]
             case [name, key, *offset, data] if name in GROWING:
-                length = cast(int, self.store.carry_out(number, ["strlen", key]))
+                length = cast(int, self.store.execute(number, ["strlen", key]))
                 if data:
                     length = max(length, (offset[0] if offset else length) + len(data))
-                if longest < length <= MAX_VALUE_BYTES:
-                    return ["fail", "ERR", too_long(length, longest)]
+                if max_value < length <= MAX_VALUE_BYTES:
+                    return ["fail", "ERR", too_long(length, max_value)]
             case ["flush"]:
                 self._other_bytes.pop(number, None)
             case ["flush_all"]:
                 self._other_bytes.clear()
-        self.store.carry_out(number, operation)
+        self.store.execute(number, operation)
         return operation
 
 
@@ -104,6 +104,6 @@ def _out_of_memory(operation: list[Any]) -> list[Any]:
     return OUT_OF_MEMORY
 
 
-def too_long(length: int, longest: int) -> str:
+def too_long(length: int, max_value: int) -> str:
     """Return the error text for a value that exceeds ``max-value``."""
-    return f"{length} bytes are too long: at most {longest}, max-value"
+    return f"{length} bytes are too long: at most {max_value}, max-value"

@@ -31,15 +31,17 @@ def _compiled(pattern: bytes) -> Callable[[bytes], object]:
     takes longer than ``matches`` would.
     """
     parts = [b""]
-    place = 0
-    while place < len(pattern):
-        if pattern[place] == _STAR:
+    position = 0
+    while position < len(pattern):
+        if pattern[position] == _STAR:
             parts.append(b"")
-            place += 1
+            position += 1
             continue
-        met = [b"\\x%02x" % byte for byte in range(256) if _matches_one(pattern, place, byte)[0]]
-        _, place = _matches_one(pattern, place, 0)
-        parts[-1] += b"[%b]" % b"".join(met) if met else b"(?!)"
+        accepted = [
+            b"\\x%02x" % byte for byte in range(256) if _matches_one(pattern, position, byte)[0]
+        ]
+        _, position = _matches_one(pattern, position, 0)
+        parts[-1] += b"[%b]" % b"".join(accepted) if accepted else b"(?!)"
     first, *between = parts
     last = b".*" + between.pop() if between else b""
     middle = b"".join(b"(?>.*?%b)" % part for part in between)
@@ -48,52 +50,52 @@ def _compiled(pattern: bytes) -> Callable[[bytes], object]:
 
 def matches(pattern: bytes, text: bytes) -> bool:
     """Return whether all of ``text`` matches, in at most ``len(pattern) * len(text)`` steps."""
-    place = at = 0
+    position = at = 0
     after_star, covered = -1, 0
     while at < len(text):
-        if place < len(pattern) and pattern[place] == _STAR:
-            place += 1
-            after_star, covered = place, at
+        if position < len(pattern) and pattern[position] == _STAR:
+            position += 1
+            after_star, covered = position, at
             continue
-        is_met, end = _matches_one(pattern, place, text[at])
-        if is_met:
-            place, at = end, at + 1
+        is_match, end = _matches_one(pattern, position, text[at])
+        if is_match:
+            position, at = end, at + 1
         elif after_star >= 0:  # let the last star cover one byte more
             covered += 1
-            place, at = after_star, covered
+            position, at = after_star, covered
         else:
             return False
-    return all(byte == _STAR for byte in pattern[place:])
+    return all(byte == _STAR for byte in pattern[position:])
 
 
-def _matches_one(pattern: bytes, place: int, byte: int) -> tuple[bool, int]:
-    """Return whether the element at ``place`` matches ``byte``, and where the next one begins."""
-    if place >= len(pattern):
-        return False, place
-    match pattern[place]:
+def _matches_one(pattern: bytes, position: int, byte: int) -> tuple[bool, int]:
+    """Return whether the element at ``position`` matches ``byte``, and where it ends."""
+    if position >= len(pattern):
+        return False, position
+    match pattern[position]:
         case 63:  # _ANY
-            return True, place + 1
+            return True, position + 1
         case 91:  # _OPEN
-            return _matches_class(pattern, place + 1, byte)
-        case 92 if place + 1 < len(pattern):  # _ESCAPE
-            place += 1
-    return pattern[place] == byte, place + 1
+            return _matches_class(pattern, position + 1, byte)
+        case 92 if position + 1 < len(pattern):  # _ESCAPE
+            position += 1
+    return pattern[position] == byte, position + 1
 
 
-def _matches_class(pattern: bytes, place: int, byte: int) -> tuple[bool, int]:
+def _matches_class(pattern: bytes, position: int, byte: int) -> tuple[bool, int]:
     """Match a class that begins after its bracket, and ends at the next one or with the pattern."""
-    is_negated = pattern[place : place + 1] == b"^"
-    place += is_negated
-    is_met = False
-    while place < len(pattern) and pattern[place] != _CLOSE:
-        if pattern[place] == _ESCAPE and place + 1 < len(pattern):
-            place += 1
-            is_met |= pattern[place] == byte
-        elif place + 2 < len(pattern) and pattern[place + 1] == _TO:
-            low, high = sorted((pattern[place], pattern[place + 2]))
-            is_met |= low <= byte <= high
-            place += 2
+    is_negated = pattern[position : position + 1] == b"^"
+    position += is_negated
+    is_match = False
+    while position < len(pattern) and pattern[position] != _CLOSE:
+        if pattern[position] == _ESCAPE and position + 1 < len(pattern):
+            position += 1
+            is_match |= pattern[position] == byte
+        elif position + 2 < len(pattern) and pattern[position + 1] == _TO:
+            low, high = sorted((pattern[position], pattern[position + 2]))
+            is_match |= low <= byte <= high
+            position += 2
         else:
-            is_met |= pattern[place] == byte
-        place += 1
-    return is_met != is_negated, place + 1
+            is_match |= pattern[position] == byte
+        position += 1
+    return is_match != is_negated, position + 1

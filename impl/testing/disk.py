@@ -30,7 +30,7 @@ class Disk:
     """Even overwrites fail then, as on a copy-on-write file system."""
     frees: int = 0
     """While it is full, other programs free up to this many pages now and then."""
-    room: int = 0
+    free_pages: int = 0
     """How many pages are free now."""
     on_failure: Callable[[], None] | None = None
     """If set, fsync fails for some files, and this is called each time."""
@@ -40,17 +40,17 @@ class Disk:
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run a callback of this machine with the few pages that happen to be free."""
-        self.room = self.random.randint(0, self.frees)
-        if not self.room:
-            with no_room():
+        self.free_pages = self.random.randint(0, self.frees)
+        if not self.free_pages:
+            with reject_writes():
                 call()
         else:
             call()
 
-    def has_room(self) -> bool:
+    def take_page(self) -> bool:
         """Take one page, and return whether there was room for it."""
-        self.room -= 1
-        return not self.is_full or self.room >= 0
+        self.free_pages -= 1
+        return not self.is_full or self.free_pages >= 0
 
     def fails(self, stored: Stored) -> bool:
         """Return whether an fsync fails. It fails once at most: then the sector is remapped."""
@@ -64,7 +64,7 @@ class Disk:
 
 
 @contextmanager
-def no_room() -> Iterator[None]:
+def reject_writes() -> Iterator[None]:
     """Make the kernel refuse all that this process writes to files."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
@@ -83,7 +83,7 @@ class Disks(FileSystem):
 
     def step(self) -> None:
         machine = HERE.get()
-        if machine is not None and not machine.disk.has_room():
+        if machine is not None and not machine.disk.take_page():
             raise OSError(errno.ENOSPC, "No space left on device")
 
     def fails(self, stored: Stored) -> bool:
@@ -96,6 +96,6 @@ class Mapped(mmap.mmap):
 
     def __setitem__(self, place: Any, value: Any) -> None:
         machine = HERE.get()
-        if machine is not None and not machine.disk.has_room():
+        if machine is not None and not machine.disk.take_page():
             machine.abort("SIGBUS: wrote to a mapped file on a full disk")
         super().__setitem__(place, value)

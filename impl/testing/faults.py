@@ -15,7 +15,7 @@ from typing import Any
 
 from impl.testing.clusters import Cluster, Operator
 from impl.testing.disk import LATENCY_S
-from impl.testing.network import Way
+from impl.testing.network import Direction
 from impl.testing.nodes import Node, ServerNode
 
 CLOCK_OFFSETS_MS = 200, -200, -3_600_000, 3_600_000
@@ -31,7 +31,7 @@ class Nemesis:
         self.busy: set[tuple[Node, str]] = set()
         """The parts that have a fault now."""
         self.injected: Counter[str] = Counter()
-        self._partitions: Counter[Way] = Counter()
+        self._partitions: Counter[Direction] = Counter()
 
     def idle(self, part: str) -> list[Node]:
         """Return the voters that run and have no fault in this part."""
@@ -57,13 +57,13 @@ class Nemesis:
         self.busy.discard((node, part))
 
     @contextmanager
-    def partition(self, ways: set[Way]) -> Iterator[None]:
+    def partition(self, links: set[Direction]) -> Iterator[None]:
         """Cut some directions. Partitions may overlap."""
-        self._partitions += Counter(ways)
-        self.loop.cut |= ways
+        self._partitions += Counter(links)
+        self.loop.cut |= links
         yield
-        self._partitions -= Counter(ways)
-        self.loop.cut -= ways - self._partitions.keys()
+        self._partitions -= Counter(links)
+        self.loop.cut -= links - self._partitions.keys()
 
     def restart(self, node: Node) -> None:
         """Start a node, unless it has been removed from the cluster meanwhile."""
@@ -202,9 +202,9 @@ async def clock_drift(nemesis: Nemesis, node: Node, random: Random) -> AsyncIter
 
 @fault("clock")
 async def clock_jump(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    node.wrong_ms = random.choice(CLOCK_OFFSETS_MS)
-    yield f"the wall clock of {node} is ahead by {node.wrong_ms} ms"
-    node.wrong_ms = 0
+    node.clock_offset_ms = random.choice(CLOCK_OFFSETS_MS)
+    yield f"the wall clock of {node} is ahead by {node.clock_offset_ms} ms"
+    node.clock_offset_ms = 0
 
 
 # --- Disks ---------------------------------------------------------------------------------------
@@ -319,7 +319,7 @@ async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
     await asyncio.sleep(1.5)
     await node.stop()
     node.restore(copy)
-    with nemesis.partition(_ways_from(nemesis, node) | _ways_to(nemesis, node)):
+    with nemesis.partition(_links_from(nemesis, node) | _links_to(nemesis, node)):
         for _ in range(restarts):
             node.start()
             await asyncio.sleep(0.3)
@@ -332,21 +332,21 @@ async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
 # --- The network ---------------------------------------------------------------------------------
 
 
-def _ways_from(nemesis: Nemesis, node: Node) -> set[Way]:
+def _links_from(nemesis: Nemesis, node: Node) -> set[Direction]:
     return {(str(node), str(other)) for other in nemesis.cluster.others(node)}
 
 
-def _ways_to(nemesis: Nemesis, node: Node) -> set[Way]:
-    return {(to, source) for source, to in _ways_from(nemesis, node)}
+def _links_to(nemesis: Nemesis, node: Node) -> set[Direction]:
+    return {(to, source) for source, to in _links_from(nemesis, node)}
 
 
 @fault("network")
 async def isolate(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    out, back = _ways_from(nemesis, node), _ways_to(nemesis, node)
+    out, back = _links_from(nemesis, node), _links_to(nemesis, node)
     variants = (out, "cannot send to"), (back, "cannot hear"), (out | back, "is isolated from")
-    ways, what = random.choice(variants)
-    with nemesis.partition(ways):
-        yield f"{node} {what} its peers"
+    links, effect = random.choice(variants)
+    with nemesis.partition(links):
+        yield f"{node} {effect} its peers"
 
 
 @fault("network")
@@ -369,11 +369,11 @@ async def wrong_port(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
 
 @fault("network")
 async def slow_link(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    ways, slow_s = _ways_from(nemesis, node), random.choice([0.02, 0.1, 0.4])
-    nemesis.loop.slow_s.update(dict.fromkeys(ways, slow_s))
+    links, slow_s = _links_from(nemesis, node), random.choice([0.02, 0.1, 0.4])
+    nemesis.loop.slow_s.update(dict.fromkeys(links, slow_s))
     yield f"messages from {node} take {slow_s} s"
-    for way in ways:
-        del nemesis.loop.slow_s[way]
+    for link in links:
+        del nemesis.loop.slow_s[link]
 
 
 @fault("network")
@@ -389,5 +389,5 @@ async def hung_connection(nemesis: Nemesis, node: Node, random: Random) -> Async
 async def reset_connections(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     for end in [end for end in nemesis.loop.connections if end.machine is node.machine]:
         if random.random() < 0.7:
-            end.break_off()
+            end.reset_connection()
     yield f"connections of {node} are reset in the middle of a message"

@@ -20,7 +20,7 @@ WINDOW = 1 << 16
 """How many bytes may be in flight or unread before they count as the sender's write buffer."""
 
 Factory = Callable[[], asyncio.Protocol]
-Way = tuple[str, str]
+Direction = tuple[str, str]
 """A direction between two machines, by their names."""
 
 
@@ -29,9 +29,9 @@ class NetworkLoop(Loop):
 
     def __init__(self, random: Random) -> None:
         super().__init__(random)
-        self.cut: set[Way] = set()
+        self.cut: set[Direction] = set()
         """The directions that are partitioned."""
-        self.slow_s: dict[Way, float] = {}
+        self.slow_s: dict[Direction, float] = {}
         """Additional latency, by direction."""
         self.connections: list[End] = []
         self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
@@ -165,7 +165,7 @@ class End(asyncio.Transport):
             self._schedule()
 
     @property
-    def _way(self) -> Way:
+    def _way(self) -> Direction:
         return name_of(self.other.machine), name_of(self.machine)
 
     def _schedule(self, at: float = 0) -> None:
@@ -184,7 +184,7 @@ class End(asyncio.Transport):
             return
         if self.hangs or self.other.hangs or (loop.cut and self._way in loop.cut):
             if loop.now - self._incoming[0][0] > TCP_TIMEOUT_S:
-                self.break_off()
+                self.reset_connection()
             else:
                 self._schedule(loop.now + 0.2)
             return
@@ -211,7 +211,7 @@ class End(asyncio.Transport):
             self._loop.connections.remove(self)
             self._loop.call_soon(self.protocol.connection_lost, None, context=self._context)
 
-    def break_off(self) -> None:
+    def reset_connection(self) -> None:
         """Reset the connection, and lose all data in flight except half of one write."""
         now = self._loop.time()
         for end in (self, self.other):

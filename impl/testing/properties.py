@@ -35,15 +35,15 @@ class Shape(Enum):
     PRESENT_AND_HISTORY = auto()
 
 
-def parameter_kinds(claim: SpecProperty) -> tuple[Any, ...]:
+def parameter_kinds(prop: SpecProperty) -> tuple[Any, ...]:
     """Return the annotations of a property's parameters, in order."""
-    hints = get_type_hints(claim.predicate, include_extras=True)
+    hints = get_type_hints(prop.predicate, include_extras=True)
     return tuple(kind for name, kind in hints.items() if name != "return")
 
 
-def shape_of(claim: SpecProperty) -> Shape:
+def shape_of(prop: SpecProperty) -> Shape:
     """Return the shape of a property, from its signature alone."""
-    kinds = parameter_kinds(claim)
+    kinds = parameter_kinds(prop)
     if kinds == (Step,):
         return Shape.STEP
     if not {Elected, Committed} & set(kinds):
@@ -51,8 +51,8 @@ def shape_of(claim: SpecProperty) -> Shape:
     return Shape.HISTORY if set(kinds) <= {Elected, Committed} else Shape.PRESENT_AND_HISTORY
 
 
-KINDS = {claim.name: parameter_kinds(claim) for claim in PROPERTIES + WITNESSES}
-SHAPES = {claim.name: shape_of(claim) for claim in PROPERTIES + WITNESSES}
+KINDS = {prop.name: parameter_kinds(prop) for prop in PROPERTIES + WITNESSES}
+SHAPES = {prop.name: shape_of(prop) for prop in PROPERTIES + WITNESSES}
 
 
 def cases(
@@ -95,9 +95,9 @@ def choices(
                 yield *chosen, value
 
 
-IN_FORCE = [claim for claim in PROPERTIES if claim.in_force(SERVER)]
-ON_STEPS = [claim for claim in IN_FORCE if SHAPES[claim.name] is Shape.STEP]
-ON_STATES = [claim for claim in IN_FORCE if SHAPES[claim.name] is not Shape.STEP]
+IN_FORCE = [prop for prop in PROPERTIES if prop.in_force(SERVER)]
+ON_STEPS = [prop for prop in IN_FORCE if SHAPES[prop.name] is Shape.STEP]
+ON_STATES = [prop for prop in IN_FORCE if SHAPES[prop.name] is not Shape.STEP]
 
 
 @dataclass(slots=True)
@@ -129,9 +129,9 @@ class Monitor:
         if last and last.before is step.before is step.after and last.event == step.event:
             return  # the same heartbeat again
         self._last_steps[node] = step
-        for claim in ON_STEPS:
-            if claim.predicate(step) is False:
-                self._report(claim, f"{node} handles {step.event}")
+        for prop in ON_STEPS:
+            if prop.predicate(step) is False:
+                self._report(prop, f"{node} handles {step.event}")
         if step.after is not step.before:
             cluster = self._clusters[node.process.admission.identity.cluster]
             self._record(cluster, step)
@@ -167,13 +167,13 @@ class Monitor:
             if cluster_id is not None and not cluster.is_checked:
                 cluster.is_checked = True
                 servers, history = cluster.servers.values(), cluster.history.values()
-                for claim in ON_STATES:
-                    for case in cases(KINDS[claim.name], servers, history):
-                        if claim.predicate(*case) is False:
-                            self._report(claim, ", ".join(map(_describe, case)))
+                for prop in ON_STATES:
+                    for case in cases(KINDS[prop.name], servers, history):
+                        if prop.predicate(*case) is False:
+                            self._report(prop, ", ".join(map(_describe, case)))
 
-    def _report(self, claim: SpecProperty, where: str) -> None:
-        self._loop.errors.append(f"{claim.name} is violated ({claim.title}): {where[:400]}")
+    def _report(self, prop: SpecProperty, where: str) -> None:
+        self._loop.errors.append(f"{prop.name} is violated ({prop.title}): {where[:400]}")
 
 
 def _describe(value: object) -> str:

@@ -91,16 +91,16 @@ async def check_reported(
     began, begin = loop.time(), stale_copy if name == "stale_copy" else FAULTS[name].begin
     victim.reason = None
     writing = asyncio.create_task(_keep_writing(PlainClient(operator.ports, Random(1))))
-    async with begin(Nemesis(operator), victim, Worst(1)) as what:
+    async with begin(Nemesis(operator), victim, Worst(1)) as description:
         await asyncio.sleep(lasts_s)
         missing = await _poll(lambda: _missing(operator, report, victim, began), REPORT_S - lasts_s)
-        assert not missing, f"a fault is not reported: {what}, but {missing}"
+        assert not missing, f"a fault is not reported: {description}, but {missing}"
     if report.clears:
         left = await _poll(lambda: _reported(operator.nodes), REPORT_S, min(lasts_s, 3))
-        assert not left, f"a report does not clear: {what}, and long afterwards {left}"
+        assert not left, f"a report does not clear: {description}, and long afterwards {left}"
     writing.cancel()
     is_logged = any(report.logged in line.text for line in loop.log.lines if line.at > began)
-    assert is_logged or not report.logged, f"a fault is not logged: {what}"
+    assert is_logged or not report.logged, f"a fault is not logged: {description}"
 
 
 async def _keep_writing(client: PlainClient) -> None:
@@ -114,13 +114,13 @@ async def _keep_writing(client: PlainClient) -> None:
         client.close()
 
 
-async def _poll(complaint: Callable[[], str], within_s: float, stable_s: float = 0) -> str:
+async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: float = 0) -> str:
     """Wait until there is no complaint for ``stable_s``; return the last one if time runs out."""
     now = asyncio.get_running_loop().time
     deadline, clean_since = now() + within_s, now()
     while True:
         await asyncio.sleep(POLL_S)
-        if found := complaint():
+        if found := find_problem():
             clean_since = now()
             if now() > deadline:
                 return found

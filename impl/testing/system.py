@@ -23,7 +23,7 @@ from spec.identity import ClusterId, is_incarnation
 from spec.log import last_index
 
 T = TypeVar("T")
-Who = int | Literal["leader"]
+NodeSelector = int | Literal["leader"]
 """The leader, or the position of a node counted from 1, modulo the number of nodes."""
 Work = Coroutine[Any, Any, object]
 
@@ -99,10 +99,14 @@ class System:
                         "\n".join(["\nTimeline:", *self.timeline, self._at("failure")])
                     )
 
-    def node(self, who: Who) -> ServerNode:
+    def node(self, selector: NodeSelector) -> ServerNode:
         """Return a node of the cluster, which may be down or not be a voter yet."""
         nodes = self.operator.nodes
-        return self.operator.by_role()[0] if who == "leader" else nodes[(who - 1) % len(nodes)]
+        return (
+            self.operator.by_role()[0]
+            if selector == "leader"
+            else nodes[(selector - 1) % len(nodes)]
+        )
 
     def _voters(self) -> list[ServerNode]:
         return [node for node in self.operator.nodes if node not in self.operator.joining]
@@ -128,9 +132,11 @@ class System:
 
     # --- Clients --------------------------------------------------------------------------------
 
-    def request(self, who: Who | None, name: str, key: str, wait: float) -> None:
+    def request(self, selector: NodeSelector | None, name: str, key: str, wait: float) -> None:
         """Send one operation of ``clients.command`` to a node, or through ``impl.client``."""
-        self.spawn(self._request(None if who is None else self.node(who), name, key), wait)
+        self.spawn(
+            self._request(None if selector is None else self.node(selector), name, key), wait
+        )
 
     async def _request(self, node: ServerNode | None, name: str, key: str) -> bool:
         """Record one operation, and return whether it got a result."""
@@ -156,40 +162,42 @@ class System:
                 self.spawn(clients.use(client, self.history, b"", self._random, ended, 0.2))
         self.run(asyncio.sleep(wait))
 
-    def pipeline(self, who: Who, count: int, wait: float) -> None:
+    def pipeline(self, selector: NodeSelector, count: int, wait: float) -> None:
         """Send more writes on the pipelined connection to a node, or on a new one."""
-        node = self.node(who)
+        node = self.node(selector)
         pipeline = next((p for at, p in self._pipelines if at is node and p.is_open), None)
         if pipeline is None:
             pipeline = Pipeline(node.clients, b"pipeline" + self.history.value())
             self._pipelines.append((node, pipeline))
         self.spawn(pipeline.send(count), wait)
 
-    def lock(self, who: Who, ttl_s: float, wait: float) -> None:
+    def lock(self, selector: NodeSelector, ttl_s: float, wait: float) -> None:
         """Try to take the lock at a node."""
-        self.spawn(self._lock.acquire(self._client(self.node(who)), ttl_s), wait)
+        self.spawn(self._lock.acquire(self._client(self.node(selector)), ttl_s), wait)
 
-    def cache(self, who: Who, key: str, wait: float) -> None:
+    def cache(self, selector: NodeSelector, key: str, wait: float) -> None:
         """Read a key into the cache of the client that is connected to a node."""
-        node = self.node(who)
+        node = self.node(selector)
         cache = self._caches.setdefault(node, Cache(node.clients))
         self.spawn(cache.read(key.encode(), between_writes=self._random.random() < 0.5), wait)
 
     # --- Faults ---------------------------------------------------------------------------------
 
-    def inject(self, name: str, who: Who, lasts_s: float, variant: int, wait: float) -> None:
+    def inject(
+        self, name: str, selector: NodeSelector, lasts_s: float, variant: int, wait: float
+    ) -> None:
         """Start a fault that ends after ``lasts_s`` or at the next ``heal``."""
-        self.spawn(self._inject(name, self.node(who), lasts_s, Random(variant)), wait)
+        self.spawn(self._inject(name, self.node(selector), lasts_s, Random(variant)), wait)
 
     async def _inject(self, name: str, node: ServerNode, lasts_s: float, random: Random) -> None:
         if self._is_protected or node not in self.nemesis.idle(FAULTS[name].part):
             return
         self._note_fault(name, node)
-        async with self.nemesis.inject(name, node, random) as what:
-            self.note(what)
+        async with self.nemesis.inject(name, node, random) as description:
+            self.note(description)
             with suppress(TimeoutError):
                 await asyncio.wait_for(self._healing.wait(), lasts_s)
-        self.note(f"ends: {what}")
+        self.note(f"ends: {description}")
 
     def _note_fault(self, name: str, node: ServerNode) -> None:
         self.is_healthy = False
@@ -220,21 +228,21 @@ class System:
             new = await self.operator.add(as_learner=as_learner)
             self.note(f"{new} was added as a {'learner' if as_learner else 'voter'}")
 
-    async def remove(self, who: Who, replace: bool) -> None:
+    async def remove(self, selector: NodeSelector, replace: bool) -> None:
         """Remove or replace a voter."""
-        node = self.node(who)
+        node = self.node(selector)
         if node in self._voters() and len(self._voters()) > 1:
             await (self.operator.replace if replace else self.operator.remove)(node)
             self.note(f"{node} was removed; the voters are {', '.join(map(str, self._voters()))}")
 
-    async def transfer(self, who: Who) -> None:
+    async def transfer(self, selector: NodeSelector) -> None:
         """Ask for a leadership transfer."""
-        self.note(f"{self.node(who)} is asked to lead")
-        await self.operator.transfer(self.node(who))
+        self.note(f"{self.node(selector)} is asked to lead")
+        await self.operator.transfer(self.node(selector))
 
-    async def replace_disk(self, who: Who, downtime_s: float) -> None:
+    async def replace_disk(self, selector: NodeSelector, downtime_s: float) -> None:
         """Wipe a node once all voters are ready, and wait until it is ready again."""
-        node, voters = self.node(who), self._voters()
+        node, voters = self.node(selector), self._voters()
         if voters == [node]:
             return
         self._stop_removed()  # an empty node would join a cluster that they have formed
@@ -333,11 +341,11 @@ class System:
         is_plain = len(self.operator.nodes) >= 3 and not self.operator.joining
         return is_plain and not (self._wrong_clocks or self._has_checked_reports)
 
-    async def check_reported(self, name: str, who: Who) -> None:
+    async def check_reported(self, name: str, selector: NodeSelector) -> None:
         """Heal, and check that a single lasting fault is reported."""
         await self.heal()
         if self.may_check_reports:  # a procedure may have changed the members meanwhile
-            node, self._has_checked_reports = self.node(who), True
+            node, self._has_checked_reports = self.node(selector), True
             self.note(f"lasting fault: {name} of {node}")
             self._note_fault(name, node)
             await reporting.check_reported(self.operator, name, node)

@@ -24,7 +24,7 @@ from spec.identity import Introduction, member_of
 from spec.state import ServerId
 
 
-class Why(StrEnum):
+class RejectReason(StrEnum):
     """Why a connection was refused; the label of a metric."""
 
     VERSION = "version"
@@ -38,22 +38,22 @@ class Why(StrEnum):
     CROWDED = "crowded"
 
 
-class Handshake(Exception):
+class HandshakeError(Exception):
     """The handshake failed: the other end is not the expected member."""
 
-    def __init__(self, why: Why, text: str) -> None:
+    def __init__(self, why: RejectReason, text: str) -> None:
         super().__init__(text)
         self.why = why
 
 
 def check(hello: Hello, own: Hello) -> None:
-    """Raise ``Handshake`` unless ``hello`` is addressed to the node whose greeting is ``own``."""
+    """Raise ``HandshakeError`` unless ``hello`` is addressed to the sender of ``own``."""
     if hello.cluster_id != own.cluster_id:
         text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
-        raise Handshake(Why.CLUSTER, text)
+        raise HandshakeError(RejectReason.CLUSTER, text)
     if hello.receiver != own.sender:
         text = f"looks for n{hello.receiver}, this is n{own.sender}: see --members"
-        raise Handshake(Why.MEMBER, text)
+        raise HandshakeError(RejectReason.MEMBER, text)
 
 
 class Checksum(msgspec.Struct, frozen=True, array_like=True):

@@ -24,7 +24,7 @@ import msgspec
 from impl.conditions import SILENT
 from impl.config.address import Address, ConfigError
 from impl.transport.connections import Incoming, Outgoing
-from impl.transport.handshake import Handshake, Offer, Why
+from impl.transport.handshake import HandshakeError, Offer, RejectReason
 from impl.transport.resolver import Resolver
 from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.fast_replace import replace
@@ -47,7 +47,7 @@ NO_HANDSHAKE = {
 TIMED_OUT = "timed out"
 ONE_WAY = "does not connect to this node"
 """Why a peer is unreachable that answers offers, but opens no connection of its own."""
-TWIN_S = 1.0
+DUPLICATE_GRACE_S = 1.0
 """Data that a process sent before it exited is assumed to arrive within this time."""
 SAMPLES = 5
 """How many round trips are remembered; the shortest counts."""
@@ -69,7 +69,7 @@ class PeerLimits:
     """The first and the longest pause before the next attempt to connect."""
 
 
-MOST_HEARD = 3
+MAX_REPORTED_ADDRESSES = 3
 """How many self-reported addresses of a peer are remembered."""
 
 
@@ -85,7 +85,7 @@ class Security:
 
 
 @dataclass(slots=True)
-class Heard:
+class PeerHealth:
     """A peer's latest health report, and the measured round-trip times."""
 
     health: Health
@@ -115,7 +115,7 @@ class Gate(Protocol):
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether the sender of an offer is bound to another cluster."""
 
-    def is_heard(self, peer: ServerId) -> bool:
+    def is_admitted(self, peer: ServerId) -> bool:
         """Return whether the messages of a peer are accepted."""
 
 
@@ -131,7 +131,7 @@ class Link:
         """The version of the newest messages that both members understand."""
         self._peers = peers
         self._known = address, peers.given.get(peer, address)
-        self.heard: deque[Address] = deque(maxlen=MOST_HEARD)
+        self.heard: deque[Address] = deque(maxlen=MAX_REPORTED_ADDRESSES)
         """Addresses that the peer has reported. While it is unreachable, these are tried in
         rotation with the last known address and the configured one.
         """
@@ -150,7 +150,7 @@ class Link:
         self.alone_since = 0.0
         """Since when the peer could have connected to this node, if it has not."""
 
-    def hear(self, address: str) -> None:
+    def remember_address(self, address: str) -> None:
         """Remember the address that a connecting peer reports for itself."""
         with suppress(ConfigError):
             if (
@@ -160,7 +160,7 @@ class Link:
             ):
                 self.heard.append(place)
 
-    def is_up(self, connection: Outgoing) -> None:
+    def on_handshake(self, connection: Outgoing) -> None:
         """Use a connection whose handshake has succeeded."""
         self._connection = connection
         self._is_trial = False
@@ -174,7 +174,7 @@ class Link:
     def on_answer(self, offer: Offer) -> None:
         """Handle the offer with which the peer has answered ours."""
         self.answer, self.answered_at = offer, self._peers.now()
-        self._peers.look_for_twins(self.peer)
+        self._peers.recheck_duplicates(self.peer)
         self._peers.on_offer()
         if (version := min(self._peers.newest, offer.newest)) != self.version:
             self.version = version
@@ -184,7 +184,7 @@ class Link:
     def is_open(self) -> bool:
         return self._connection is not None
 
-    def why_unheard(self, incoming: Incoming | None) -> str | None:
+    def silence_reason(self, incoming: Incoming | None) -> str | None:
         """Return why a connected peer counts as unreachable, if it has long been silent."""
         longest_s = self._peers.limits.keep_alive_s * (1 if self.version >= HEALTH_SINCE else 2)
         since = self._peers.now() - longest_s
@@ -223,7 +223,7 @@ class Link:
             self._offered = offer
             connection.transport.write(self._peers.numbered(offer).frame())
 
-    def try_elsewhere(self) -> None:
+    def try_next_address(self) -> None:
         """Disconnect from the wrong process, if the peer has other addresses to try."""
         if self._connection is not None and len(self._places()) > 1:
             self._is_leaving = True
@@ -292,7 +292,7 @@ class Link:
             connection.transport.abort()
         was_up = self._connection is connection
         self._connection = self.answer = None
-        self._peers.look_for_twins(self.peer)
+        self._peers.recheck_duplicates(self.peer)
         if not was_up:
             return connection.refusal or NO_HANDSHAKE[context is not None]
         self._fail(connection.refusal or "closed the connection")
@@ -309,7 +309,7 @@ def _reachable(address: str, transport: asyncio.Transport) -> str:
     """Return a peer's reported address, with its source IP in place of a wildcard host."""
     with suppress(ConfigError):
         named, origin = Address.parse(address), transport.get_extra_info("peername")
-        if named.is_anywhere and origin:
+        if named.is_wildcard and origin:
             return str(Address(origin[0], named.port))
     return address
 
@@ -364,12 +364,12 @@ class Peers:
         """Whether all traffic is dropped, to inject a network partition."""
         self.on_connected: Callable[[ServerId], None] = lambda _peer: None
         self.on_disconnected: Callable[[ServerId], None] = lambda _peer: None
-        self.on_refused: Callable[[Why], None] = lambda _why: None
+        self.on_refused: Callable[[RejectReason], None] = lambda _why: None
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """Returns this node's problems, and whether the given peer was removed."""
         self.is_down = False
         """Whether peers should keep clients away from this node."""
-        self.heard: dict[ServerId, Heard] = {}
+        self.heard: dict[ServerId, PeerHealth] = {}
         self.newest = NEWEST
         """The version of the newest messages that this node understands."""
         self.spoken: dict[ServerId, int] = {}
@@ -451,7 +451,7 @@ class Peers:
         """Return the peers that this node cannot reach now, each with the reason."""
         excluded = self.gate.exclusions if self.gate else {}
         failures = {
-            peer: link.failure or excluded.get(peer) or link.why_unheard(self._from.get(peer))
+            peer: link.failure or excluded.get(peer) or link.silence_reason(self._from.get(peer))
             for peer, link in self.links.items()
         }
         return {peer: failure for peer, failure in failures.items() if failure}
@@ -483,40 +483,40 @@ class Peers:
             age_ms=int(1000 * (self.now() - heard.at)) if heard else 0,
         )
 
-    def hear(self, peer: ServerId, health: Health) -> None:
+    def on_health(self, peer: ServerId, health: Health) -> None:
         """Store a peer's health report, and measure the round trip."""
-        if self.gate is not None and not self.gate.is_heard(peer):
+        if self.gate is not None and not self.gate.is_admitted(peer):
             return
         now = self.now()
-        heard = self.heard.setdefault(peer, Heard(health, now))
+        heard = self.heard.setdefault(peer, PeerHealth(health, now))
         heard.health, heard.at = health, now
         if health.answers_ms:
             took_s = now - (health.answers_ms + health.age_ms) / 1000
             heard.round_trips_s.append(max(0.0, took_s))
 
-    def _meet(self, hello: Hello) -> None:
+    def _add_unknown_peer(self, hello: Hello) -> None:
         """Connect to a member that this node does not know.
 
         It may have been added while this node was down, and be the leader now, in which case no
-        other node can supply its address. Raises ``Handshake``.
+        other node can supply its address. Raises ``HandshakeError``.
         """
         is_crowded = len(self.addresses) >= self.limits.connections
         if not hello.address or hello.sender == self.hello.sender or is_crowded:
-            raise Handshake(Why.MEMBER, f"n{hello.sender} is no peer of this node")
+            raise HandshakeError(RejectReason.MEMBER, f"n{hello.sender} is no peer of this node")
         try:
             self.add(hello.sender, Address.parse(hello.address))
         except ConfigError as error:
-            raise Handshake(Why.MALFORMED, str(error)) from None
+            raise HandshakeError(RejectReason.MALFORMED, str(error)) from None
 
     def greeting(self, peer: ServerId) -> bytes:
         """Return the first frame to a peer."""
         return HANDSHAKE.frame(replace(self.hello, receiver=peer))
 
-    def welcome(self, connection: Incoming, hello: Hello) -> None:
-        """Answer a peer's new connection. Raises ``Handshake``."""
+    def accept(self, connection: Incoming, hello: Hello) -> None:
+        """Answer a peer's new connection. Raises ``HandshakeError``."""
         connection.address = _reachable(hello.address, connection.transport)
         if hello.sender not in self.addresses:
-            self._meet(replace(hello, address=connection.address))
+            self._add_unknown_peer(replace(hello, address=connection.address))
         connection.transport.write(self.greeting(hello.sender))
 
     def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
@@ -535,7 +535,7 @@ class Peers:
         """Return the offer with the next serial number."""
         return msgspec.structs.replace(offer, serial=next(self._serials))
 
-    def hear_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
+    def on_incoming_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
         """Let a connection replace the peer's older one.
 
         It does not if it comes from a duplicate of the peer (a *twin*), or from another cluster.
@@ -543,11 +543,11 @@ class Peers:
         old, link = self._from.get(peer), self.links[peer]
         if old is not connection and old is not None and self._is_foreign(peer, offer):
             return
-        connection.is_twin |= old is not connection and self._is_twin(peer, offer)
+        connection.is_twin |= old is not connection and self._is_duplicate(peer, offer)
         if connection.is_twin:
             return
         if not self._is_foreign(peer, offer):
-            link.hear(connection.address)
+            link.remember_address(connection.address)
             self.spoken[peer] = offer.newest
         self._from[peer], connection.is_current = connection, True
         if old is not None and old is not connection:
@@ -580,26 +580,30 @@ class Peers:
     def _is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         return self.gate is not None and self.gate.is_foreign(peer, offer)
 
-    def has_twin(self, connection: Incoming) -> bool:
+    def is_confirmed_duplicate(self, connection: Incoming) -> bool:
         """Return whether a duplicate is confirmed: the other process has responded since.
 
         Until then, the peer may merely have restarted.
         """
         if not connection.is_twin or connection.peer is None:
             return False
-        return self.links[connection.peer].answered_at > connection.came_at + TWIN_S
+        return self.links[connection.peer].answered_at > connection.arrived_at + DUPLICATE_GRACE_S
 
-    def _is_twin(self, peer: ServerId, offer: Offer) -> bool:
+    def _is_duplicate(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether the offer is from another process than the one that this link reaches."""
         answer = self.links[peer].answer
         if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
             return False
         return answer.process != offer.process
 
-    def look_for_twins(self, peer: ServerId) -> None:
+    def recheck_duplicates(self, peer: ServerId) -> None:
         """Close the peer's connections whose twin status has changed, so that it reconnects."""
         for each in list(self.incoming):
-            if each.peer == peer and each.offer and each.is_twin != self._is_twin(peer, each.offer):
+            if (
+                each.peer == peer
+                and each.offer
+                and each.is_twin != self._is_duplicate(peer, each.offer)
+            ):
                 each.transport.abort()
 
     def offer_changes(self) -> None:
@@ -616,11 +620,13 @@ class Peers:
             self.on_disconnected(peer)
 
     def check_certificate(self, transport: asyncio.Transport, sender: ServerId) -> None:
-        """Raise ``Handshake`` unless the certificate names the member that presents it."""
+        """Raise ``HandshakeError`` unless the certificate names the member that presents it."""
         if self.security.names is not None:
             certificate = transport.get_extra_info("peercert")
             if not certificate or not self.security.names(certificate, sender):
-                raise Handshake(Why.CERTIFICATE, f"its certificate does not name n{sender}")
+                raise HandshakeError(
+                    RejectReason.CERTIFICATE, f"its certificate does not name n{sender}"
+                )
 
     def _is_wrong_process(self, peer: ServerId, answer: Offer) -> bool:
         """Return whether the process is excluded, or is connected to a twin of this node."""
@@ -633,8 +639,8 @@ class Peers:
             for peer, link in self.links.items():
                 link.keep_alive()
                 if link.answer and self._is_wrong_process(peer, link.answer):
-                    link.try_elsewhere()
+                    link.try_next_address()
             for connection in list(self.incoming):
                 idle = self.now() - connection.heard_at
                 if connection.peer is not None and idle > self.limits.idle_s:
-                    connection.refuse(Why.SILENT, "nothing arrived for too long")
+                    connection.refuse(RejectReason.SILENT, "nothing arrived for too long")

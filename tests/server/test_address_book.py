@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from impl.config.address import Address, ConfigError
 from impl.machine import Result, restore_at_once
-from impl.membership.address_book import FILE, Place, WithAddresses, load, note, save
+from impl.membership.address_book import FILE, Place, WithAddresses, address_command, load, save
 from impl.testing.filesystem import FileSystem
 from spec.state import ServerId
 
@@ -69,7 +69,7 @@ def test_the_book_and_the_machine_do_not_disturb_each_other(
     alone: list[Result] = []
     for command in given_commands:
         alone += plain.apply(0, [command]) if isinstance(command, bytes) else ["OK"]
-    batch = [c if isinstance(c, bytes) else note(*c) for c in given_commands]
+    batch = [c if isinstance(c, bytes) else address_command(*c) for c in given_commands]
     assert both.apply(0, batch) == alone
     assert len(told) == sum(isinstance(c, tuple) for c in given_commands)
     last = {c[0]: c[1].peers for c in given_commands if isinstance(c, tuple)}
@@ -87,9 +87,11 @@ def test_a_new_peer_address_forgets_the_old_client_address() -> None:
     one, two = Address("127.0.0.1", 1), Address("127.0.0.1", 2)
     machine = WithAddresses(Appender())
     member = ServerId(3)
-    machine.apply(0, [note(member, Place(one, two)), note(member, Place(one))])
+    machine.apply(
+        0, [address_command(member, Place(one, two)), address_command(member, Place(one))]
+    )
     assert machine.book[member] == Place(one, two)
-    machine.apply(0, [note(member, Place(two))])
+    machine.apply(0, [address_command(member, Place(two))])
     assert machine.book[member] == Place(two, None)
 
 
@@ -127,6 +129,6 @@ def test_announcing_a_client_address_does_not_change_learner_status() -> None:
         (Place(peers), False),  # the administrator, to promote it
         (Place(peers, clients, learner=True), False),  # itself, with what it has known
     ):
-        book.apply(0, [note(four, place)])
+        book.apply(0, [address_command(four, place)])
         assert book.book[four].learner is learner
     assert book.book[four].clients == clients

@@ -25,7 +25,7 @@ class Clocks:
 
     world: World
     started_at: float
-    wrong_ms: int = 0
+    clock_offset_ms: int = 0
 
     def now(self) -> float:
         """Seconds since the node started."""
@@ -33,7 +33,7 @@ class Clocks:
 
     def wall_ms(self) -> int:
         """As it was set."""
-        return START_MS + int(1000 * self.world.now) + self.wrong_ms
+        return START_MS + int(1000 * self.world.now) + self.clock_offset_ms
 
 
 @dataclass
@@ -51,9 +51,9 @@ class World:
         """All nodes that were ever started."""
         return Configuration(old=frozenset(map(ServerId, self.clocks)))
 
-    def start(self, number: int, wrong_ms: int = 0) -> None:
+    def start(self, number: int, clock_offset_ms: int = 0) -> None:
         """Start a node, perhaps again."""
-        clocks = self.clocks[number] = Clocks(self, self.now - 1.5 * number, wrong_ms)
+        clocks = self.clocks[number] = Clocks(self, self.now - 1.5 * number, clock_offset_ms)
 
         def send(to: ServerId, message: Any) -> bool:
             self.deliver(ServerId(number), to, message)
@@ -82,17 +82,17 @@ class World:
         for _ in range(int(seconds / 0.5)):
             self.now += 0.5
             for number in set(self.nodes) - self.former:
-                self.nodes[number].tend(self.members)
+                self.nodes[number].tick(self.members)
 
     def error_ms(self, number: int) -> int:
         """How far the cluster's clock, as a node knows it, is from the right time."""
         return self.nodes[number].now_ms() - START_MS - int(1000 * self.now)
 
 
-def cluster(*wrong_ms: int) -> World:
+def cluster(*clock_offset_ms: int) -> World:
     """A cluster that has begun; node 1 leads."""
     world = World()
-    for number, each in enumerate(wrong_ms, 1):
+    for number, each in enumerate(clock_offset_ms, 1):
         world.start(number, each)
     world.pass_time(1)
     assert world.nodes[1].can_stamp(world.members)
@@ -100,10 +100,10 @@ def cluster(*wrong_ms: int) -> World:
     return world
 
 
-@pytest.mark.parametrize("wrong_ms", [HOUR_MS, -HOUR_MS, DECADE_MS, -DECADE_MS])
-def test_one_wrong_clock_changes_nothing(wrong_ms: int) -> None:
+@pytest.mark.parametrize("clock_offset_ms", [HOUR_MS, -HOUR_MS, DECADE_MS, -DECADE_MS])
+def test_one_wrong_clock_changes_nothing(clock_offset_ms: int) -> None:
     for wrong in range(1, 4):
-        world = cluster(*(wrong_ms if number == wrong else 0 for number in (1, 2, 3)))
+        world = cluster(*(clock_offset_ms if number == wrong else 0 for number in (1, 2, 3)))
         world.pass_time(600)
         for number in (1, 2, 3):
             assert abs(world.error_ms(number)) < 10
@@ -129,7 +129,7 @@ def test_a_majority_with_a_wrong_clock_waits_for_the_others() -> None:
 def test_clocks_that_jump_together_are_approached_slowly(jump_ms: int) -> None:
     world = cluster(0, 0, 0)
     for clocks in world.clocks.values():
-        clocks.wrong_ms = jump_ms
+        clocks.clock_offset_ms = jump_ms
     world.pass_time(600)
     for number in (1, 2, 3):
         error_ms = world.error_ms(number)
@@ -144,28 +144,28 @@ def test_clocks_that_jump_together_are_approached_slowly(jump_ms: int) -> None:
 def test_a_single_member_counts_the_time_in_which_its_machine_was_suspended() -> None:
     world = cluster(0)
     for wrong_hours, ahead_hours in ((8, 8), (0, 8), (8, 8), (9, 9), (100_000, 9)):
-        world.clocks[1].wrong_ms = wrong_hours * HOUR_MS
+        world.clocks[1].clock_offset_ms = wrong_hours * HOUR_MS
         world.pass_time(1)
         assert abs(world.error_ms(1) - ahead_hours * HOUR_MS) < 10
 
 
-@pytest.mark.parametrize("wrong_ms", [0, HOUR_MS, -DECADE_MS])
-def test_a_restarted_node_asks_its_peers_for_the_time(wrong_ms: int) -> None:
+@pytest.mark.parametrize("clock_offset_ms", [0, HOUR_MS, -DECADE_MS])
+def test_a_restarted_node_asks_its_peers_for_the_time(clock_offset_ms: int) -> None:
     world = cluster(0, 0, 0)
-    world.start(2, wrong_ms)
+    world.start(2, clock_offset_ms)
     world.nodes[2].not_before(START_MS)  # the last entry of its log
     world.pass_time(0.5)
     assert world.nodes[2].can_stamp(world.members)
     assert abs(world.error_ms(2)) < 10
 
 
-@pytest.mark.parametrize("wrong_ms", [0, HOUR_MS, -HOUR_MS, DECADE_MS])
-def test_cluster_downtime_counts_as_elapsed_time(wrong_ms: int) -> None:
+@pytest.mark.parametrize("clock_offset_ms", [0, HOUR_MS, -HOUR_MS, DECADE_MS])
+def test_cluster_downtime_counts_as_elapsed_time(clock_offset_ms: int) -> None:
     world = cluster(0, 0, 0)
     last_ms = world.nodes[1].now_ms()
     world.nodes.clear()
     world.now += 3600
-    world.start(1, wrong_ms)
+    world.start(1, clock_offset_ms)
     world.nodes[1].not_before(last_ms)
     assert not world.nodes[1].can_stamp(world.members), "one clock is not enough"
     world.start(2)
@@ -175,17 +175,17 @@ def test_cluster_downtime_counts_as_elapsed_time(wrong_ms: int) -> None:
     assert abs(world.error_ms(1)) < 10
 
 
-@pytest.mark.parametrize("wrong_ms", [HOUR_MS, -HOUR_MS, -DECADE_MS])
-def test_one_wrong_clock_does_not_make_the_log_appear_ahead(wrong_ms: int) -> None:
-    world = cluster(wrong_ms, 0, 0)
-    assert abs(world.nodes[1].most_walls_ms(world.members) - world.nodes[2].now_ms()) < 10
+@pytest.mark.parametrize("clock_offset_ms", [HOUR_MS, -HOUR_MS, -DECADE_MS])
+def test_one_wrong_clock_does_not_make_the_log_appear_ahead(clock_offset_ms: int) -> None:
+    world = cluster(clock_offset_ms, 0, 0)
+    assert abs(world.nodes[1].median_wall_ms(world.members) - world.nodes[2].now_ms()) < 10
     last_ms = world.nodes[1].now_ms()
     world.nodes.clear()
-    world.start(1, wrong_ms)
+    world.start(1, clock_offset_ms)
     world.nodes[1].not_before(last_ms)
-    assert world.nodes[1].most_walls_ms(world.members) >= last_ms
+    assert world.nodes[1].median_wall_ms(world.members) >= last_ms
     alone = Configuration(old=frozenset({ServerId(1)}))
-    assert world.nodes[1].most_walls_ms(alone) == last_ms + wrong_ms
+    assert world.nodes[1].median_wall_ms(alone) == last_ms + clock_offset_ms
 
 
 def test_time_does_not_go_back_behind_the_log() -> None:

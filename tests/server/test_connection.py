@@ -374,7 +374,7 @@ def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
             client.data_received(encoded(*words) * random.randint(1, 4))
             if random.random() < 0.2:
                 await until_all_is_answered(client)
-                assert client.holds == 0
+                assert client.held_bytes == 0
             if random.random() < 0.1:
                 clients.remove(client)
                 await lose(client, client._transport)

@@ -14,9 +14,9 @@ import pytest
 
 from impl.conditions import Problem
 from impl.config.tls import Validity
-from impl.health.checks import of_certificates, of_clients, of_data, of_links
+from impl.health.checks import check_certificates, check_clients, check_data, check_links
 from impl.membership.address_book import Place, was_removed
-from impl.transport.links import Heard
+from impl.transport.links import PeerHealth
 from impl.transport.wire import Health
 from spec.cluster import initial_server
 from spec.identity import Identity, Introduction
@@ -27,15 +27,15 @@ ALL = frozenset({ONE, TWO, THREE})
 FOUNDER = Introduction(identity=Identity(incarnation=ONE, server_id=ONE), has_entries=True)
 
 
-def heard(round_trip_s: float = 0.001) -> Heard:
+def heard(round_trip_s: float = 0.001) -> PeerHealth:
     health = Health(sent_ms=0, problems=(), is_removed=False, answers_ms=0, age_ms=0)
-    found = Heard(health, 0.0)
+    found = PeerHealth(health, 0.0)
     found.round_trips_s.append(round_trip_s)
     return found
 
 
 def member(
-    *, is_full=False, busy_s=0.0, snapshot_failure="", barred="", heard=None
+    *, is_full=False, busy_s=0.0, snapshot_failure="", access_error="", heard=None
 ) -> SimpleNamespace:
     """Return a founder whose disk and links are as given."""
     return SimpleNamespace(
@@ -47,7 +47,7 @@ def member(
             fence=None,
         ),
         peers=SimpleNamespace(heard=heard or {}, incoming=(), links={}, offers=dict),
-        disk=SimpleNamespace(is_refusing=is_full, usual_s=0.0, barred=barred),
+        disk=SimpleNamespace(is_refusing=is_full, usual_s=0.0, access_error=access_error),
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         admission=SimpleNamespace(
             exclusions={},
@@ -64,21 +64,26 @@ def member(
 def certificate(days_left: float) -> Iterator[Problem]:
     ends = datetime.now(UTC) + timedelta(days=days_left)
     validity = Validity("certificate c.crt", ends - timedelta(days=20), ends, True)
-    return of_certificates([validity], int(1000 * time.time()))
+    return check_certificates([validity], int(1000 * time.time()))
 
 
 @pytest.mark.parametrize(
     ("found", "kind", "said", "is_ready"),
     [
-        (of_data(member(is_full=True)), "disk-full", "make room", False),
-        (of_data(member(busy_s=9)), "disk-hangs", "has not finished a write for 9 s", False),
-        (of_data(member(barred=os.strerror(errno.EMFILE))), "disk-barred", "ulimit", True),
-        (of_data(member(snapshot_failure="d/taken.part")), "no-snapshot", "d/taken.part", True),
-        (of_clients((100, "::1", 9), 100), "max-clients", "(9 from ::1) and takes no more", False),
-        (of_clients((80, "::1", 9), 100), "max-clients", "ulimit", False),
+        (check_data(member(is_full=True)), "disk-full", "make room", False),
+        (check_data(member(busy_s=9)), "disk-hangs", "has not finished a write for 9 s", False),
+        (check_data(member(access_error=os.strerror(errno.EMFILE))), "disk-barred", "ulimit", True),
+        (check_data(member(snapshot_failure="d/taken.part")), "no-snapshot", "d/taken.part", True),
+        (
+            check_clients((100, "::1", 9), 100),
+            "max-clients",
+            "(9 from ::1) and takes no more",
+            False,
+        ),
+        (check_clients((80, "::1", 9), 100), "max-clients", "ulimit", False),
         (certificate(1), "certificate", "c.crt is valid until 2", True),
         (certificate(-1), "certificate", "c.crt is valid until 2", False),
-        (of_links(member(heard={TWO: heard(0.2)})), "slow-link", "n2 in 0.20 s", True),
+        (check_links(member(heard={TWO: heard(0.2)})), "slow-link", "n2 in 0.20 s", True),
     ],
     ids=lambda v: v if isinstance(v, str) else "",
 )
@@ -90,7 +95,7 @@ def test_each_problem_names_its_cause(found, kind: str, said: str, is_ready: boo
 
 def test_a_healthy_node_has_no_problem() -> None:
     well = member(heard={TWO: heard()})
-    assert not [*of_data(well), *of_links(well), *certificate(5), *of_clients(None, 100)]
+    assert not [*check_data(well), *check_links(well), *certificate(5), *check_clients(None, 100)]
 
 
 def test_only_a_leader_knows_who_was_removed() -> None:

@@ -41,7 +41,7 @@ def test_frames_queued_for_a_closed_connection_are_dropped_silently() -> None:
     peers.offer_to = lambda peer: SimpleNamespace(frame=lambda: b"offer")
     peers.numbered = lambda offer: offer
     link = Link(cast(Peers, peers), ServerId(2), Address("127.0.0.1", 1))
-    link.is_up(cast(Outgoing, SimpleNamespace(transport=transport)))
+    link.on_handshake(cast(Outgoing, SimpleNamespace(transport=transport)))
     assert link.send(b"one")
     link.flush()
     assert link.send(b"two")
@@ -67,7 +67,7 @@ def test_addresses_announced_by_a_peer_do_not_replace_other_addresses() -> None:
         )
         peers.add(ServerId(2), first)
         for place in said:
-            peers.links[ServerId(2)].hear(str(place))
+            peers.links[ServerId(2)].remember_address(str(place))
         peers.add(ServerId(2), said[0])  # the log has an older one
         tried = set()
 

@@ -15,7 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from impl.conditions import Problem
 from impl.config.address import Address
 from impl.health.metrics import (
-    MOST_CONNECTIONS,
+    MAX_CONNECTIONS,
     SOON_S,
     Metrics,
     application,
@@ -92,7 +92,7 @@ def test_idle_connections_do_not_lock_out_new_ones() -> None:
             async with aiohttp.ClientSession() as session:
                 assert (await session.get(f"http://127.0.0.1:{port}/livez")).status == 200
             await asyncio.sleep(2 * SOON_S)
-            assert [each.recv(1) for each in idle[:-MOST_CONNECTIONS]] == [b""] * 6, "the oldest"
+            assert [each.recv(1) for each in idle[:-MAX_CONNECTIONS]] == [b""] * 6, "the oldest"
             with pytest.raises(BlockingIOError):
                 idle[-1].recv(1)
         await runner.cleanup()

@@ -141,7 +141,7 @@ def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
         known = disk.load()
         for _ in range(4):
             end = known.first_index + len(known.entries)
-            known.carry_out(more := entries(end, entry(9, bytes(5000))))
+            known.apply(more := entries(end, entry(9, bytes(5000))))
             disk.write([more])
         disk.close()
         power.cut(place / f"after-{fails_at}")

@@ -45,15 +45,13 @@ def live(
     story=lose_a_leader,
     *,
     rules=step,
-    most_bytes=1 << 24,
+    max_bytes=1 << 24,
     with_values=False,
     pause_s=0,
 ):
     """Three servers live through a story; each keeps a record."""
     recorders = {
-        i: Recorder(
-            directory / f"n{i}", cluster="c", most_bytes=most_bytes, with_values=with_values
-        )
+        i: Recorder(directory / f"n{i}", cluster="c", max_bytes=max_bytes, with_values=with_values)
         for i in (S1, S2, S3)
     }
     seen = defaultdict(int)
@@ -76,11 +74,11 @@ def live(
 
 
 def test_two_nodes_do_not_write_into_one_record(tmp_path):
-    recorder = Recorder(tmp_path, cluster="c", most_bytes=1 << 20)
+    recorder = Recorder(tmp_path, cluster="c", max_bytes=1 << 20)
     with pytest.raises(DirectoryInUse, match=f"{tmp_path} is used by process"):
-        Recorder(tmp_path, cluster="c", most_bytes=1 << 20)
+        Recorder(tmp_path, cluster="c", max_bytes=1 << 20)
     recorder.close()
-    Recorder(tmp_path, cluster="c", most_bytes=1 << 20).close()
+    Recorder(tmp_path, cluster="c", max_bytes=1 << 20).close()
 
 
 def test_a_record_of_a_former_version_is_replayed():
@@ -169,8 +167,8 @@ def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
 
 def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
     """Only the first file after a start says so: whatever came before another one is recorded."""
-    monkeypatch.setattr("impl.recording.AT_ONCE", 8)
-    live(tmp_path, partial(lose_a_leader, commands=30), most_bytes=20_000)
+    monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
+    live(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
     files = [file for _, file in files_in(tmp_path / "n1")]
     assert len(files) > 2
     assert [f for f in files if next(records_in(f)).has_started] == files[:1]
@@ -407,8 +405,8 @@ def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
             return super().write(data[:taken])
 
     monkeypatch.setattr(Path, "open", lambda path, mode, **_: Disk(path, mode))
-    monkeypatch.setattr("impl.recording.REST_S", 0.01)
-    monkeypatch.setattr("impl.recording.AT_ONCE", 8)
+    monkeypatch.setattr("impl.recording.RETRY_S", 0.01)
+    monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
     events = live(tmp_path, pause_s=0.5)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events, room) == ("", None, events, [])
@@ -473,7 +471,7 @@ def test_commands_are_hidden_unless_requested(tmp_path):
 
 
 def test_the_files_of_a_node_are_bounded(tmp_path):
-    live(tmp_path, partial(lose_a_leader, commands=60), most_bytes=8_000)
+    live(tmp_path, partial(lose_a_leader, commands=60), max_bytes=8_000)
     for node in ("n1", "n2", "n3"):
         files = [path for _, path in files_in(tmp_path / node)]
         assert len(files) <= 4

@@ -12,7 +12,7 @@ import pytest
 import redis
 from click.testing import CliRunner
 
-from impl.cli.redis_import import BYTES_AT_ONCE, Copy, import_command
+from impl.cli.redis_import import BATCH_BYTES, Copy, import_command
 from tests.support.processes import PATIENCE_S, Nodes, free_port
 from tests.support.redis_commands import real_redis
 
@@ -68,7 +68,7 @@ def test_the_import_of_strings_can_be_repeated(nodes: Nodes, tmp_path: Path) -> 
 
 def test_values_around_the_size_of_a_batch_all_arrive(nodes: Nodes, tmp_path: Path) -> None:
     port = free_port()
-    sizes = [BYTES_AT_ONCE // parts + more for parts in (1, 2) for more in (-1, 0, 1)]
+    sizes = [BATCH_BYTES // parts + more for parts in (1, 2) for more in (-1, 0, 1)]
     with (
         real_redis(tmp_path, port),
         redis.Redis(port=port) as old,
@@ -135,7 +135,7 @@ def test_redis_restarts_during_the_run(
     old.mset(dict.fromkeys(map(str, range(2000)), "v"))
     if not loses_keys:
         old.save()
-    take = Copy._take
+    take = Copy._copy_batch
 
     async def restart_once(copy: Copy, keys: list[bytes]) -> None:
         await take(copy, keys)
@@ -143,7 +143,7 @@ def test_redis_restarts_during_the_run(
         old.shutdown(nosave=True)
         stack.enter_context(real_redis(tmp_path, int(address.partition(":")[2])))
 
-    monkeypatch.setattr(Copy, "_take", restart_once)
+    monkeypatch.setattr(Copy, "_copy_batch", restart_once)
     target = ["--endpoints", f"127.0.0.1:{nodes.leader().clients}"]
     with ExitStack() as stack:
         done = CliRunner().invoke(import_command, [address, *target, *["--delete"] * deletes])

@@ -16,7 +16,7 @@ import pytest
 from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
-from impl.replica import LONGEST, Guarded, Replica
+from impl.replica import MAX_BYTES, Guarded, Replica
 from spec.replacement import is_voter
 from tests.support.processes import PATIENCE_S, free_port
 
@@ -187,7 +187,7 @@ def test_a_command_that_cannot_be_replicated_is_rejected_at_once(
             with pytest.raises(TypeError, match="bytes, not str"):
                 await replica.write("1")
             with pytest.raises(ValueError, match="at most 25,165,824 bytes"):
-                await replica.write(b"1" * (LONGEST + 1))
+                await replica.write(b"1" * (MAX_BYTES + 1))
             assert await replica.write(bytearray(b"1")) == 2
 
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))

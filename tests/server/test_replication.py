@@ -24,5 +24,5 @@ def test_lost_entries_are_resent_when_the_driver_checks_for_losses() -> None:
     assert receivers() == [S2, S3]
     now[0] = 1.0
     assert receivers() == []
-    flows.look_for_losses()
+    flows.check_for_losses()
     assert receivers() == [S3], "S2 refuses the next heartbeat if it lacks anything"

@@ -717,7 +717,7 @@ def four(server: Server) -> tuple[list[Connection], list[int]]:
     clients = [
         SimpleNamespace(
             session=connection.session,
-            came_at=100.0 - 40 * place,
+            arrived_at=100.0 - 40 * place,
             described=lambda now: {"qbuf": 5},
             disconnect=lambda place=place: ended.append(place),
             close=lambda place=place: ended.append(-place),

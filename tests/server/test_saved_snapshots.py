@@ -266,10 +266,10 @@ def test_a_watcher_from_before_the_restore_must_read_again(saved: Path, tmp_path
 def test_restore_corrects_the_times_of_a_state_with_a_wrong_clock(
     tmp_path: Path, ahead_s: int
 ) -> None:
-    wrong_ms = int(1000 * (time.time() + ahead_s))
+    clock_offset_ms = int(1000 * (time.time() + ahead_s))
     machine = state_of({b"stays": b""})
     lock = msgspec.msgpack.encode(("set_with", b"lock", b"", "", False, ("in", 600_000)))
-    machine.apply(wrong_ms, [lock])
+    machine.apply(clock_offset_ms, [lock])
     save(tmp_path / "saved", machine)
     restored = restored_state(tmp_path / "saved", tmp_path / "one")
     now_ms = int(1000 * time.time())

@@ -20,7 +20,7 @@ from impl.node.requests import Answer, Done
 from impl.redis import scripts
 from impl.redis.actions import Script
 from impl.redis.commands.server import KNOWN
-from impl.redis.scripts import ATTEMPTS, Ask, Computed, Job, Lanes, Process
+from impl.redis.scripts import ATTEMPTS, Ask, Computed, Job, Process, WorkerPool
 from tests.support.redis_commands import (
     DATA_COMMANDS,
     Connection,
@@ -267,7 +267,7 @@ def test_short_scripts_do_not_wait_for_long_ones() -> None:
             return Computed(b"", [], [], [])
 
     async def run() -> None:
-        lanes = Lanes(Fake("quick"), Fake("slow"))
+        lanes = WorkerPool(Fake("quick"), Fake("slow"))
         for source, took_s in (
             (b"a", b"9"),
             (b"a", b"9"),

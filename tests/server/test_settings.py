@@ -125,7 +125,7 @@ def test_an_unknown_setting_is_an_error_with_a_suggestion(tmp_path: Path) -> Non
     assert "No such file" in complaint(file=tmp_path / "missing")
 
 
-OF_A_SERVICE = {
+KUBERNETES_VARIABLE = {
     "RAFT_SERVICE_HOST": "10.0.0.1",
     "RAFT_SERVICE_PORT": "7001",
     "RAFT_SERVICE_PORT_CLIENTS": "7001",
@@ -143,7 +143,7 @@ OF_A_SERVICE = {
 
 
 def test_kubernetes_service_variables_are_ignored() -> None:
-    found = configured(environment={**OF_A_SERVICE, "RAFT_HEARTBEAT": "20ms"})
+    found = configured(environment={**KUBERNETES_VARIABLE, "RAFT_HEARTBEAT": "20ms"})
     assert [n for n, origin in found.origin.items() if origin == "environment"] == ["heartbeat"]
 
 

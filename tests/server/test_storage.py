@@ -697,14 +697,14 @@ def test_own_writes_neither_trigger_nor_mask_the_external_change_check(tmp_path:
     journal = disk._journal
     for index in range(1, 20):
         disk.write([entries(index, entry(1, bytes(5000)))])
-        disk.look()
+        disk.check_files()
     assert disk._journal is journal, "it is read again only if somebody else has touched it"
     with open(tmp_path / "store" / "journal.db", "r+b") as file:
         file.seek(3 * 4096 + 100)
         file.write(b"?")
     for index in range(20, 30):
         disk.write([entries(index, entry(1, bytes(5000)))])
-    disk.look()
+    disk.check_files()
     assert disk.gone == tmp_path / "store"
     disk.close()
 
@@ -717,12 +717,12 @@ def test_an_emptied_wal_is_detected_even_after_an_append_restores_its_size(tmp_p
     storage.load()
     for _ in range(15):  # of 16 pages
         storage.write(())
-    storage.look()
+    storage.check_files()
     assert storage.gone is None
     wal = tmp_path / "store" / "journal.db-wal"
     wal.write_bytes(b"")
     storage.write(())
     assert wal.stat().st_size >= 1 << 16
-    storage.look()
+    storage.check_files()
     assert storage.gone is not None
     storage.close()

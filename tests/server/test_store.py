@@ -459,12 +459,12 @@ def values_of(machine: KeyValueStore) -> dict[bytes, bytes]:
     return {key: value for key, value in values.items() if isinstance(value, bytes)}
 
 
-@pytest.mark.parametrize(("most", "most_bytes"), [(4, 1 << 20), (10_000, 60)])
+@pytest.mark.parametrize(("most", "max_bytes"), [(4, 1 << 20), (10_000, 60)])
 def test_events_are_bounded_and_say_when_some_are_missing(
-    most: int, most_bytes: int, monkeypatch: pytest.MonkeyPatch
+    most: int, max_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", most)
-    machine = KeyValueStore(history_bytes=most_bytes)
+    machine = KeyValueStore(history_bytes=max_bytes)
     for number in range(6):
         carry_out(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
     kept = [*machine.timeline.events_after((4, 1))]
@@ -472,7 +472,7 @@ def test_events_are_bounded_and_say_when_some_are_missing(
     assert [(e.revision, e.key) for e in kept] == [(5, b"k"), (5, b"l"), (6, b"k"), (6, b"l")]
     assert machine.timeline.events_after((4, 0)) is None
     assert [*machine.timeline.events_after((6, 1))] == []
-    restored = KeyValueStore(history_bytes=most_bytes)
+    restored = KeyValueStore(history_bytes=max_bytes)
     restore_at_once(restored, image_of(machine))
     assert restored.timeline.events_after((4, 0)) is None
     assert [*restored.timeline.events_after((4, 1))] == kept
@@ -785,7 +785,7 @@ def test_an_image_of_an_abandoned_map_frees_the_shards_it_has_read() -> None:
     image = found.image()
     for left in range(20, 0, -1):
         if left == 12:
-            found.give_up()
+            found.release_shards()
             del found
         assert len(next(image)[1]) == 1, "each key has a shard of its own"
         assert len(alive) == (20 if left > 12 else left - 1)
@@ -809,7 +809,7 @@ def test_a_flushed_store_is_freed_incrementally(
             left.append(number)
 
     monkeypatch.setattr(time, "sleep", lambda seconds: note(len(things)))
-    monkeypatch.setattr(freeing, "_give_back", lambda kept: note(-1))
+    monkeypatch.setattr(freeing, "_malloc_trim", lambda kept: note(-1))
     freeing._free(things, 2)
     half = shards.SHARDS // 2 + 1
     assert left == [*range(shards.SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]

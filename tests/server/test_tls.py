@@ -328,9 +328,9 @@ def test_a_certificate_is_replaced_when_a_tenth_of_its_time_is_left(tmp_path: Pa
     between = Authority("between", authority)  # valid from two days ago until tomorrow
     leaf = issued(tmp_path, [authority], [between], between, days=18)
     first = ends_first(Contexts(leaf, ("c", ONE)))
-    left = first.ends - datetime.datetime.now(datetime.UTC)
+    left = first.not_after - datetime.datetime.now(datetime.UTC)
     assert 0.99 < left / datetime.timedelta(days=1) <= 1
-    assert first.ends - first.replace_by == datetime.timedelta(days=0.3)
+    assert first.not_after - first.replace_by == datetime.timedelta(days=0.3)
 
 
 def revoked_by(authority: Authority, days: float) -> bytes:
@@ -350,15 +350,17 @@ def test_the_expiry_check_covers_certificates_cas_and_revocation_lists(tmp_path:
     former, present = Authority("former"), Authority("present", days=30)
     own = issued(tmp_path, [former, present], signer=present, days=60)
     member = "c", ONE
-    assert "CN=present in" in ends_first(Contexts(own, member)).what, "the former one may end"
+    assert "CN=present in" in ends_first(Contexts(own, member)).description, (
+        "the former one may end"
+    )
     former_one = ends_first(Contexts(own))
-    assert "CN=former in" in former_one.what, "it may sign for some clients"
+    assert "CN=former in" in former_one.description, "it may sign for some clients"
     assert not former_one.is_needed_by_clients
     with own.cacert.open("ab") as file:
         file.write(revoked_by(present, 9))
-    assert ends_first(Contexts(own, member)).what == f"revocation list in {own.cacert}"
+    assert ends_first(Contexts(own, member)).description == f"revocation list in {own.cacert}"
     short = issued(tmp_path, [present], signer=present, days=3)
-    assert ends_first(Contexts(short)).what == f"certificate {own.cert}"
+    assert ends_first(Contexts(short)).description == f"certificate {own.cert}"
     assert ends_first(Contexts(short)).is_needed_by_clients
 
 
@@ -366,7 +368,7 @@ def test_the_expiry_check_covers_the_root_above_an_intermediate_ca(tmp_path: Pat
     root = Authority("root")
     between = Authority("between", root, days=30)
     own = issued(tmp_path, [root, between], signer=between, days=60)
-    assert "CN=root in" in ends_first(Contexts(own, ("c", ONE))).what
+    assert "CN=root in" in ends_first(Contexts(own, ("c", ONE))).description
 
 
 def test_invalid_files_are_named(certificates: Path, tmp_path: Path) -> None:

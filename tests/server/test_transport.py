@@ -24,12 +24,12 @@ from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files
 from impl.node.node import Node
 from impl.redis.change_stream import Watchers
-from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, room_for_clients
+from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, raise_file_limit
 from impl.store.store import KeyValueStore
 from impl.testing.disk import Disk
 from impl.testing.loop import HERE, Machine
 from impl.testing.network import NetworkLoop
-from impl.transport.handshake import Offer, Why, offer_in
+from impl.transport.handshake import Offer, RejectReason, offer_in
 from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
 from impl.transport.wire import (
     HANDSHAKE,
@@ -52,10 +52,10 @@ LIMITS = PeerLimits(handshake_s=0.2)
 NOBODY = Address("127.0.0.1", 1)
 
 
-def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[Why]:
+def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[RejectReason]:
     """Why a member closes a connection on which ``data`` arrives."""
 
-    async def speak() -> list[Why]:
+    async def speak() -> list[RejectReason]:
         address = Address("127.0.0.1", free_port())
         peers = Peers(
             cluster="blue",
@@ -65,7 +65,7 @@ def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[Why]:
             limits=LIMITS,
             security=Security(listening=tls),
         )
-        found: list[Why] = []
+        found: list[RejectReason] = []
         peers.on_refused = found.append
         peers.deliver = contradict
         await peers.start()
@@ -107,28 +107,44 @@ WELCOME = HANDSHAKE.frame(HELLO)
     [
         (
             HANDSHAKE.frame(replace(HELLO, version=VERSION + 1)),
-            Why.VERSION,
+            RejectReason.VERSION,
             f"speaks version {VERSION + 1}, not {VERSION}",
         ),
-        (framed([9, {"all": "is"}, "different"]), Why.VERSION, f"speaks version 9, not {VERSION}"),
-        (b"\x16\x03\x01\x02\x00", Why.MALFORMED, "uses TLS, and this node does not"),
-        (WELCOME + framed(["Later", []]), Why.MALFORMED, "is it of a later version?"),
-        (framed([VERSION, "blue"]), Why.MALFORMED, "length"),
-        (framed([]), Why.MALFORMED, "no handshake"),
-        (framed({}), Why.MALFORMED, "no handshake"),
-        (LENGTH.pack(1000) + b"\x91" * 1000, Why.MALFORMED, "no handshake"),
-        (HANDSHAKE.frame(replace(HELLO, version=0)), Why.VERSION, "speaks version 0"),
-        (HANDSHAKE.frame(replace(HELLO, cluster_id="red")), Why.CLUSTER, "'red', not 'blue'"),
-        (HANDSHAKE.frame(replace(HELLO, receiver=TWO)), Why.MEMBER, "looks for n2, this is n1"),
-        (HANDSHAKE.frame(replace(HELLO, sender=ServerId(3))), Why.MEMBER, "n3 is no peer"),
-        (LENGTH.pack(1 << 30), Why.MALFORMED, "longer than"),
-        (WELCOME + LENGTH.pack(3) + b"???", Why.MALFORMED, "n2"),
-        (WELCOME + PEER.frame(TimeoutNow(term=Term(1))), Why.IMPOSSIBLE, "no TimeoutNow can come"),
-        (b"", Why.LATE, "no handshake in time"),
+        (
+            framed([9, {"all": "is"}, "different"]),
+            RejectReason.VERSION,
+            f"speaks version 9, not {VERSION}",
+        ),
+        (b"\x16\x03\x01\x02\x00", RejectReason.MALFORMED, "uses TLS, and this node does not"),
+        (WELCOME + framed(["Later", []]), RejectReason.MALFORMED, "is it of a later version?"),
+        (framed([VERSION, "blue"]), RejectReason.MALFORMED, "length"),
+        (framed([]), RejectReason.MALFORMED, "no handshake"),
+        (framed({}), RejectReason.MALFORMED, "no handshake"),
+        (LENGTH.pack(1000) + b"\x91" * 1000, RejectReason.MALFORMED, "no handshake"),
+        (HANDSHAKE.frame(replace(HELLO, version=0)), RejectReason.VERSION, "speaks version 0"),
+        (
+            HANDSHAKE.frame(replace(HELLO, cluster_id="red")),
+            RejectReason.CLUSTER,
+            "'red', not 'blue'",
+        ),
+        (
+            HANDSHAKE.frame(replace(HELLO, receiver=TWO)),
+            RejectReason.MEMBER,
+            "looks for n2, this is n1",
+        ),
+        (HANDSHAKE.frame(replace(HELLO, sender=ServerId(3))), RejectReason.MEMBER, "n3 is no peer"),
+        (LENGTH.pack(1 << 30), RejectReason.MALFORMED, "longer than"),
+        (WELCOME + LENGTH.pack(3) + b"???", RejectReason.MALFORMED, "n2"),
+        (
+            WELCOME + PEER.frame(TimeoutNow(term=Term(1))),
+            RejectReason.IMPOSSIBLE,
+            "no TimeoutNow can come",
+        ),
+        (b"", RejectReason.LATE, "no handshake in time"),
     ],
 )
 def test_a_foreign_peer_is_rejected_with_the_reason(
-    data: bytes, why: Why, said: str, caplog: pytest.LogCaptureFixture
+    data: bytes, why: RejectReason, said: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     assert refusals(data) == [why]
     (line,) = [r.getMessage() for r in caplog.records if r.levelname == "WARNING"]
@@ -375,7 +391,7 @@ def test_clients_are_limited_by_the_available_file_descriptors(
     limits = []
     monkeypatch.setattr(resource, "getrlimit", lambda _: (soft, hard))
     monkeypatch.setattr(resource, "setrlimit", lambda _, both: limits.append(both))
-    assert room_for_clients(5000) == clients
+    assert raise_file_limit(5000) == clients
     assert limits == ([] if set_to is None else [(set_to, hard)])
 
 

@@ -78,7 +78,7 @@ def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch
         cluster.write(cluster.leader, b"SET", b"k", bytes(30_000))
         cluster.run(0.01)
     applied: list[int] = []
-    go_on = Applying.go_on
+    go_on = Applying.run
 
     def observed(applying: Applying, server: Server) -> None:
         before = applying.index
@@ -86,7 +86,7 @@ def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch
         if before >= applied_before:
             applied.append(applying.index - before)
 
-    monkeypatch.setattr(Applying, "go_on", observed)
+    monkeypatch.setattr(Applying, "run", observed)
     cluster.start(late)
     cluster.run(0.5)
     assert max(applied) <= 2, "a large entry, and perhaps the blank one before it"

@@ -6,7 +6,7 @@ from functools import partial
 
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
-from impl.redis.batching import ENOUGH, Batcher
+from impl.redis.batching import FULL_BATCH, Batcher
 from impl.redis.fairness import LARGE
 from spec.log import last_index
 from tests.simulation.scripted import ScriptedCluster, command
@@ -113,13 +113,13 @@ def test_each_client_gets_its_own_results():
     requests = []
     asked = Asked()
     writes = Batcher(lambda commands, answer: requests.append(answer), asked.node.clock)
-    clients = [Client() for _ in range(ENOUGH)]
+    clients = [Client() for _ in range(FULL_BATCH)]
     for number, client in enumerate(clients):
         writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)
     asked.cluster.run(1e-9)
     (answer,) = requests
-    answer(Done([n for n in range(ENOUGH) for _ in range(n % 3)], 1))
-    assert [client.results for client in clients] == [[n] * (n % 3) for n in range(ENOUGH)]
+    answer(Done([n for n in range(FULL_BATCH) for _ in range(n % 3)], 1))
+    assert [client.results for client in clients] == [[n] * (n % 3) for n in range(FULL_BATCH)]
 
     writes.add(clients[0], [b"a"], idle_s=LONG_AGO)
     asked.cluster.run(0.02)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from impl.machine import time_told
+from impl.machine import machine_time_ms
 from impl.testing.nodes import EPOCH_MS
 from tests.simulation.scripted import ScriptedCluster
 
@@ -44,43 +44,43 @@ def check_expiry(cluster, key, at_s) -> None:
     assert len({node.applied_index for node in cluster.nodes.values()}) == 1
 
 
-def a_wrong_clock_leads_briefly(cluster, wrong_ms) -> None:
+def a_wrong_clock_leads_briefly(cluster, clock_offset_ms) -> None:
     lead(cluster, 2)
-    a_wrong_clock_keeps_leading(cluster, wrong_ms)
+    a_wrong_clock_keeps_leading(cluster, clock_offset_ms)
     assert ask(cluster, "SET", "x", "1") == b"OK"
     cluster.run(0.3)
     lead(cluster, 2)
 
 
-def a_wrong_clock_keeps_leading(cluster, wrong_ms) -> None:
-    cluster[1].wrong_ms = wrong_ms
+def a_wrong_clock_keeps_leading(cluster, clock_offset_ms) -> None:
+    cluster[1].clock_offset_ms = clock_offset_ms
     lead(cluster, 1)
 
 
-def the_leaders_clock_jumps_and_returns(cluster, wrong_ms) -> None:
+def the_leaders_clock_jumps_and_returns(cluster, clock_offset_ms) -> None:
     leader = cluster[cluster.leader]
-    leader.wrong_ms = wrong_ms
+    leader.clock_offset_ms = clock_offset_ms
     cluster.run(1)
-    leader.wrong_ms = 0
+    leader.clock_offset_ms = 0
 
 
-def all_clocks_jump(cluster, wrong_ms) -> None:
+def all_clocks_jump(cluster, clock_offset_ms) -> None:
     for member in ALL:
-        cluster[member].wrong_ms = wrong_ms
+        cluster[member].clock_offset_ms = clock_offset_ms
 
 
-def a_node_restarts_with_a_wrong_clock_and_leads(cluster, wrong_ms) -> None:
+def a_node_restarts_with_a_wrong_clock_and_leads(cluster, clock_offset_ms) -> None:
     lead(cluster, 2)
     cluster.crash(1)
-    cluster[1].wrong_ms = wrong_ms
+    cluster[1].clock_offset_ms = clock_offset_ms
     cluster.start(1)
     cluster.run(0.3)
     lead(cluster, 1)
 
 
-def all_restart_and_one_clock_is_wrong(cluster, wrong_ms) -> None:
+def all_restart_and_one_clock_is_wrong(cluster, clock_offset_ms) -> None:
     cluster.crash(*ALL)
-    cluster[1].wrong_ms = wrong_ms
+    cluster[1].clock_offset_ms = clock_offset_ms
     cluster.start(*ALL)
     lead(cluster, 1)
 
@@ -111,7 +111,7 @@ def test_a_lock_lasts_for_its_ttl(fault, wrong_s) -> None:
 @pytest.mark.parametrize("wrong_s", [0, HOUR_S, -HOUR_S, DECADE_S, -DECADE_S])
 def test_absolute_expiry_times_use_the_cluster_clock(wrong_s) -> None:
     """One clock is wrong from the start, and its node leads."""
-    cluster = begin(prepare=lambda cluster: setattr(cluster[1], "wrong_ms", 1000 * wrong_s))
+    cluster = begin(prepare=lambda cluster: setattr(cluster[1], "clock_offset_ms", 1000 * wrong_s))
     lead(cluster, 1)
     now_s = EPOCH_MS // 1000 + int(cluster.loop.now)
     for member in ALL:
@@ -143,7 +143,7 @@ def test_the_cluster_clock_resumes_from_the_time_in_a_snapshot() -> None:
         cluster.call(member, node.compact)
     cluster.run(1)
     assert not any(node.server.log.entries for node in cluster.nodes.values())
-    latest = max(time_told(cluster[member].state_machine) for member in ALL)
+    latest = max(machine_time_ms(cluster[member].state_machine) for member in ALL)
     cluster.crash(*ALL)
     all_clocks_jump(cluster, -1000 * HOUR_S)
     cluster.start(*ALL)

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.node.compaction import GIVING_S, Compaction, CompactionLimits
+from impl.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
 from impl.node.limits import Limits
 from impl.node.snapshot_receiver import PAUSE_S, Fetching
 from impl.storage.files import StorageError
@@ -36,7 +36,7 @@ FIRST = Configuration(old=frozenset({S1}))
 KB = 1 << 10
 LIMITS = Limits(
     compaction=CompactionLimits(
-        bytes=64 * KB, trailing_bytes=16 * KB, most_bytes=256 * KB, pause_s=0.5
+        bytes=64 * KB, trailing_bytes=16 * KB, max_bytes=256 * KB, pause_s=0.5
     )
 )
 """A thousandth of the defaults."""
@@ -107,7 +107,7 @@ def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_the_log_grows_large_without_byte_limits() -> None:
-    waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, most_bytes=1 << 40)
+    waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, max_bytes=1 << 40)
     cluster = ScriptedCluster(limits=Limits(compaction=waits))
     assert longest_log(cluster, 100) > 300 * KB
 
@@ -173,7 +173,7 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
 def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("impl.node.snapshot_receiver.MOST_PIECES", 1)
+    monkeypatch.setattr("impl.node.snapshot_receiver.MAX_PIECES", 1)
     cluster = ScriptedCluster(
         limits=Limits(compaction=replace(LIMITS.compaction, piece_bytes=160)),
     )
@@ -213,7 +213,7 @@ def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str)
     )
     assert compaction.next_event(one, Index(4)) is None
     compaction.on_fetch(S3, FetchSnapshot(reference=b"", offset=0))
-    now[0] += 2 * GIVING_S
+    now[0] += 2 * TRANSFER_IDLE_S
     assert compaction.next_event(one, Index(4)) is None
     if then == "it catches up":
         one = replace(one, role=Leader(next_index=everyone, match_index=everyone))

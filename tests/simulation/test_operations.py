@@ -121,7 +121,7 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
         operator: Operator, wrong: ServerNode, other: ServerNode, _: ServerNode
     ) -> None:
         await wrong.stop()
-        wrong.wrong_ms = 3_600_000
+        wrong.clock_offset_ms = 3_600_000
         wrong.start()
         await agree(operator.loop, operator.nodes)
         await operator.transfer(wrong)

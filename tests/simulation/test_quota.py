@@ -9,7 +9,7 @@ import pytest
 from impl.client import Client
 from impl.config.address import ConfigError
 from impl.config.memory import default_maxmemory
-from impl.config.settings import in_a_program
+from impl.config.settings import flags_from_keywords
 from impl.testing import agree, check_replicas
 from tests.simulation.test_time import pipeline
 
@@ -114,7 +114,7 @@ def test_a_setting_that_would_have_no_effect_is_refused(live) -> None:
 
 def test_an_embedded_member_refuses_a_quota() -> None:
     with pytest.raises(ConfigError, match="only on the key-value server"):
-        in_a_program({"maxmemory": "1G"}, is_strict=True)
+        flags_from_keywords({"maxmemory": "1G"}, is_strict=True)
 
 
 @pytest.mark.parametrize(

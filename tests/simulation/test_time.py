@@ -40,7 +40,7 @@ async def suspend(node, seconds: float, *, wall_clock_too: bool) -> None:
     clock.now()
     node.speed = 1
     node.machine.slept_s += seconds
-    node.wrong_ms -= int(1000 * seconds * wall_clock_too)
+    node.clock_offset_ms -= int(1000 * seconds * wall_clock_too)
     node.machine.resume()
 
 

@@ -22,9 +22,9 @@ _CATEGORIES = (
 _GROUPS = {"keyspace": "generic", "transaction": "transactions"}
 
 
-def find(known: Known, words: Sequence[bytes]) -> Command[Any] | None:
+def find(known: Known, args: Sequence[bytes]) -> Command[Any] | None:
     """Return the command or subcommand that begins with these arguments."""
-    first, *rest = (word.lower().decode(errors="replace") for word in words[:2])
+    first, *rest = (word.lower().decode(errors="replace") for word in args[:2])
     command = known.get(first)
     if command is None or not command.subcommands or not rest:
         return command
@@ -50,10 +50,10 @@ def documented(known: Known, names: Sequence[bytes]) -> dict[bytes, object]:
     return {c.name.encode(): _documented(c) for c in _named(known, names) if c}
 
 
-def listed(known: Known, words: list[bytes]) -> list[object]:
+def listed(known: Known, args: list[bytes]) -> list[object]:
     """Handle COMMAND LIST and its filters."""
     each = every(known.values())
-    match [word.upper() for word in words[2:4]], words[4:]:
+    match [word.upper() for word in args[2:4]], args[4:]:
         case [], []:
             return [command.name.encode() for command in each]
         case [b"FILTERBY", b"MODULE"], [_]:
@@ -73,7 +73,7 @@ def every(commands: Iterable[Command[Any]]) -> Iterator[Command[Any]]:
         yield from command.subcommands.values()
 
 
-def add_help(command: Command[T], saying: Callable[[Callable[..., object]], T]) -> None:
+def add_help(command: Command[T], make_handler: Callable[[Callable[..., object]], T]) -> None:
     """Add the subcommand HELP, which lists the others."""
     lines: list[object] = [
         f"{command.name.upper()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
@@ -81,31 +81,31 @@ def add_help(command: Command[T], saying: Callable[[Callable[..., object]], T]) 
     name, flags = f"{command.name}|help", ["loading", "stale"]
     groups = next(iter(command.subcommands.values())).groups
     command.subcommands["help"] = Command(
-        name, "", saying(lambda *_: lines), "Print this text", flags, groups, []
+        name, "", make_handler(lambda *_: lines), "Print this text", flags, groups, []
     )
     for inner in command.subcommands.values():
         title = inner.name.partition("|")[2].upper()
         lines += [f"{title} {inner.usage}".strip(), f"    {inner.summary}."]
 
 
-def keys(known: Known, words: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
+def keys(known: Known, args: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
     """Handle COMMAND GETKEYSANDFLAGS: find a command's keys, and how it accesses them."""
-    command = find(known, words)
+    command = find(known, args)
     if command is None or command.subcommands:
         raise Refused(Failure("ERR", "Invalid command specified"))
     if not command.access:
         raise Refused(Failure("ERR", "The command has no key arguments"))
-    if not command.least <= len(words) <= command.most:
+    if not command.min_args <= len(args) <= command.max_args:
         raise Refused(Failure("ERR", "Invalid number of arguments specified for command"))
     first, last, step = command.keys
     if first:
-        found = words[first : last + 1 or None : step]
+        found = args[first : last + 1 or None : step]
     elif "numkeys" in command.usage:
-        count = max(0, integer(words[2]) or 0)
-        found = words[3 : 3 + count] if len(words) >= 3 + count else []
+        count = max(0, integer(args[2]) or 0)
+        found = args[3 : 3 + count] if len(args) >= 3 + count else []
     else:  # XREAD
-        places = [place for place, word in enumerate(words) if word.upper() == b"STREAMS"]
-        rest = words[places[0] + 1 :] if places else []
+        positions = [position for position, word in enumerate(args) if word.upper() == b"STREAMS"]
+        rest = args[positions[0] + 1 :] if positions else []
         found = rest[: len(rest) // 2]
     return [(key, command.access[min(n, len(command.access) - 1)]) for n, key in enumerate(found)]
 
@@ -121,7 +121,7 @@ def _categories(command: Command[Any]) -> list[str]:
 @cache
 def _row(command: Command[Any]) -> list[object]:
     """Describe a command, without tips and key specifications."""
-    arity = command.least if command.least == command.most else -command.least
+    arity = command.min_args if command.min_args == command.max_args else -command.min_args
     about = [command.name.encode(), arity, command.flags, *command.keys]
     categories = [f"@{category}" for category in _categories(command)]
     return [*about, categories, [], [], list(map(_row, command.subcommands.values()))]

@@ -58,8 +58,8 @@ class Command(Generic[T]):
     """The key access flags: one list for all keys, or one for each of two keys."""
     subcommands: dict[str, Command[T]] = field(default_factory=dict)
     parts: tuple[syntax.Part, ...] = field(init=False)
-    least: int = field(init=False)
-    most: int = field(init=False)
+    min_args: int = field(init=False)
+    max_args: int = field(init=False)
     """The bounds on the number of its arguments, including its name."""
     keys: tuple[int, int, int] = field(init=False)
     """The positions of the first and the last key, and the step between keys."""
@@ -69,15 +69,15 @@ class Command(Generic[T]):
     def __post_init__(self) -> None:
         begin = 1 + self.name.count("|")
         self.parts = syntax.parse(self.usage)
-        self.least = begin + sum(part.least for part in self.parts)
-        self.most = MANY if any(part.is_open for part in self.parts) else self.least
-        self.keys = syntax.places_of_keys(self.parts, begin)
+        self.min_args = begin + sum(part.least for part in self.parts)
+        self.max_args = MANY if any(part.is_open for part in self.parts) else self.min_args
+        self.keys = syntax.key_positions(self.parts, begin)
         self.options = syntax.OptionReader(self.parts, begin)
         self.writes = "write" in self.flags
 
-    def given(self, words: list[bytes]) -> syntax.Options:
+    def given(self, args: list[bytes]) -> syntax.Options:
         """Parse the options among the arguments. Raise ``Refused``."""
-        found = self.options.read(words)
+        found = self.options.read(args)
         if found is None:
             raise Refused(SYNTAX)
         return found
@@ -153,9 +153,9 @@ _EXPIRIES = {
 """The kind of expiry, and the milliseconds per unit if it takes a time."""
 
 
-def _named(words: Sequence[bytes]) -> Command[Convert]:
+def _named(args: Sequence[bytes]) -> Command[Convert]:
     """Return the data command that begins with these arguments."""
-    return COMMANDS[words[0].decode().lower()]
+    return COMMANDS[args[0].decode().lower()]
 
 
 def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
@@ -167,49 +167,49 @@ def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
     return "none", 0
 
 
-def _set(words: list[bytes]) -> Operation:
-    if len(words) == 3:
-        return "set", words[1], words[2]
-    given = COMMANDS["set"].given(words)
+def _set(args: list[bytes]) -> Operation:
+    if len(args) == 3:
+        return "set", args[1], args[2]
+    given = COMMANDS["set"].given(args)
     more = b"GET" in given, _expiry(given, "set")
     if b"IFEQ" in given:
-        return "set_if", given[b"IFEQ"][-1], words[1], words[2], *more
+        return "set_if", given[b"IFEQ"][-1], args[1], args[2], *more
     condition = "NX" if b"NX" in given else "XX" if b"XX" in given else ""
-    return "set_with", words[1], words[2], condition, *more
+    return "set_with", args[1], args[2], condition, *more
 
 
-def _delex(words: list[bytes]) -> Operation:
-    given = _named(words).given(words)
-    return ("del_if", given[b"IFEQ"][-1], words[1]) if given else ("del", words[1])
+def _delex(args: list[bytes]) -> Operation:
+    given = _named(args).given(args)
+    return ("del_if", given[b"IFEQ"][-1], args[1]) if given else ("del", args[1])
 
 
-def _getex(words: list[bytes]) -> Operation:
-    given = _named(words).given(words)
-    return ("getex", words[1], _expiry(given, "getex")) if given else ("get", words[1])
+def _getex(args: list[bytes]) -> Operation:
+    given = _named(args).given(args)
+    return ("getex", args[1], _expiry(given, "getex")) if given else ("get", args[1])
 
 
 def _setex(unit: int) -> Convert:
-    def operation(words: list[bytes]) -> Operation:
-        duration = _positive_time(words[2], "in", unit, _named(words).name)
-        return "set_with", words[1], words[3], "", False, ("in", duration)
+    def operation(args: list[bytes]) -> Operation:
+        duration = _positive_time(args[2], "in", unit, _named(args).name)
+        return "set_with", args[1], args[3], "", False, ("in", duration)
 
     return operation
 
 
 def _incr(sign: int, *, takes_number: bool) -> Convert:
-    def operation(words: list[bytes]) -> Operation:
-        by = number(words[2]) if takes_number else 1
+    def operation(args: list[bytes]) -> Operation:
+        by = number(args[2]) if takes_number else 1
         if sign * by == 1 << 63:
             raise Refused(Failure("ERR", "decrement would overflow"))
-        return "incr", words[1], sign * by
+        return "incr", args[1], sign * by
 
     return operation
 
 
 def _expire(kind: str, unit: int) -> Convert:
-    def operation(words: list[bytes]) -> Operation:
-        options = [word.upper() for word in words[3:]]
-        for word, option in zip(words[3:], options, strict=True):
+    def operation(args: list[bytes]) -> Operation:
+        options = [word.upper() for word in args[3:]]
+        for word, option in zip(args[3:], options, strict=True):
             if option not in (b"NX", b"XX", b"GT", b"LT"):
                 raise Refused(Failure("ERR", f"Unsupported option {shown(word)}"))
         if b"NX" in options and len(set(options)) > 1:
@@ -218,75 +218,75 @@ def _expire(kind: str, unit: int) -> Convert:
         if {b"GT", b"LT"} <= set(options):
             text = "GT and LT options at the same time are not compatible"
             raise Refused(Failure("ERR", text))
-        time_ms = _time(words[2], kind, unit, _named(words).name)
+        time_ms = _time(args[2], kind, unit, _named(args).name)
         # GT already implies XX, since a key without a TTL never passes it. LT does not.
         condition = next((o.decode() for o in (b"GT", b"LT", b"NX", b"XX") if o in options), "")
         if condition == "LT" and b"XX" in options:
             condition = "XX LT"
-        return "expire", words[1], kind, time_ms, condition
+        return "expire", args[1], kind, time_ms, condition
 
     return operation
 
 
 def _pairs(name: str) -> Convert:
-    def operation(words: list[bytes]) -> Operation:
-        if len(words) % 2 == 0:
+    def operation(args: list[bytes]) -> Operation:
+        if len(args) % 2 == 0:
             raise Refused(wrong_number(name))
-        return name, *words[1:]
+        return name, *args[1:]
 
     return operation
 
 
-def _scan(words: list[bytes]) -> Operation:
-    if not words[1].isdigit() or len(words[1]) > 20:
+def _scan(args: list[bytes]) -> Operation:
+    if not args[1].isdigit() or len(args[1]) > 20:
         raise Refused(INVALID_CURSOR)
-    given = _named(words).given(words)
+    given = _named(args).given(args)
     count = number(given.get(b"COUNT", [b"10"])[-1])
     if count < 1:
         raise Refused(SYNTAX)
     if given.get(b"TYPE", [b"string"])[-1].lower() != b"string":  # the store has only strings
         return "echo", [b"0", []]
     pattern = given.get(b"MATCH", [b"*"])[-1]
-    return "scan", int(words[1]), None if pattern == b"*" else pattern, count
+    return "scan", int(args[1]), None if pattern == b"*" else pattern, count
 
 
 def _flush(name: str) -> Convert:
-    def operation(words: list[bytes]) -> Operation:
-        _named(words).given(words)
+    def operation(args: list[bytes]) -> Operation:
+        _named(args).given(args)
         return (name,)
 
     return operation
 
 
-def _copy(words: list[bytes]) -> Operation:
-    return "copy", words[1], words[2], bool(_named(words).given(words))
+def _copy(args: list[bytes]) -> Operation:
+    return "copy", args[1], args[2], bool(_named(args).given(args))
 
 
-def _incrbyfloat(words: list[bytes]) -> Operation:
-    if floats.parse(words[2]) is None:
-        is_infinite = words[2].lower().lstrip(b"+-") in (b"inf", b"infinity")
+def _incrbyfloat(args: list[bytes]) -> Operation:
+    if floats.parse(args[2]) is None:
+        is_infinite = args[2].lower().lstrip(b"+-") in (b"inf", b"infinity")
         raise Refused(INFINITE if is_infinite else NOT_A_FLOAT)
-    return "incrbyfloat", words[1], words[2]
+    return "incrbyfloat", args[1], args[2]
 
 
-def _getrange(words: list[bytes]) -> Operation:
-    return "getrange", words[1], number(words[2]), number(words[3])
+def _getrange(args: list[bytes]) -> Operation:
+    return "getrange", args[1], number(args[2]), number(args[3])
 
 
-def _setrange(words: list[bytes]) -> Operation:
-    offset = number(words[2])
+def _setrange(args: list[bytes]) -> Operation:
+    offset = number(args[2])
     if offset < 0:
         raise Refused(Failure("ERR", "offset is out of range"))
-    return "setrange", words[1], offset, words[3]
+    return "setrange", args[1], offset, args[3]
 
 
-def _getset(words: list[bytes]) -> Operation:
-    return "set_with", words[1], words[2], "", True, ("none", 0)
+def _getset(args: list[bytes]) -> Operation:
+    return "set_with", args[1], args[2], "", True, ("none", 0)
 
 
 def _same(name: str) -> Convert:
     """Return a converter that passes the arguments on unchanged."""
-    return lambda words: (name, *words[1:])
+    return lambda args: (name, *args[1:])
 
 
 def shown(word: bytes) -> str:

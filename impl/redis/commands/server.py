@@ -32,55 +32,55 @@ if TYPE_CHECKING:
 
 Handler: TypeAlias = Callable[["Session", list[bytes]], Action]
 """Returns the action of a command; raises ``Refused``."""
-Find: TypeAlias = Callable[["Session", list[bytes]], object]
+Compute: TypeAlias = Callable[["Session", list[bytes]], object]
 _NO_SLOTS = "This instance has cluster support disabled"
 
 
 # --- How commands are answered ------------------------------------------------------------------
 
 
-def _tell(find: Find) -> Handler:
+def _deferred(compute: Compute) -> Handler:
     """Return a handler whose reply is computed just before it is sent."""
-    return lambda session, words: session.tell(lambda: find(session, words))
+    return lambda session, args: session.deferred_reply(lambda: compute(session, args))
 
 
-def _say(find: Find) -> Handler:
+def _immediate(compute: Compute) -> Handler:
     """Return a handler whose reply is computed when the command arrives."""
-    return lambda session, words: session.reply(find(session, words))
+    return lambda session, args: session.reply(compute(session, args))
 
 
-def _look(tell: Callable[[bytes], object]) -> Handler:
+def _derived(derive: Callable[[bytes], object]) -> Handler:
     """Return a handler whose reply is derived from the value of a key."""
-    return lambda session, words: DerivedRead(
-        session.identity.protocol, within(session.database, ("get", words[2])), tell
+    return lambda session, args: DerivedRead(
+        session.identity.protocol, within(session.database, ("get", args[2])), derive
     )
 
 
 def _refuse(text: str, code: str = "ERR") -> Handler:
-    def refuse(session: Session, words: list[bytes]) -> NoReturn:
+    def refuse(session: Session, args: list[bytes]) -> NoReturn:
         raise Refused(Failure(code, text))
 
     return refuse
 
 
-def _accept(session: Session, words: list[bytes]) -> Action:
+def _accept(session: Session, args: list[bytes]) -> Action:
     """Reply OK if the options are valid."""
-    session.latest.given(words)
+    session.latest.given(args)
     return Local(OK)
 
 
 # --- The connection -----------------------------------------------------------------------------
 
 
-def _ping(session: Session, words: list[bytes]) -> Action:
-    if len(words) > 2:
+def _ping(session: Session, args: list[bytes]) -> Action:
+    if len(args) > 2:
         raise Refused(wrong_number("ping"))
     if session.subscriptions and session.identity.protocol == 2:
-        return session.reply([b"pong", *(words[1:] or [b""])])
-    return session.reply(words[1] if len(words) > 1 else "PONG")
+        return session.reply([b"pong", *(args[1:] or [b""])])
+    return session.reply(args[1] if len(args) > 1 else "PONG")
 
 
-def _reset(session: Session, words: list[bytes]) -> Action:
+def _reset(session: Session, args: list[bytes]) -> Action:
     session.reset()
 
     def reply() -> bytes:
@@ -90,28 +90,28 @@ def _reset(session: Session, words: list[bytes]) -> Action:
     return Local(reply)
 
 
-def _auth(session: Session, words: list[bytes]) -> Action:
-    reply = session.identity.auth(words)
+def _auth(session: Session, args: list[bytes]) -> Action:
+    reply = session.identity.auth(args)
     session.trust()
     return session.reply(reply)
 
 
-def _hello(session: Session, words: list[bytes]) -> Action:
-    reply = session.identity.hello(words)
+def _hello(session: Session, args: list[bytes]) -> Action:
+    reply = session.identity.hello(args)
     session.trust()
     return session.reply(reply)
 
 
-def _choose_replies(session: Session, words: list[bytes]) -> Action:
+def _choose_replies(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT REPLY, which itself has no reply unless it is ON."""
-    (how,) = session.latest.given(words)
+    (mode,) = session.latest.given(args)
 
     def reply() -> bytes:
         session.suppressed_replies = {
             b"ON": 0,
             b"OFF": inf,
             b"SKIP": max(2, session.suppressed_replies),
-        }[how]
+        }[mode]
         return OK
 
     return Local(reply)
@@ -120,19 +120,19 @@ def _choose_replies(session: Session, words: list[bytes]) -> Action:
 # --- Other clients ------------------------------------------------------------------------------
 
 
-def _list_clients(session: Session, words: list[bytes]) -> Action:
-    given = session.latest.given(words)
-    return session.tell(lambda: session.registry.listed(given))
+def _list_clients(session: Session, args: list[bytes]) -> Action:
+    given = session.latest.given(args)
+    return session.deferred_reply(lambda: session.registry.listed(given))
 
 
-def _kill_clients(session: Session, words: list[bytes]) -> Action:
-    given = session.latest.given(words) if len(words) > 3 else {}
-    return session.tell(lambda: session.registry.kill(words, given, session))
+def _kill_clients(session: Session, args: list[bytes]) -> Action:
+    given = session.latest.given(args) if len(args) > 3 else {}
+    return session.deferred_reply(lambda: session.registry.kill(args, given, session))
 
 
-def _track(session: Session, words: list[bytes]) -> Action:
+def _track(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT TRACKING; see ``impl.redis.tracking``."""
-    given = session.latest.given(words)
+    given = session.latest.given(args)
     if b"REDIRECT" in given and session.registry.find(number(given[b"REDIRECT"][-1])) is None:
         text = "The client ID you want redirect to does not exist"
         raise Refused(Failure("ERR", text))
@@ -140,7 +140,7 @@ def _track(session: Session, words: list[bytes]) -> Action:
     return Local(OK)
 
 
-def _cache(session: Session, words: list[bytes]) -> Action:
+def _cache(session: Session, args: list[bytes]) -> Action:
     """Handle CLIENT CACHING, which is valid only in the modes OPTIN and OPTOUT."""
     modes, text = (
         {*(session.tracking.flags if session.tracking else ())} & {b"OPTIN", b"OPTOUT"},
@@ -149,8 +149,8 @@ def _cache(session: Session, words: list[bytes]) -> Action:
     if not modes:
         text = "can be called only when the client is in tracking mode with OPTIN or OPTOUT mode"
         text += " enabled"
-    elif (b"YES" in session.latest.given(words)) != (b"OPTIN" in modes):
-        text = f"{words[2].decode().upper()} is only valid in the other mode of tracking"
+    elif (b"YES" in session.latest.given(args)) != (b"OPTIN" in modes):
+        text = f"{args[2].decode().upper()} is only valid in the other mode of tracking"
     if text:
         raise Refused(Failure("ERR", f"CLIENT CACHING {text}"))
     return Local(OK)
@@ -161,7 +161,7 @@ def _redirection(session: Session) -> int:
     return -1 if session.tracking is None else session.tracking.redirect
 
 
-def _tracking_info(session: Session, words: list[bytes]) -> object:
+def _tracking_info(session: Session, args: list[bytes]) -> object:
     tracking = session.tracking
     if tracking is None:
         return {b"flags": [b"off"], b"redirect": -1, b"prefixes": []}
@@ -175,7 +175,7 @@ def _tracking_info(session: Session, words: list[bytes]) -> object:
 # --- The node and the leader --------------------------------------------------------------------
 
 
-def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> bool:
+def is_master(session: Session, leads: bool, sentinel_client_hosts: Collection[str]) -> bool:
     """Return whether INFO reports this node as a master.
 
     A follower normally reports itself as a replica, although it accepts every command. But two
@@ -184,39 +184,41 @@ def is_master(session: Session, leads: bool, asking_hosts: Collection[str]) -> b
     leader.
     """
     is_glide = session.identity.library["lib-name"].startswith("Glide")
-    knows_one = "sentinel" in session.said and session.identity.host not in asking_hosts
-    return leads or is_glide or (knows_one and not session.takes_for_sentinel)
+    knows_one = (
+        "sentinel" in session.seen_commands and session.identity.host not in sentinel_client_hosts
+    )
+    return leads or is_glide or (knows_one and not session.is_sentinel_client)
 
 
-def _find(session: Session, words: list[bytes]) -> object:
+def _sentinel_reply(session: Session, args: list[bytes]) -> object:
     """Handle SENTINEL and ROLE."""
     if session.sentinel is None:
         raise Refused(Failure("ERR", "this node does not know where clients reach the others"))
-    is_role = words[0].lower() == b"role"
-    return session.sentinel.role() if is_role else session.sentinel.answer(words)
+    is_role = args[0].lower() == b"role"
+    return session.sentinel.role() if is_role else session.sentinel.answer(args)
 
 
-def _find_leader(session: Session, words: list[bytes]) -> Action:
-    found = session.tell(lambda: _find(session, words))
+def _find_leader(session: Session, args: list[bytes]) -> Action:
+    found = session.deferred_reply(lambda: _sentinel_reply(session, args))
     return Local(lambda: NO_ARRAY if (reply := found.render()) == NIL else reply)
 
 
-def _info(session: Session, words: list[bytes]) -> Action:
+def _info(session: Session, args: list[bytes]) -> Action:
     """Handle INFO. A client that also uses SENTINEL is disconnected when this role changes."""
-    sections = {word.lower().decode(errors="replace") for word in words[1:]}
+    sections = {word.lower().decode(errors="replace") for word in args[1:]}
     is_whole = not sections or sections & {"all", "default", "everything"}
-    follows = "sentinel" in session.said
+    follows = "sentinel" in session.seen_commands
 
-    def told() -> object:
+    def render() -> object:
         about = {name: dict(fields) for name, fields in session.about().items()}
-        if session.takes_for_sentinel:
+        if session.is_sentinel_client:
             about["Server"]["redis_mode"] = "sentinel"
         leads = session.sentinel is None or session.sentinel.role()[0] == b"master"
-        seems_master = is_master(session, leads, session.registry.asking_hosts)
+        seems_master = is_master(session, leads, session.registry.sentinel_client_hosts)
         if seems_master and not leads:
             about["Replication"] = {"role": "master", "connected_slaves": 0}
-        if follows and not session.takes_for_sentinel:
-            session.heard_master = seems_master
+        if follows and not session.is_sentinel_client:
+            session.reported_master = seems_master
         texts = [
             "\r\n".join([f"# {name}", *(f"{k}:{v}" for k, v in fields.items()), ""])
             for name, fields in about.items()
@@ -224,24 +226,24 @@ def _info(session: Session, words: list[bytes]) -> Action:
         ]
         return "\r\n".join(texts).encode()
 
-    return session.tell(told, follows=follows)
+    return session.deferred_reply(render, follows=follows)
 
 
-def _wait(session: Session, words: list[bytes]) -> object:
+def _wait(session: Session, args: list[bytes]) -> object:
     """Handle WAIT and WAITAOF: every acknowledged write is on the disks of a majority."""
-    for word in words[1:]:
+    for word in args[1:]:
         number(word)
     others = len(session.sentinel.members().everyone) // 2 if session.sentinel else 0
-    return others if len(words) == 3 else [1, others]
+    return others if len(args) == 3 else [1, others]
 
 
-def _xread(session: Session, words: list[bytes]) -> Action:
-    xread = parse(session.database, words)
+def _xread(session: Session, args: list[bytes]) -> Action:
+    xread = parse(session.database, args)
     return ReadChanges(session.identity.protocol, ("exec", [], xread.operations), xread)
 
 
-def _script(session: Session, words: list[bytes]) -> Action:
-    return Script(session.identity.protocol, session.database, words, session.answer)
+def _script(session: Session, args: list[bytes]) -> Action:
+    return Script(session.identity.protocol, session.database, args, session.answer)
 
 
 def _encoding(value: bytes) -> bytes:
@@ -249,17 +251,17 @@ def _encoding(value: bytes) -> bytes:
     return b"int" if integer(value) is not None else b"embstr" if len(value) < 45 else b"raw"
 
 
-def _list_keys(session: Session, words: list[bytes]) -> object:
+def _list_keys(session: Session, args: list[bytes]) -> object:
     """Handle COMMAND GETKEYS and GETKEYSANDFLAGS."""
-    found = command_info.keys(KNOWN, words[2:])
-    return found if words[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in found]
+    found = command_info.keys(KNOWN, args[2:])
+    return found if args[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in found]
 
 
 _COMMANDS: Mapping[str, Command[Handler]] = table(
     "fast connection -",
     ("ping [message]", _ping, "Return PONG, or the message"),
     "loading,stale,fast connection -",
-    ("echo message", _say(lambda _, words: words[1]), "Return the message"),
+    ("echo message", _immediate(lambda _, args: args[1]), "Return the message"),
     ("select index", lambda s, w: s.select(w), "Select a database"),
     "noscript,loading,stale,fast,no_auth,allow_busy connection -",
     ("quit [arg...]", lambda *_: Local(OK, close=True), "Close the connection"),
@@ -273,15 +275,19 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     "loading,stale dangerous -",
     ("info [section...]", _info, "Get the node's status and statistics"),
     "noscript,loading,stale connection -",
-    ("client|id", _say(lambda s, _: s.identity.number), "Get the connection's ID"),
-    ("client|getname", _say(lambda s, _: s.identity.name or None), "The connection's name"),
-    ("client|setname name", _say(lambda s, w: s.identity.rename(w[2])), "Name the connection"),
+    ("client|id", _immediate(lambda s, _: s.identity.number), "Get the connection's ID"),
+    ("client|getname", _immediate(lambda s, _: s.identity.name or None), "The connection's name"),
+    (
+        "client|setname name",
+        _immediate(lambda s, w: s.identity.rename(w[2])),
+        "Name the connection",
+    ),
     (
         "client|setinfo (LIB-NAME libname | LIB-VER libver)",
-        _say(lambda s, w: s.identity.set_info(w[2], w[3])),
+        _immediate(lambda s, w: s.identity.set_info(w[2], w[3])),
         "Name the client's library",
     ),
-    ("client|info", _tell(lambda s, _: s.registry.info(s)), "About this connection"),
+    ("client|info", _deferred(lambda s, _: s.registry.info(s)), "About this connection"),
     ("client|reply (ON | OFF | SKIP)", _choose_replies, "Turn replies on or off"),
     (
         "client|tracking (ON | OFF) [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] "
@@ -292,10 +298,10 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("client|caching (YES | NO)", _cache, "No effect: all changes are reported"),
     (
         "client|getredir",
-        _tell(lambda s, _: _redirection(s)),
+        _deferred(lambda s, _: _redirection(s)),
         "The client that receives the invalidations",
     ),
-    ("client|trackinginfo", _tell(_tracking_info), "The tracking options"),
+    ("client|trackinginfo", _deferred(_tracking_info), "The tracking options"),
     ("client|no-touch (ON | OFF)", _accept, "No effect: reads are not recorded"),
     "admin,noscript,loading,stale connection -",
     ("client|no-evict (ON | OFF)", _accept, "No effect"),
@@ -306,38 +312,42 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         _kill_clients,
         "Close connections",
     ),
-    ("client|pause ms [WRITE | ALL]", _tell(lambda s, w: s.registry.pause(w)), "Pause clients"),
-    ("client|unpause", _tell(lambda s, _: s.registry.resume()), "Resume clients"),
+    ("client|pause ms [WRITE | ALL]", _deferred(lambda s, w: s.registry.pause(w)), "Pause clients"),
+    ("client|unpause", _deferred(lambda s, _: s.registry.resume()), "Resume clients"),
     (
         "client|unblock client-id [TIMEOUT | ERROR]",
-        _tell(lambda s, w: s.registry.unblock(w)),
+        _deferred(lambda s, w: s.registry.unblock(w)),
         "Unblock a client that waits in XREAD",
     ),
     "admin,noscript,loading,stale - -",
-    ("config|get parameter...", _tell(lambda s, w: s.configuration.get(w[2:])), "Get settings"),
-    ("config|set (name value)...", _tell(lambda s, w: s.configuration.set(w[2:])), "Set settings"),
+    ("config|get parameter...", _deferred(lambda s, w: s.configuration.get(w[2:])), "Get settings"),
+    (
+        "config|set (name value)...",
+        _deferred(lambda s, w: s.configuration.set(w[2:])),
+        "Set settings",
+    ),
     ("config|resetstat", _accept, "No effect"),
     ("config|rewrite", _refuse("the settings of a node are not changed here"), "Refused"),
     "loading,stale connection -",
-    ("command [subcommand]", _tell(lambda *_: command_info.rows(KNOWN, ())), "All commands"),
-    ("command|count", _tell(lambda *_: len(KNOWN)), "The number of commands"),
+    ("command [subcommand]", _deferred(lambda *_: command_info.rows(KNOWN, ())), "All commands"),
+    ("command|count", _deferred(lambda *_: len(KNOWN)), "The number of commands"),
     (
         "command|list [FILTERBY (kind value)]",
-        _tell(lambda _, w: command_info.listed(KNOWN, w)),
+        _deferred(lambda _, w: command_info.listed(KNOWN, w)),
         "The names of commands",
     ),
     (
         "command|info [name...]",
-        _tell(lambda _, w: command_info.rows(KNOWN, w[2:])),
+        _deferred(lambda _, w: command_info.rows(KNOWN, w[2:])),
         "About commands",
     ),
     (
         "command|docs [name...]",
-        _tell(lambda _, w: command_info.documented(KNOWN, w[2:])),
+        _deferred(lambda _, w: command_info.documented(KNOWN, w[2:])),
         "Help text",
     ),
-    ("command|getkeys command [arg...]", _tell(_list_keys), "Get a command's keys"),
-    ("command|getkeysandflags command [arg...]", _tell(_list_keys), "Get keys and flags"),
+    ("command|getkeys command [arg...]", _deferred(_list_keys), "Get a command's keys"),
+    ("command|getkeysandflags command [arg...]", _deferred(_list_keys), "Get keys and flags"),
     "noscript,loading,stale,fast,allow_busy transaction -",
     ("multi", lambda s, w: s.multi(w), "Begin a transaction"),
     ("discard", lambda s, w: s.discard(w), "Discard the transaction"),
@@ -347,13 +357,13 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     "noscript,loading,stale,fast,allow_busy transaction RO",
     ("watch key...", lambda s, w: s.watch(w), "Abort EXEC if these keys change"),
     "readonly,no_multi keyspace RO",
-    ("object|encoding key", _look(_encoding), "Get the encoding that Redis would use"),
-    ("object|refcount key", _look(lambda _: 1), "Return 1 if the key exists"),
-    ("object|idletime key", _look(lambda _: 0), "Return 0: reads are not recorded"),
+    ("object|encoding key", _derived(_encoding), "Get the encoding that Redis would use"),
+    ("object|refcount key", _derived(lambda _: 1), "Return 1 if the key exists"),
+    ("object|idletime key", _derived(lambda _: 0), "Return 0: reads are not recorded"),
     ("object|freq key", _refuse("how often a key is read is not known"), "Refused"),
     (
         "memory|usage key [SAMPLES count]",
-        _look(lambda value: len(value) + KEY_BYTES),
+        _derived(lambda value: len(value) + KEY_BYTES),
         "Estimate a key's memory use in bytes",
     ),
     "readonly,blocking,movablekeys,no_multi stream RO,access",
@@ -370,23 +380,23 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("script|kill", _refuse("No scripts in execution right now.", "NOTBUSY"), "Refused"),
     ("script|flush [ASYNC | SYNC]", _script, "Empty the script cache"),
     "noscript connection -",
-    ("wait numreplicas timeout", _tell(_wait), "Count the replicas that have all writes"),
-    ("waitaof numlocal numreplicas timeout", _tell(_wait), "Like WAIT, also for this node"),
+    ("wait numreplicas timeout", _deferred(_wait), "Count the replicas that have all writes"),
+    ("waitaof numlocal numreplicas timeout", _deferred(_wait), "Like WAIT, also for this node"),
     "noscript,loading,stale,fast admin,dangerous -",
-    ("role", _tell(_find), "Get this node's role"),
-    ("lastsave", _tell(lambda *_: int(time())), "Return the current time: writes are durable"),
+    ("role", _deferred(_sentinel_reply), "Get this node's role"),
+    ("lastsave", _deferred(lambda *_: int(time())), "Return the current time: writes are durable"),
     "admin,loading,stale - -",
-    ("slowlog|get [count]", _tell(lambda *_: []), "Empty: there is no slow log"),
-    ("slowlog|len", _tell(lambda *_: 0), "Return 0: there is no slow log"),
+    ("slowlog|get [count]", _deferred(lambda *_: []), "Empty: there is no slow log"),
+    ("slowlog|len", _deferred(lambda *_: 0), "Return 0: there is no slow log"),
     ("slowlog|reset", _accept, "No effect"),
-    ("latency|latest", _tell(lambda *_: []), "Empty: see the node's metrics"),
-    ("latency|history event", _tell(lambda *_: []), "Empty: see the node's metrics"),
-    ("latency|reset [event...]", _tell(lambda *_: 0), "No effect"),
-    ("module|list", _tell(lambda *_: []), "Empty: there are no modules"),
+    ("latency|latest", _deferred(lambda *_: []), "Empty: see the node's metrics"),
+    ("latency|history event", _deferred(lambda *_: []), "Empty: see the node's metrics"),
+    ("latency|reset [event...]", _deferred(lambda *_: 0), "No effect"),
+    ("module|list", _deferred(lambda *_: []), "Empty: there are no modules"),
     ("cluster|info", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
     ("cluster|nodes", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
     ("cluster|slots", _refuse(_NO_SLOTS), "Refused: every node has all keys"),
-    ("acl|whoami", _say(lambda *_: b"default"), "The only user"),
+    ("acl|whoami", _immediate(lambda *_: b"default"), "The only user"),
     "pubsub,noscript,loading,stale,no_multi - -",
     ("subscribe channel...", lambda s, w: s.subscribe(w), "Subscribe to leader changes"),
     ("unsubscribe [channel...]", lambda s, w: s.subscribe(w), "Unsubscribe"),
@@ -394,13 +404,17 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("punsubscribe [pattern...]", lambda s, w: s.subscribe(w), "Unsubscribe"),
     "admin,noscript,loading,stale - -",
     ("sentinel|get-master-addr-by-name name", _find_leader, "Get the leader's address"),
-    ("sentinel|masters", _tell(_find), "Describe the leader under each of its names"),
-    ("sentinel|master name", _tell(_find), "Describe the leader"),
-    ("sentinel|replicas name", _tell(_find), "Describe the other nodes"),
-    ("sentinel|slaves name", _tell(_find), "Describe the other nodes"),
-    ("sentinel|sentinels name", _tell(_find), "Describe the other nodes as sentinels"),
-    ("sentinel|ckquorum name", _tell(_find), "Check that a quorum is reachable"),
-    ("sentinel|myid", _tell(_find), "The name of this node"),
+    ("sentinel|masters", _deferred(_sentinel_reply), "Describe the leader under each of its names"),
+    ("sentinel|master name", _deferred(_sentinel_reply), "Describe the leader"),
+    ("sentinel|replicas name", _deferred(_sentinel_reply), "Describe the other nodes"),
+    ("sentinel|slaves name", _deferred(_sentinel_reply), "Describe the other nodes"),
+    (
+        "sentinel|sentinels name",
+        _deferred(_sentinel_reply),
+        "Describe the other nodes as sentinels",
+    ),
+    ("sentinel|ckquorum name", _deferred(_sentinel_reply), "Check that a quorum is reachable"),
+    ("sentinel|myid", _deferred(_sentinel_reply), "The name of this node"),
     "admin,noscript,loading,stale,no_multi - -",
     ("raft subcommand [arg...]", lambda _, w: Admin(w[1:]), "Operate the cluster"),
     "noscript - -",
@@ -410,4 +424,4 @@ KNOWN: Mapping[str, Command[Any]] = {**COMMANDS, **_COMMANDS}
 """All commands, by their names in lower case."""
 for _command in _COMMANDS.values():
     if _command.subcommands:
-        command_info.add_help(_command, _say)
+        command_info.add_help(_command, _immediate)

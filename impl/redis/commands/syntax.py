@@ -69,10 +69,10 @@ class Part:
         """Whether it is one required word."""
         return bool(self.name) and not (self.token or self.is_optional or self.repeats)
 
-    def options(self, rivals: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
+    def options(self, alternatives: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
         """Yield the tokens in this part, each with its own part and the choice it belongs to."""
         if self.token:
-            yield self.token.encode(), (self, rivals)
+            yield self.token.encode(), (self, alternatives)
         else:
             for part in self.parts:
                 yield from part.options(self if self.is_choice else part)
@@ -106,7 +106,7 @@ def _sequence(words: deque[str]) -> tuple[Part, ...]:
             choices[-1].append(_part(word, words))
     if len(choices) == 1:
         return tuple(choices[0])
-    return (Part(parts=tuple(map(_together, choices)), is_choice=True),)
+    return (Part(parts=tuple(map(_group, choices)), is_choice=True),)
 
 
 def _part(word: str, rest: deque[str]) -> Part:
@@ -116,7 +116,7 @@ def _part(word: str, rest: deque[str]) -> Part:
         if not rest or not (rest[0] == "(" or rest[0][0].islower()):
             return Part(token=word)
         token, word = word, rest.popleft()
-    part = _together(_sequence(rest)) if word in ("[", "(") else Part(name=word)
+    part = _group(_sequence(rest)) if word in ("[", "(") else Part(name=word)
     repeats = bool(rest) and rest[0] == "..."
     if repeats:
         rest.popleft()
@@ -124,7 +124,7 @@ def _part(word: str, rest: deque[str]) -> Part:
     return replace(part, token=token, is_optional=is_optional, repeats=repeats or part.repeats)
 
 
-def _together(parts: Sequence[Part]) -> Part:
+def _group(parts: Sequence[Part]) -> Part:
     return parts[0] if len(parts) == 1 else Part(parts=tuple(parts))
 
 
@@ -135,9 +135,9 @@ class OptionReader:
         plain = list(takewhile(lambda part: part.is_plain, parts))
         self._begin = begin + len(plain)
         self._known = {
-            token: (part.size, part.repeats, id(rivals))
+            token: (part.size, part.repeats, id(alternatives))
             for each in parts[len(plain) :]
-            for token, (part, rivals) in each.options(each)
+            for token, (part, alternatives) in each.options(each)
         }
 
     def read(self, words: list[bytes]) -> Options | None:
@@ -149,24 +149,27 @@ class OptionReader:
             option = words[at].upper()
             if option not in self._known:
                 return None
-            size, repeats, rivals = self._known[option]
+            size, repeats, alternatives = self._known[option]
             end = len(words) if repeats else at + 1 + size
-            if len(words) < max(end, at + 1 + size) or chosen.setdefault(rivals, option) != option:
+            if (
+                len(words) < max(end, at + 1 + size)
+                or chosen.setdefault(alternatives, option) != option
+            ):
                 return None
             found[option] = found.get(option, []) + words[at + 1 : end]
             at = end
         return found
 
 
-def places_of_keys(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
+def key_positions(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
     """Return the first and last key position and the step. ``at`` is the first part's position."""
     firsts = [(part.parts or (part,))[0] for part in parts]
-    places = [
-        place
-        for place, (part, first) in enumerate(zip(parts, firsts, strict=True))
+    positions = [
+        position
+        for position, (part, first) in enumerate(zip(parts, firsts, strict=True))
         if first.type == "key" and not (part.token or part.is_optional)
     ]
-    if not places:
+    if not positions:
         return 0, 0, 0
-    part = parts[places[0]]
-    return at + places[0], -1 if part.repeats else at + places[-1], len(part.parts) or 1
+    part = parts[positions[0]]
+    return at + positions[0], -1 if part.repeats else at + positions[-1], len(part.parts) or 1
