@@ -1,6 +1,6 @@
 """Leases in the key-value store, for the locks of ``impl.client``.
 
-Each slot of a lock is the key ``lock:NAME:PLACE``, which expires with its lease. The fencing token
+Each slot of a lock is the key ``lock:NAME:SLOT``, which expires with its lease. The fencing token
 is the revision at which the key was set.
 """
 
@@ -28,7 +28,7 @@ class Store(Protocol):
 
 
 class ClientLeases:
-    """A ``LeaseStore`` for one claim at a time."""
+    """A ``LeaseStore`` for one lock request at a time."""
 
     def __init__(self, client: Store) -> None:
         self._client = client

@@ -55,7 +55,7 @@ class Connection(asyncio.Protocol):
             self._reader.feed(data)
             while (reply := self._reader.gets()) is not False:
                 if isinstance(reply, hiredis.ReplyError) and str(reply) == FULL:
-                    self._loss = ConnectionAbortedError("it has reached its client limit")
+                    self._loss = ConnectionAbortedError("the node has reached its client limit")
                     self.close()
                     return
                 self.replied(reply)
@@ -114,13 +114,13 @@ def why_unreachable(error: OSError) -> str:
     """Return the cause of a failed connection in a few words."""
     match error:
         case TimeoutError():
-            return "it does not answer in time"
+            return "timed out"
         case ConnectionRefusedError():
             return "connection refused"
         case ssl.SSLCertVerificationError():
             return f"TLS: {error.verify_message}"
         case ssl.SSLError(reason="WRONG_VERSION_NUMBER" | "RECORD_LAYER_FAILURE"):
-            return "TLS: it does not speak TLS"
+            return "TLS: the port does not use TLS"
         case ssl.SSLError():
             _, alert, text = (error.reason or "handshake failed").rpartition("_ALERT_")
             return f"TLS: {'the node refuses: ' if alert else ''}{text.lower().replace('_', ' ')}"

@@ -1,4 +1,4 @@
-"""The one loop that fails over between nodes, for ``impl.client`` and for every raftctl command."""
+"""Retries with failover between nodes, for ``impl.client`` and for every raftctl command."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ LONGEST_PAUSE_S = 0.25
 """The backoff bound doubles up to this; each pause is a random time below the bound."""
 AVOID_S = 10.0
 """How long other nodes are preferred to one that did not answer, or cannot write."""
-OVER = "the time is over"
+OVER = "timed out"
 CLOSED = "this client is closed"
 MAX_HOPS = 3
 """How many times a request follows a NOTLEADER reply."""
@@ -35,7 +35,7 @@ class Unreachable(Unavailable):
 
     def __init__(self, causes: dict[str, str]) -> None:
         listed = "; ".join(f"{address}: {cause}" for address, cause in causes.items())
-        super().__init__(f"no endpoint answers ({listed or OVER})")
+        super().__init__(f"no endpoint is reachable ({listed or OVER})")
         self.causes = causes
 
 

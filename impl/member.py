@@ -238,8 +238,9 @@ def check_first_members(settings: Settings, stored: Stored) -> None:
     begun, given = (sorted(members(c)) for c in (stored.configuration, first_members(settings)))
     if begun != given:
         raise ConfigError(
-            f"{settings.data_dir} was begun with {begun or 'no'} as first members, now they are "
-            f"{given or 'none'}: give the same, or remove the directory, which has no data yet"
+            f"{settings.data_dir} was created with the initial members {begun or 'none'}, not "
+            f"{given or 'none'}: use the same members, or remove the directory, which has no data "
+            "yet"
         )
 
 

@@ -41,7 +41,7 @@ def restore(
     settings = settings_of({**given, "insecure_peers": True}, is_strict=True)
     saved = verify(Path(file))
     if saved.about.cluster == cluster:
-        raise ConfigError(f"{cluster!r} is the name of the former cluster: give another one")
+        raise ConfigError(f"{cluster!r} is the name of the backed-up cluster: choose a new name")
     directories.restore(
         saved,
         cluster=cluster,

@@ -30,14 +30,14 @@ class Inventory:
     @command
     def add(self, sku: str, count: int) -> int:
         if count < 1:
-            raise ValueError("the count has to be positive")
+            raise ValueError("the count must be positive")
         self.stock[sku] = self.stock.get(sku, 0) + count
         return self.stock[sku]
 
     @command
     def take(self, sku: str, count: int) -> int:
         if count < 1:
-            raise ValueError("the count has to be positive")
+            raise ValueError("the count must be positive")
         if self.stock.get(sku, 0) < count:
             raise OutOfStock(sku)
         self.stock[sku] -= count

@@ -166,7 +166,7 @@ def read_state(saved: Verified) -> WithAddresses:
         ) from None
     if machine.key_count != saved.about.keys:
         raise StorageDamaged(
-            f"{saved.path} has {machine.key_count} keys, and says that it has {saved.about.keys}"
+            f"{saved.path} has {machine.key_count} keys, but its header says {saved.about.keys}"
         )
     return machine
 
@@ -232,7 +232,9 @@ def _require_unused(directory: Path) -> None:
         if directory.exists():
             found = sorted({path.name for path in directory.iterdir()} - {"lost+found"})
             if found:
-                raise StorageError(f"{directory} is not empty ({found[0]}): nothing is overwritten")
+                raise StorageError(
+                    f"{directory} is not empty ({found[0]}): restore into an empty directory"
+                )
 
 
 def _staging_directory(directory: Path, undo: ExitStack) -> Path:

@@ -109,7 +109,7 @@ def verify(path: Path) -> Verified:
             whole.update(piece)
             contents.update(piece)
     if size < about.size:
-        raise StorageDamaged(f"{path} is cut off: {size} of {about.size} bytes of contents")
+        raise StorageDamaged(f"{path} is truncated: {size} of {about.size} bytes of contents")
     if size > about.size:
         raise StorageDamaged(f"{path} is damaged: {size - about.size} bytes follow its contents")
     if contents.hexdigest() != about.sha256:
@@ -120,7 +120,7 @@ def verify(path: Path) -> Verified:
 def _read_head(path: Path, file: IO[bytes]) -> About:
     first, digest, line = (file.readline(MAX_LINE) for _ in range(3))
     if not first.startswith(_MAGIC):
-        raise StorageDamaged(f"{path} is no saved snapshot, or its first line is damaged")
+        raise StorageDamaged(f"{path} is not a saved snapshot, or its first line is damaged")
     number = first.removeprefix(_MAGIC).removesuffix(b"\n")
     if number != b"%d" % FORMAT:
         written = number[:20].decode(errors="backslashreplace")
@@ -129,11 +129,11 @@ def _read_head(path: Path, file: IO[bytes]) -> About:
             "damaged, or another version saved it"
         )
     if digest != sha256(line.removesuffix(b"\n")).hexdigest().encode() + b"\n":
-        raise StorageDamaged(f"{path}: the description in its second and third line is damaged")
+        raise StorageDamaged(f"{path}: its header (lines 2 and 3) is damaged")
     try:
         return msgspec.json.decode(line, type=About)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise StorageDamaged(f"{path}: its description cannot be read: {error}") from None
+        raise StorageDamaged(f"{path}: its header cannot be read: {error}") from None
 
 
 @contextmanager

@@ -34,8 +34,8 @@ BATCH_BYTES = 1 << 20
 """The maximum bytes of values in one MSET that prepares the keys."""
 PERCENTILES = {"p50_ms": 50, "p90_ms": 90, "p99_ms": 99, "p999_ms": 99.9}
 CLOSED_LOOP_NOTE = (
-    "Closed loop: a client sends its next request when it has the answer to the last one. While "
-    "the cluster stands still nothing is sent, so a pause is one slow request a client, not many."
+    "Closed loop: each client waits for a reply before it sends its next request. A stall of the "
+    "cluster therefore counts as one slow request per client (coordinated omission)."
 )
 
 
@@ -101,7 +101,7 @@ class BenchClient(Connection):
         """End the client; a request in flight counts as an error."""
         super().connection_lost(error)
         if self._kind:
-            self._load.errors["the connection was lost before the answer"] += 1
+            self._load.errors["the connection was lost before the reply"] += 1
         if not self.ended.done():
             self.ended.set_result(None)
 
@@ -191,7 +191,7 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
         load.ends = min(load.ends, time.perf_counter())
         late = (await asyncio.wait(load.ended, timeout=access.timeout_s))[1] if load.ended else ()
     if late:
-        load.errors["no answer in time"] += len(late)
+        load.errors["timed out"] += len(late)
 
 
 async def _require_unused(access: Access, keys: list[bytes]) -> None:
@@ -199,7 +199,7 @@ async def _require_unused(access: Access, keys: list[bytes]) -> None:
     for part in _parts(keys, BATCH_KEYS):
         if await ask_any(access, "EXISTS", *part):
             name = part[0].decode(errors="replace")
-            raise Refused(f"there are keys like {name!r}: remove them, or give another --prefix")
+            raise Refused(f"keys like {name!r} already exist: delete them, or use another --prefix")
 
 
 async def _prepare(access: Access, keys: list[bytes], value: bytes) -> None:

@@ -192,7 +192,7 @@ def _changes_members(command: Callable[..., None]) -> Callable[..., None]:
 def _one_member(text: str) -> str:
     with usage():
         if len(parse_members(text)) != 1:
-            raise ConfigError("give one member, as in 4=10.0.0.4:7001")
+            raise ConfigError("specify exactly one member, as in 4=10.0.0.4:7001")
     return text
 
 
@@ -201,7 +201,7 @@ def _one_member(text: str) -> str:
 @click.option("--learner", is_flag=True, help="Add it as a learner, and do not promote it.")
 @_changes_members
 def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access) -> None:
-    """Let node N at its peer address catch up, then make it a member.
+    """Add node N, at its peer address, as a voter once it has caught up.
 
     Start the node first, with --join. It does not vote until it has caught up, so adding it cannot
     cost the cluster its quorum.
@@ -214,7 +214,7 @@ def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access
 @_NUMBER
 @_changes_members
 def member_promote(number: int, dry_run: bool, form: str, access: Access) -> None:
-    """Make the learner N a member when it has caught up."""
+    """Promote learner N to a voter once it has caught up."""
     _change(access, ["PROMOTE", str(number)], dry_run, form)
 
 
@@ -241,7 +241,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Acce
 def transfer(number: int, access: Access) -> None:
     """Transfer leadership to member N."""
     _ask_once(access, "RAFT", "TRANSFER", str(number))
-    click.echo(f"member {number} leads")
+    click.echo(f"member {number} is the leader")
 
 
 # --- Data, for scripts --------------------------------------------------------------------------
@@ -343,7 +343,7 @@ def log() -> None:
 @connection_options
 @output_options
 def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
-    """Show entries of the log of the first node that can be reached."""
+    """Show log entries of the first reachable node."""
     words = ["RAFT", "LOG", str(first or 0), str(count)]
     show(json.loads(_ask(access, *words)), form)
 
@@ -370,7 +370,7 @@ async def _compact_all(access: Access) -> list[Row]:
 
 async def _compact(access: Access, member: dict[str, Any]) -> Row:
     row: Row = {"node": member["member"], "endpoint": member["client"], "snapshot": None}
-    answer: Any = "it has not said where its clients connect"
+    answer: Any = "it has not announced its client address"
     if member["client"]:
         address = Address.parse(member["client"])
         answer = await ask_one(access, address, "RAFT", "COMPACT", extra_s=CATCH_UP_S)

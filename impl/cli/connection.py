@@ -1,7 +1,7 @@
-"""What all commands share: reaching a cluster, printing answers, and exit codes.
+"""Helpers for all commands: connecting to a cluster, output formats, and exit codes.
 
-Exit codes: 0 done; 1 the cluster refused, and nothing was changed; 2 usage; 3 no node or no leader
-can be reached, and nothing was changed; 4 the outcome is not known: it may have been done.
+Exit codes: 0 success; 1 refused, nothing was changed; 2 usage error; 3 no node or no leader is
+reachable, nothing was changed; 4 outcome unknown, the command may have taken effect.
 """
 
 from __future__ import annotations
@@ -63,11 +63,11 @@ class Access:
         end with an unknown outcome.
         """
         credentials = [word for word in (self.user, self.password) if word is not None]
-        hint = "it does not answer as a node does: is this its client port"
+        hint = "it closed the connection: is this a node's client port"
         if self.tls is None:
-            hint += f", and does it want TLS ({self.tls_option})"
+            hint += f", and does it require TLS ({self.tls_option})"
         elif not self.has_certificate:
-            hint += ", and does it want a certificate (--cert and --key)"
+            hint += ", and does it require a client certificate (--cert and --key)"
         return Failover(
             [str(address) for address in addresses or self.endpoints],
             attempt_s=self.timeout_s,
@@ -83,7 +83,11 @@ def exit_codes() -> Iterator[None]:
     try:
         yield
     except errors.OutcomeUnknown as error:
-        hint = "" if str(error).startswith("UNKNOWN") else "; whether it was done is not known"
+        hint = (
+            ""
+            if str(error).startswith("UNKNOWN")
+            else "; the command may or may not have taken effect"
+        )
         raise OutcomeUnknown(f"{error}{hint}") from None
     except errors.Unavailable as error:
         is_refusal = str(error).startswith(("DISKFULL", "TRYAGAIN", "LOADING"))
@@ -211,7 +215,7 @@ def output_options(command: Command) -> Command:
 def _file_option(name: str, help_text: str) -> Callable[[Any], Any]:
     kind = click.Path(exists=True, dir_okay=False, path_type=Path)
     known = name.replace("-", "_")
-    variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a clash with a KEY argument
+    variable = f"RAFTCTL_{known.upper()}"  # "tls_" below avoids a conflict with a KEY argument
     return click.option(f"--{name}", f"tls_{known}", type=kind, envvar=variable, help=help_text)
 
 
@@ -225,9 +229,9 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
         help="Client addresses of some nodes, HOST:PORT,...",
     ),
     _file_option("cacert", "Use TLS; trust this CA."),
-    _file_option("cert", "Certificate to show."),
-    _file_option("key", "Its private key."),
-    _file_option("password-file", "Password for AUTH."),
+    _file_option("cert", "Client certificate (PEM)."),
+    _file_option("key", "Private key of the client certificate."),
+    _file_option("password-file", "File with the password for AUTH."),
     click.option(
         "--timeout",
         type=click.FloatRange(min=0, min_open=True),
@@ -241,7 +245,7 @@ _ACCESS: tuple[Callable[[Any], Any], ...] = (
 def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl.SSLContext | None:
     """Return the TLS context, or ``None`` without TLS options. Raises ``ConfigError``."""
     if (cert is None) != (key is None):
-        raise ConfigError("--cert and --key belong together: give both or neither")
+        raise ConfigError("--cert and --key must be given together")
     if cacert is None and cert is None:
         return None
     try:
@@ -252,5 +256,7 @@ def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl
         if cert is not None:
             context.load_cert_chain(cert, key)
     except OSError:
-        raise ConfigError(f"--cert {cert} and --key {key} are no certificate and its key") from None
+        raise ConfigError(
+            f"--cert {cert} and --key {key} are not a matching certificate and key"
+        ) from None
     return context

@@ -69,7 +69,8 @@ class LocalCluster:
             "stop": self.kill_node,
             "start": self.restart_node,
             "pause": lambda i: self._signal(i, signal.SIGSTOP),
-            "go on": lambda i: self._signal(i, signal.SIGCONT),
+            "resume": lambda i: self._signal(i, signal.SIGCONT),
+            "go on": lambda i: self._signal(i, signal.SIGCONT),  # the released name of "resume"
             "cut off": lambda i: self._signal(i, signal.SIGUSR1),
             "reconnect": lambda i: self._signal(i, signal.SIGUSR2),
         }
@@ -106,11 +107,11 @@ class LocalCluster:
             cluster_id, ports, removed = _read(file)
             if size not in (None, len(ports)):
                 raise ValueError(
-                    f"has a cluster of {len(ports)}: leave -n out, or name another one"
+                    f"has a cluster of {len(ports)} nodes: omit -n, or use another --data-dir"
                 )
             return cls(directory, cluster_id, ports, locked, removed)
         if (directory / "n1").exists():
-            raise ValueError(f"has nodes, but {file.name} is missing, which says where they listen")
+            raise ValueError(f"has nodes, but {file.name} is missing, which lists their ports")
         size = size or SIZE
         ports = dict(zip(range(1, size + 1), choose_ports(size, port), strict=True))
         cluster = cls(directory, uuid.uuid4().hex, ports, locked)
@@ -153,7 +154,7 @@ class LocalCluster:
             os.close(lock(lock_file))
         for port in asdict(self.ports[i]).values():
             if not is_free(port):
-                raise OSError(f"another program listens on port {port}, which is that of n{i}")
+                raise OSError(f"another program listens on port {port}, which n{i} needs")
 
     def start_node(self, i: int) -> None:
         """Start one node; its log is a file beside its data."""
@@ -286,7 +287,7 @@ def wait_until_listening(process: subprocess.Popen[bytes], port: int) -> None:
     deadline = time.monotonic() + START_S
     while time.monotonic() < deadline:
         if process.poll() is not None:
-            raise OSError(f"{describe_end(process.returncode)} at its start")
+            raise OSError(f"{describe_end(process.returncode)} during startup")
         with suppress(OSError), socket.create_connection((HOST, port), timeout=1.0):
             return
         time.sleep(0.02)

@@ -69,7 +69,7 @@ class LocalPage(ThreadingHTTPServer):
 def _ask(member: int, port: int) -> dict[str, Any]:
     """Return one node's overview, or the reason why there is none."""
     if not (found := ask_http(port, "/overview")):
-        return {"member": member, "error": "is starting, or has ended: its log says why"}
+        return {"member": member, "error": "is starting or has exited: see its log"}
     return {**found, **found["nodes"][0]}
 
 
@@ -80,7 +80,9 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         """Serve the page and its data."""
         if not self._is_ours():
-            self._send(HTTPStatus.FORBIDDEN, "text/plain", "only for pages of this server\n")
+            self._send(
+                HTTPStatus.FORBIDDEN, "text/plain", "cross-origin requests are not allowed\n"
+            )
         elif self.path == "/":
             self._send(HTTPStatus.OK, "text/html", PAGE.read_text(encoding="utf-8"))
         elif self.path == "/overview":
@@ -92,7 +94,9 @@ class _Handler(BaseHTTPRequestHandler):
         """Handle a button, as in ``/nodes/2/pause``."""
         _, _, member, action = (*unquote(self.path).split("/"), "", "", "")[:4]
         if not self._is_ours() or "Origin" not in self.headers:
-            self._send(HTTPStatus.FORBIDDEN, "text/plain", "only for pages of this server\n")
+            self._send(
+                HTTPStatus.FORBIDDEN, "text/plain", "cross-origin requests are not allowed\n"
+            )
         elif action in self.server.actions and member in map(str, self.server.nodes):
             self.server.faults[int(member)] = action
             self.server.actions[action](int(member))

@@ -33,8 +33,8 @@ GC_THRESHOLDS = (5_000, 5, 1_000_000)
 SWITCH_INTERVAL_S = 0.0001
 """How long one thread may run before the others get a turn."""
 CORRUPTION_REMEDY = (
-    "give the node back its own directory, whole; or, while a quorum of the others is up, start it "
-    "with an empty one"
+    "put the node's own directory back intact, or start it with an empty one while a quorum of "
+    "the others is up"
 )
 FORMS = {
     "ServerId": "N",
@@ -65,7 +65,7 @@ def _help(setting: Field[Any]) -> str:
     """Return the help of a setting, with its default."""
     text: str = setting.metadata["help"]
     if setting.default is MISSING:
-        return f"{text}; must be given"
+        return f"{text}; required"
     if setting.default in (None, ()):
         return text
     return f"{text} [default: {shown(setting.default)}]"
@@ -99,11 +99,11 @@ def _checked(read: Callable[[], Configured]) -> Configured:
 def serve_command(config: Path | None, **flags: str | None) -> None:
     """Run one node until SIGTERM or Ctrl-C.
 
-    A flag wins over the environment (as RAFT_DATA_DIR), the environment over the file, the file
-    over the default; `config check` takes the same flags and prints the result. At SIGHUP the
-    certificates, the password and the log level are read again. SIGTERM hands over leadership and
-    ends with exit code 0; 1 means that the node could not start, or that its disk failed; 2 that a
-    setting, a certificate or the password file is wrong.
+    Flags override environment variables (such as RAFT_DATA_DIR), which override the configuration
+    file; `config check` takes the same flags and prints the result. SIGHUP reloads the
+    certificates, the password and the log level. SIGTERM transfers leadership and exits with 0.
+    Exit code 1 means that the node could not start or that its disk failed; 2 means an invalid
+    setting, certificate or password file.
     """
 
     def read() -> Configured:

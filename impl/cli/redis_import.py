@@ -235,13 +235,17 @@ async def _check_source(redis: Server, *, deletes: bool) -> None:
             info_fields |= dict(line.partition(b":")[::2] for line in info.splitlines())
     link = info_fields.get(b"master_link_status")
     if link not in (None, b"up"):
-        raise Refused("Redis is a replica whose link is down, so it may lack keys: give its master")
+        raise Refused(
+            "Redis is a replica whose link is down, so it may lack keys: import from its master"
+        )
     if deletes and (
         info_fields.get(b"mode") == b"cluster" or info_fields.get(b"cluster_enabled") == b"1"
     ):
-        raise Refused("a node of a Redis Cluster has only some of the keys: leave out --delete")
+        raise Refused("a node of a Redis Cluster has only some of the keys: omit --delete")
     if deletes and info_fields.get(b"role") != b"master" and link is None:
-        raise Refused("--delete needs to know that Redis is up to date: allow its user INFO")
+        raise Refused(
+            "--delete needs to know that Redis is up to date: allow the Redis user to run INFO"
+        )
 
 
 async def _database_sizes(redis: Server, number: int | None, deletes: bool) -> dict[int, int]:
@@ -292,7 +296,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 @click.option("--source-password-file", type=_FILE, help="Redis' password, if not in the URL.")
 @click.option("--source-cacert", type=_FILE, help="For rediss: trust this CA.")
 @click.option("--source-cert", type=_FILE, help="For rediss: client certificate.")
-@click.option("--source-key", type=_FILE, help="Its private key.")
+@click.option("--source-key", type=_FILE, help="Private key of the client certificate.")
 @click.option("--delete", is_flag=True, help="Delete keys of the cluster that Redis does not have.")
 @connection_options
 @output_options
@@ -372,7 +376,7 @@ def _read_url(text: str) -> tuple[Access, int | None]:
         ) from None
     query = parse_qsl(url.query, keep_blank_values=True)
     if url.fragment or any(name != "db" for name, _ in query):
-        raise ConfigError("the URL has an option other than db=NUMBER: leave it out")
+        raise ConfigError("the URL has an option other than db=NUMBER: remove it")
     numbers = {*map(whole, [*filter(None, [url.path.strip("/")]), *(db for _, db in query)])}
     if None in numbers or len(numbers) > 1:
         raise ConfigError("the URL must name at most one database, by its number")

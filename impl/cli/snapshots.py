@@ -37,7 +37,7 @@ _FILE = click.argument("file", type=click.Path(exists=True, dir_okay=False, path
 
 @click.group()
 def snapshot() -> None:
-    """Save the whole state to a file, check such files, start a new cluster from one."""
+    """Back up a cluster to a file, verify a backup, or restore a new cluster from one."""
 
 
 @contextmanager
@@ -126,7 +126,7 @@ def verify_command(file: Path) -> None:
     """Verify the checksums of FILE. If it is corrupt, name the part and exit with 1."""
     with _file_errors():
         verified = verify(file)
-    click.echo(f"{file} is whole: {verified.about.keys} keys up to index {verified.about.index}")
+    click.echo(f"{file} is intact: {verified.about.keys} keys up to index {verified.about.index}")
 
 
 @snapshot.command("inspect")
@@ -187,7 +187,7 @@ def restore_command(
         cluster = f"{former[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
     with usage("--cluster"):
         if (name := parse_cluster(cluster)) == former:
-            raise ConfigError(f"{name!r} is the former cluster, give another name")
+            raise ConfigError(f"{name!r} is the name of the backed-up cluster: choose a new name")
     with _file_errors():
         restore(saved, cluster=name, members=listed, directories=wanted)
     rows = [

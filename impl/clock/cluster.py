@@ -260,10 +260,10 @@ class ClusterClock:
         most = self._median_wall_offset() - self._offset
         if abs(most) > TOLERATED_MS:
             remedy = (
-                "if the machines were suspended, keys expire that much later; to set it, stop all "
-                "nodes and start them again"
+                "if the machines were suspended, keys expire that much later; to correct it, "
+                "stop all nodes and start them again"
                 if most > 0
-                else "to set it, save a snapshot and restore it"
+                else "to correct it, save a snapshot and restore it"
             )
             text = (
                 f"the cluster's clock is {_describe_offset(-most)} most nodes' clocks: TIME, "

@@ -36,7 +36,7 @@ class Address:
             )
         host = host.removeprefix("[").removesuffix("]")
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,253}|[0-9A-Fa-f:.]{2,45}(%[A-Za-z0-9]+)?", host):
-            raise ConfigError(f"{host[:80]!r} is neither the name of a host nor an IP address")
+            raise ConfigError(f"{host[:80]!r} is neither a host name nor an IP address")
         return cls(host, port)
 
     @property
@@ -87,5 +87,5 @@ def parse_member(text: str) -> ServerId:
     """Read a member's number, 1 or above. Raises ``ConfigError``."""
     number = whole(text)
     if not number:
-        raise ConfigError(f"{text[:80]!r} is not a member number: give a whole number from 1 on")
+        raise ConfigError(f"{text[:80]!r} is not a member number: use a positive integer")
     return ServerId(number)

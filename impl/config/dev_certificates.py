@@ -33,7 +33,7 @@ def make_development_certificates(directory: Path, cluster: str, members: int) -
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        raise ConfigError(f"{directory} cannot be made: {error.strerror}") from None
+        raise ConfigError(f"{directory} cannot be created: {error.strerror}") from None
     ca = _signed(f"development authority of {cluster}")
     written = _write(directory, "ca", ca)
     numbers = range(1, members + 1)

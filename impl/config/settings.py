@@ -1,6 +1,6 @@
 """The settings of a node: one table, filled from flags, the environment and a TOML file.
 
-A flag wins over the environment, the environment over the file, the file over the default.
+Flags override the environment, which overrides the file, which overrides the defaults.
 ``data_dir`` is ``--data-dir`` as a flag, ``RAFT_DATA_DIR`` in the environment and ``data-dir =
 "..."`` in the file. A name that is not in the table is an error, which suggests the nearest one.
 """
@@ -94,7 +94,7 @@ def _parse_quota(text: str) -> Size | Literal["auto"]:
 def _parse_count(text: str) -> int:
     number = whole(text)
     if not number:
-        raise ConfigError(f"{text[:80]!r} is not a count: give a whole number from 1 on")
+        raise ConfigError(f"{text[:80]!r} is not a count: use a positive integer")
     return number
 
 
@@ -119,8 +119,8 @@ def _parse_path(text: str) -> Path:
         raise ConfigError("it is empty: give a path")
     if found := _SHELL_SYNTAX.search(bare):
         raise ConfigError(
-            f"{bare[:80]!r} has {found[0].strip()!r}, which only a shell understands: give the "
-            "path as it is, or make it first if that is its name"
+            f"{bare[:80]!r} has {found[0].strip()!r}, which only a shell expands: give the "
+            "literal path, or create it first if that is its name"
         )
     return Path(os.path.expanduser(bare))
 
@@ -143,7 +143,7 @@ def setting(parse: Callable[[str], Any], text: str, default: Any = MISSING, **mo
 class Settings:
     """All settings of a node, in the order in which ``config check`` prints them."""
 
-    member: ServerId = setting(parse_member, "this node's number in the cluster")
+    member: ServerId = setting(parse_member, "this node's member number")
     data_dir: Path = setting(_parse_path, "the data directory; created with mode 0700")
     cluster: str = setting(
         parse_cluster, "the cluster name; peers with a different one are rejected", "raft"
@@ -154,29 +154,32 @@ class Settings:
         (),
     )
     join: bool = setting(
-        _parse_switch, "wait to be added to the cluster instead of being a first member", False
+        _parse_switch,
+        "wait to be added to an existing cluster instead of starting as an initial member",
+        False,
     )
     bootstrap: bool = setting(
         _parse_switch,
-        "let empty first members create a new cluster; set it to false once the cluster exists",
+        "let initial members with empty directories create a new cluster; set it to false once "
+        "the cluster exists",
         True,
     )
 
     listen_peers: Address | None = setting(
         Address.parse,
-        "where to listen for other members (default: its own address among the members)",
+        "address to listen on for other members (default: this node's address in members)",
         None,
     )
     listen_clients: Address = setting(
-        Address.parse, "where Redis clients connect", Address("127.0.0.1", 6379)
+        Address.parse, "address to listen on for Redis clients", Address("127.0.0.1", 6379)
     )
     listen_http: Address | None = setting(
         Address.parse, "address for /metrics, /livez, /readyz and /status (default: none)", None
     )
     advertise_clients: Address | None = setting(
         Address.parse,
-        "the address that is advertised to clients (default: listen-clients, or for 0.0.0.0 "
-        "its port where the members reach this node)",
+        "address advertised to clients (default: listen-clients, with the host of this node's "
+        "peer address in place of 0.0.0.0)",
         None,
     )
 
@@ -186,33 +189,33 @@ class Settings:
     election_timeout_max: Seconds = setting(
         _parse_seconds, "maximum time without a leader before an election", Seconds(0.300)
     )
-    heartbeat: Seconds = setting(_parse_seconds, "time between two heartbeats", Seconds(0.040))
+    heartbeat: Seconds = setting(_parse_seconds, "heartbeat interval", Seconds(0.040))
     request_timeout: Seconds = setting(
         _parse_seconds, "how long a client's command may wait for the cluster", Seconds(5.0)
     )
 
-    cert: Path | None = setting(_parse_path, "certificate shown to clients (PEM)", None)
-    key: Path | None = setting(_parse_path, "its private key", None)
+    cert: Path | None = setting(_parse_path, "TLS certificate of the client port (PEM)", None)
+    key: Path | None = setting(_parse_path, "private key of cert", None)
     cacert: Path | None = setting(
         _parse_path, "CA of client certificates; if set, each client must present one", None
     )
-    peer_cert: Path | None = setting(_parse_path, "certificate shown to members (PEM)", None)
-    peer_key: Path | None = setting(_parse_path, "its private key", None)
+    peer_cert: Path | None = setting(
+        _parse_path, "TLS certificate for connections between members (PEM)", None
+    )
+    peer_key: Path | None = setting(_parse_path, "private key of peer-cert", None)
     peer_cacert: Path | None = setting(_parse_path, "CA of the members' certificates", None)
     password_file: Path | None = setting(
         _parse_path, "file with the password that clients give to AUTH", None
     )
     insecure_clients: bool = setting(
-        _parse_switch, "serve clients beyond this machine without TLS and password", False
+        _parse_switch, "allow remote clients without TLS or a password", False
     )
-    insecure_peers: bool = setting(
-        _parse_switch, "connect to members beyond this machine without TLS", False
-    )
+    insecure_peers: bool = setting(_parse_switch, "allow remote members without TLS", False)
 
     maxmemory: Size | Literal["auto"] = setting(
         _parse_quota,
-        "memory limit for keys and values, beyond which commands that add data get OOM; 0 is no "
-        "limit, auto about a quarter of the container's or machine's memory",
+        "memory limit for keys and values, beyond which commands that add data get OOM; 0 means "
+        "no limit, and auto about a quarter of the container's or machine's memory",
         "auto",
     )
     max_clients: int = setting(_parse_count, "maximum number of connected clients", 10_000)
@@ -227,7 +230,9 @@ class Settings:
         _parse_count, "minimum number of log entries before a snapshot is taken", 100_000
     )
     snapshot_bytes: Size = setting(
-        _parse_large_size, "minimum log size before a snapshot, if it is reached first", 64 << 20
+        _parse_large_size,
+        "log size that triggers a snapshot before snapshot-entries is reached",
+        64 << 20,
     )
     history_bytes: Size = setting(
         _parse_large_size, "bytes of recent changes to keep for watchers", 16 << 20
@@ -235,12 +240,12 @@ class Settings:
 
     record: Path | None = setting(
         _parse_path,
-        "directory for a record of every event, to be replayed (default: none is kept)",
+        "directory in which every event is recorded, for trace validation (default: off)",
         None,
     )
-    record_size: Size = setting(_parse_size, "maximum size of the record", Size(64 << 20))
+    record_size: Size = setting(_parse_size, "maximum total size of the recording", Size(64 << 20))
     record_values: bool = setting(
-        _parse_switch, "keep clients' commands in the record, not checksums of them", False
+        _parse_switch, "record clients' commands instead of their checksums", False
     )
 
     log_format: str = setting(_parse_choice("text", "json"), "log format: text or json", "text")
@@ -289,7 +294,8 @@ STORE_ONLY = ("maxmemory", "max_value", "max_clients", "max_client_memory", "his
 def _check_timing(settings: Settings) -> None:
     if settings.election_timeout_min > settings.election_timeout_max:
         raise ConfigError(
-            "election-timeout-min is above election-timeout-max: give a range for elections"
+            "election-timeout-min is above election-timeout-max: lower the minimum or raise the "
+            "maximum"
         )
     if settings.heartbeat * 2 > settings.election_timeout_min:
         raise ConfigError(
@@ -307,9 +313,7 @@ def _check_tls(settings: Settings) -> None:
         have = [name for name in given if given[name] is not None]
         missing = [name for name in needed if given[name] is None]
         if have and missing:
-            raise ConfigError(
-                f"{_flag(have[0])} needs {' and '.join(map(_flag, missing))} beside it"
-            )
+            raise ConfigError(f"{_flag(have[0])} also requires {' and '.join(map(_flag, missing))}")
         for name, path in given.items():
             _check_file(name, path)
     _check_file("password_file", settings.password_file)
@@ -332,8 +336,8 @@ def _check_membership(settings: Settings) -> None:
         )
     if not settings.join and settings.member not in listed:
         raise ConfigError(
-            f"member {settings.member} is not among the first members; a node that is added to a "
-            "running cluster is started with --join"
+            f"member {settings.member} is not among the initial members: to add it to a running "
+            "cluster, start it with --join"
         )
 
 
@@ -341,8 +345,8 @@ def _check_exposure(settings: Settings) -> None:
     secured = settings.cert is not None or settings.password_file is not None
     if not (settings.listen_clients.is_loopback or secured or settings.insecure_clients):
         raise ConfigError(
-            f"listen-clients {settings.listen_clients} can be reached from elsewhere, without TLS "
-            "and password: give --cert and --key, or --password-file, or --insecure-clients"
+            f"listen-clients {settings.listen_clients} is reachable from other machines without "
+            "TLS or a password: give --cert and --key, or --password-file, or --insecure-clients"
         )
     if not (settings.peer_address.is_loopback or settings.peer_cert or settings.insecure_peers):
         raise ConfigError(
@@ -448,7 +452,7 @@ def read_text(path: Path, description: str) -> str:
         raise ConfigError(f"{description} {path}: {error.strerror}") from None
     if b"\0" in data:
         raise ConfigError(
-            f"{description} {path} is saved as UTF-16 or is no text: save it as UTF-8"
+            f"{description} {path} is saved as UTF-16 or is not text: save it as UTF-8"
         )
     try:
         return data.decode("utf-8-sig")
@@ -557,7 +561,7 @@ def _known(name: str, where: str, spelled: Callable[[str], str]) -> str:
     if name in NAMES:
         return name
     close = difflib.get_close_matches(name, NAMES, n=1)
-    hint = f"; is {spelled(close[0])} meant?" if close else ""
+    hint = f"; did you mean {spelled(close[0])}?" if close else ""
     raise ConfigError(f"unknown setting: {where}{hint}")
 
 

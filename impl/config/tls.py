@@ -101,10 +101,10 @@ class _ClientHandshake(ssl.SSLObject):
                 case ssl.SSLCertVerificationError():
                     reason = f"its certificate is not accepted: {error.verify_message}"
                 case ssl.SSLError(reason="PEER_DID_NOT_RETURN_A_CERTIFICATE"):
-                    reason = "it shows no certificate"
+                    reason = "it presented no certificate"
                 case _:
                     raise
-            log.warning("refuses a %s: %s", self.other, reason)
+            log.warning("rejected a %s: %s", self.other, reason)
             self._failure = error
             raise ssl.SSLWantReadError from None
 
@@ -194,7 +194,7 @@ def _load(context: ssl.SSLContext, files: Files) -> None:
             context.verify_flags |= ssl.VerifyFlags.VERIFY_CRL_CHECK_LEAF
     except (OSError, ssl.SSLError) as error:
         reason = _reason(error, files.cacert)
-        raise ConfigError(f"authority {files.cacert} cannot be used: {reason}") from None
+        raise ConfigError(f"CA file {files.cacert} cannot be used: {reason}") from None
 
 
 def _reason(error: OSError, *paths: Path) -> str:
@@ -275,8 +275,8 @@ def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Fi
             )
         case message:
             return (
-                f"certificate {files.cert} is not signed by the authority {files.cacert}, or what "
-                f"stands between the two is missing in it: {message}"
+                f"certificate {files.cert} is not signed by the CA {files.cacert}, or lacks an "
+                f"intermediate certificate: {message}"
             )
 
 

@@ -1,4 +1,4 @@
-"""The state machine of an embedded member: what ``Replica`` and ``Replicated`` have in common.
+"""The base state machine of an embedded member, shared by ``Replica`` and ``Replicated``.
 
 Snapshots and checksums read the whole state, which can take longer than an election timeout. So
 the state is *frozen* while they do: the node goes on replicating and answering its peers, applies
@@ -125,7 +125,7 @@ class Application(ABC):
             self.on_failure(f"a snapshot cannot be restored ({describe(error)})", error)
 
     def snapshot(self) -> Iterator[bytes]:
-        """Copy the state while it is frozen. Drawing a chunk may raise ``StorageError``."""
+        """Copy the state while it is frozen. Iterating may raise ``StorageError``."""
         ready: deque[bytes | Exception | None] = deque()
 
         def copy() -> Iterator[int]:

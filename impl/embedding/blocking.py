@@ -32,7 +32,7 @@ POLL_S = 0.1
 
 
 class BlockingLease(Lease):
-    """A lease of a thread, which cannot be cancelled: it has to ``check`` or ``sleep``."""
+    """A lease of a thread, which cannot be cancelled: it must call ``check`` or ``sleep``."""
 
     def __init__(self, lease: Lease) -> None:
         self.name, self.token, self._lease = lease.name, lease.token, lease
@@ -121,7 +121,7 @@ class _Threaded:
     def lock(
         self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
-        """Wait for a lock, and hold it for the block. Raises ``LockLost`` at its end if it was."""
+        """Acquire a lock for the block. Raises ``LockLost`` at the end if it was lost."""
         return self._hold(make_lock_request(name, 1, ttl_s), timeout_s)
 
     def semaphore(
@@ -222,11 +222,11 @@ class Blocking(_Threaded, Generic[S]):
         return self._run(lambda: self._inner.call(method, *args, **named), OutcomeUnknown)
 
     def read(self, query: Callable[[S], R]) -> R:
-        """Return a copy of what ``query`` finds, after every call that ended before this one."""
+        """Evaluate ``query`` on the object, and return a copy of its result; linearizable."""
         return self._run(lambda: self._inner.read(query))
 
     def until(self, condition: Callable[[S], R | None], timeout_s: float | None = None) -> R:
-        """Wait until ``condition`` finds something true, and return it. Raises ``TimeoutError``."""
+        """Wait until ``condition`` returns a true value, and return it. Raises ``TimeoutError``."""
         return self._run(lambda: self._inner.until(condition, timeout_s))
 
     def add_member(self, member: int, address: str) -> None:

@@ -1,4 +1,4 @@
-"""Members compare their copies while they run, and a copy that no majority can share stops.
+"""Divergence detection: members compare checksums, and one that cannot be in a majority stops.
 
 After commands were applied, the leader appends a *check* to the log. Every member that applies it
 computes checksums of its state and of its results since the previous check, and sends them to its
@@ -132,9 +132,9 @@ class Comparison:
         stored = self._stored
         if stored and stored.index == own.index and (parts := self._binding(_differ(own, stored))):
             self._on_diverged(
-                f"replaying the log up to entry {own.index} gives other {_list(parts)} than before "
-                "the restart: a command or a default has changed, or is not deterministic; run the "
-                f"former code, or delete {self._path} to accept the new state"
+                f"replaying the log up to entry {own.index} changed its {_list(parts)} since the "
+                "last run: a command or a default has changed, or is not deterministic; run the "
+                f"previous code, or delete {self._path} to accept the new state"
             )
             return
         self._own = dict([*self._own.items(), (own.index, (own, {}))][-KEPT:])

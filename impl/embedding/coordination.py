@@ -1,4 +1,4 @@
-"""What is replicated beside the user's object: leases, code versions and membership requests."""
+"""The library's own replicated state: leases, code versions and membership requests."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Coordination:
     def acquire(self, name: str, holder: str, label: str, limit: int, ttl_s: float) -> int | None:
         """Grant or extend a lease, and return its token; ``None`` if the lock is taken.
 
-        Tokens follow the time, so that they go on growing after an older backup is restored.
+        Tokens follow the time, so that they keep growing after an older backup is restored.
         """
         held = self.holders(name, now())
         if others := [grant.limit for grant in held.values() if grant.limit != limit]:

@@ -1,4 +1,4 @@
-"""The life of a member inside a user's process: start, misuse, failure, status and shutdown."""
+"""The lifecycle of an embedded member: startup, usage errors, failure, status and shutdown."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ class Host:
     """An embedded member. Use it in ``async with``, from the tasks of one event loop."""
 
     def __init__(self, application: Application, machine: StateMachine, settings: Settings) -> None:
-        """``machine`` is the application, or wraps it."""
+        """Create the host; ``machine`` is the application, or wraps it."""
         self._application, self._machine, self._settings = application, machine, settings
         self._loop: asyncio.AbstractEventLoop | None = None
         """The loop of the member, while it takes requests."""
@@ -135,7 +135,7 @@ class Host:
         return self._opened
 
     async def __aenter__(self) -> Self:
-        """Start the member, with what its data directory has."""
+        """Start the member from the state in its data directory."""
         if self._pid is not None:
             name = type(self).__name__
             raise RuntimeError(f"this {name} was already started: create a new one for each start")

@@ -1,4 +1,4 @@
-"""The result or the exception of a command, on its way to the member that called it."""
+"""Encoding of a command's result or exception for the member that called it."""
 
 from __future__ import annotations
 

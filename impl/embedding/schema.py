@@ -140,14 +140,14 @@ class Command:
 
 
 class Schema:
-    """A dataclass that can be replicated. Raises ``TypeError`` with the reason if it is none."""
+    """A dataclass that can be replicated. Raises ``TypeError`` with the reason otherwise."""
 
     def __init__(self, kind: type) -> None:
         if not isinstance(kind, type):
-            raise TypeError(f"give the class {type(kind).__name__}, not an instance of it")
+            raise TypeError(f"pass the class {type(kind).__name__}, not an instance of it")
         self.kind, self.name = kind, kind.__name__
         if not dataclasses.is_dataclass(kind):
-            raise TypeError(f"{self.name} is no dataclass: add @dataclass")
+            raise TypeError(f"{self.name} is not a dataclass: add @dataclass")
         hints = _hints(kind, self.name)
         self.fields = {f.name: hints[f.name] for f in dataclasses.fields(kind)}
         self.versions = {n: _version(hint, f"{self.name}.{n}") for n, hint in self.fields.items()}

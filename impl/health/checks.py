@@ -57,12 +57,12 @@ def _loss_of_peer(member: Monitored, peer: ServerId, reason: str) -> str:
     offer = member.peers.offers().get(peer)
     fence = offer and offer.evidence and offer.evidence.fence
     if fence and fence.cause is Cause.CONTRADICTED:
-        return f"n{peer} has acknowledged writes that the cluster has lost: see its status"
+        return f"n{peer} holds acknowledged writes that the cluster has lost: see its status"
     if reason == LOST and not member.admission.introductions[peer].has_entries and not fence:
         return f"n{peer} has lost its data, and can rejoin when all members run this version"
     return (
-        f"n{peer} has lost entries that it had acknowledged: is its directory an older copy? stop "
-        "it, and start it again with an empty one"
+        f"n{peer} has lost entries that it had acknowledged: its directory may be an older copy; "
+        "stop it, and restart it with an empty one"
     )
 
 
@@ -78,7 +78,10 @@ def _why_no_cluster(member: Monitored) -> str:
         if p.initial_members not in (set(), own.initial_members)
     ]
     if own.initial_members and differing:
-        return f"n{differing[0]} was started with other --members: give all first members the same"
+        return (
+            f"n{differing[0]} was started with different --members: use the same list on all "
+            "initial members"
+        )
     if any(peer.has_entries for peer in others.values()) or member.settings.join:
         return ""
     if own.identity.has_seen_cluster:
@@ -89,7 +92,7 @@ def _why_no_cluster(member: Monitored) -> str:
     if not member.settings.bootstrap:
         return (
             f"{where} is empty, and no member of an existing cluster is connected: start one; for "
-            "a new cluster, start the first members once with --bootstrap true"
+            "a new cluster, start the initial members once with --bootstrap true"
         )
     return ""
 
@@ -118,17 +121,17 @@ def _rejected_peers(member: Monitored) -> Iterator[Problem]:
 def _own_loss(member: Monitored) -> str:
     where, admission, fence = member.settings.data_dir, member.admission, member.node.fence
     if member.storage.gone is not None and member.disk.access_error:
-        cause = f"was touched, and cannot be opened again ({member.disk.access_error})"
-        return f"{member.storage.gone} {cause}, so this node writes nothing: repair its disk"
+        cause = f"was modified externally and cannot be reopened ({member.disk.access_error})"
+        return f"{member.storage.gone} {cause}, so this node has stopped writing: repair its disk"
     if member.storage.gone is not None:
         return (
-            f"{member.storage.gone} was removed or changed, so this node writes nothing: put it "
-            "back, or save a snapshot and start the node again with an empty directory"
+            f"{member.storage.gone} was removed or changed, so this node has stopped writing: put "
+            "it back, or save a snapshot and start the node again with an empty directory"
         )
     if fence is not None and fence.cause is Cause.CONTRADICTED:
         return (
-            f"n{fence.witness} leads without acknowledged writes that {where} has, so a member has "
-            "lost data: stop this node, and keep them by snapshot save --data-dir"
+            f"n{fence.witness} leads without acknowledged writes that {where} has, so a member "
+            "has lost data: stop this node, and save them with `snapshot save --data-dir`"
         )
     replaced_at = [
         peer for peer, offer in sorted(member.peers.offers().items()) if offer.is_replaced
@@ -136,7 +139,7 @@ def _own_loss(member: Monitored) -> str:
     peer = fence.witness if fence is not None else next(iter(replaced_at), None)
     if peer is not None:
         return (
-            f"{where} lacks data that this node had, as n{peer} knows: it is an older copy; stop "
+            f"{where} lacks data that n{peer} has seen on this node: it is an older copy; stop "
             "the node, and start it with the right directory or with an empty one"
         )
     if admission.introduction.has_entries and is_voter(member.node.server):
@@ -162,11 +165,11 @@ def _check_disk(member: Monitored) -> Iterator[Problem]:
     if member.storage.gone is not None:
         return
     if member.admission.storage_error and not member.disk.is_refusing:
-        text = f"the disk of {where} takes no write ({member.admission.storage_error}): check it"
+        text = f"the disk of {where} rejects writes ({member.admission.storage_error}): check it"
         is_full = os.strerror(ENOSPC) in text or os.strerror(EFBIG) in text
         yield Problem(kind="disk-full" if is_full else "disk-barred", text=text, is_ready=False)
     elif member.disk.is_refusing:
-        text = f"the disk of {where} is full: make room, or let another node take its place"
+        text = f"the disk of {where} is full: free some space, or replace the node"
         yield Problem(kind="disk-full", text=text, is_ready=False)
     elif node.disk_busy_s > node.disk_timeout_s:
         late = f"has not finished a write for {node.disk_busy_s:.0f} s"
@@ -174,20 +177,24 @@ def _check_disk(member: Monitored) -> Iterator[Problem]:
         yield Problem(kind="disk-hangs", text=text, is_ready=False)
     elif member.disk.access_error:
         text = (
-            f"the next start would fail: {member.disk.access_error}; see its mount, owner and mode"
+            f"the next start would fail: {member.disk.access_error}; check its mount, owner and "
+            "permissions"
         )
         if os.strerror(EMFILE) in text:
-            text = f"{member.disk.access_error}: let the system allow this node more (ulimit -n)"
+            text = f"{member.disk.access_error}: raise the limit on open files (ulimit -n)"
         yield Problem(kind="disk-barred", text=text)
     elif failure := node.snapshot_failure:
-        text = f"no snapshot can be stored, so that the log only grows: {failure}"
+        text = f"no snapshot can be stored, so the log keeps growing: {failure}"
         yield Problem(kind="no-snapshot", text=text)
     elif member.storage.lacks_snapshot:
-        text = f"the snapshot in {where} is gone or damaged: the node must run until it has another"
+        text = (
+            f"the snapshot in {where} is missing or damaged: keep the node running until it has "
+            "written a new one"
+        )
         yield Problem(kind="no-snapshot", text=text)
     elif member.disk.usual_s > member.settings.election_timeout_min:
         text = f"the disk of {where} is slow: a write takes {member.disk.usual_s:.2f} s"
-        text += "; give the node a disk of its own, or a faster one"
+        text += "; use a dedicated or faster disk"
         yield Problem(kind="disk-slow", text=text)
 
 
@@ -205,16 +212,16 @@ def check_addresses(member: Monitored) -> Iterator[Problem]:
         if answer.is_twin:
             duplicates[settings.member] = answer.looks_at, f"this one, at {settings.peer_address}"
     for number, (one, other) in sorted(duplicates.items()):
-        text = f"two processes say that they are n{number}: {one} and {other}"
-        text += "; stop the second, or give it a number of its own and --join"
+        text = f"two processes run as n{number}: {one} and {other}"
+        text += "; stop the second, or start it with an unused member number and --join"
         yield Problem(kind="twin", text=text, is_ready=number != settings.member)
     one_way = [i for i, failure in peers.failures().items() if failure == ONE_WAY and i in answers]
     if one_way and settings.member not in duplicates:
         places = " and ".join(sorted({answers[i].looks_at or "another address" for i in one_way}))
         text = (
-            f"the others ({', '.join(f'n{i}' for i in one_way)}) look for n{settings.member} at "
-            f"{places} in vain, and it listens at {settings.peer_address}: see --members, "
-            "--listen-peers, and what lies between"
+            f"the others ({', '.join(f'n{i}' for i in one_way)}) cannot reach n{settings.member} "
+            f"at {places}; it listens at {settings.peer_address}: check --members, --listen-peers "
+            "and any firewall"
         )
         yield Problem(kind="unreachable", text=text, is_ready=member.node.leader_id is not None)
 
@@ -255,8 +262,8 @@ def check_membership(member: Monitored) -> Problem | None:
         return Problem(kind="not-voter", text=text, is_ready=False)
     if (leader := node.removed_by) is not None:
         text = (
-            f"{name} was removed from the cluster, says its leader n{leader}: stop it; without its "
-            "data it can be added again"
+            f"{name} was removed from the cluster, according to the leader n{leader}: stop it; to "
+            "add it again, delete its data first"
         )
         return Problem(kind="removed", text=text, is_ready=False)
     if not reaches_quorum(member):
@@ -282,8 +289,8 @@ def check_links(member: Monitored) -> Iterator[Problem]:
     slow = [f"n{peer} in {s:.2f} s" for peer, s in times.items() if s is not None and s > slow_s]
     if slow:
         text = (
-            f"messages go to and come back from {', '.join(slow)}: the link is slow, or a machine "
-            "is busy; if it stays so, set election-timeout-min to ten times as long on all nodes"
+            f"slow round trips: {', '.join(slow)}; the link is slow, or a machine is busy; if "
+            "this persists, set election-timeout-min to ten times the round trip on all nodes"
         )
         yield Problem(kind="slow-link", text=text)
 
@@ -315,7 +322,7 @@ def check_clients(usage: tuple[int, str, int] | None, max_clients: int) -> Itera
     if usage is not None:
         count, host, theirs = usage
         is_limited = count < max_clients
-        remedy = "allow it more open files (ulimit -n)" if is_limited else "raise max-clients"
-        text = f"it has {count} clients ({theirs} from {host}) and takes no more"
-        text = f"{text}: let some close their connections, or {remedy}"
+        remedy = "raise the limit on open files (ulimit -n)" if is_limited else "raise max-clients"
+        text = f"the node has {count} clients ({theirs} from {host}) and accepts no more"
+        text = f"{text}: close some connections, or {remedy}"
         yield Problem(kind="max-clients", text=text, is_ready=False)

@@ -1,8 +1,8 @@
 """The HTTP port: ``/metrics``, ``/livez``, ``/readyz``, ``/status``, and a page at ``/``.
 
 ``/livez`` answers while the process runs its loop. ``/readyz`` answers 503 while a health condition
-keeps the node from serving, so that clients go elsewhere. ``/readyz?serial`` asks only whether the
-node can answer reads that may be stale.
+keeps the node from serving, so that load balancers avoid it. ``/readyz?serial`` asks only whether
+the node can answer reads that may be stale.
 
 All requests are read-only. Web pages cannot read the answers through a browser: requests with an
 ``Origin`` are refused, and on loopback those with a foreign ``Host``.
@@ -129,7 +129,7 @@ class Metrics(Collector):
         yield Gauge(
             "raft_snapshot_index", "Last index in the snapshot", value=status.snapshot_index
         )
-        yield Gauge("raft_members", "Members of the cluster", value=len(status.members))
+        yield Gauge("raft_members", "Number of members", value=len(status.members))
         yield Gauge("raft_log_bytes", "Size of the journal's files", value=status.log_bytes)
         yield Gauge("raft_snapshot_bytes", "Size of the snapshot", value=status.snapshot_bytes)
         yield Gauge("raft_keys", "Keys in all databases", value=status.keys)
@@ -137,7 +137,7 @@ class Metrics(Collector):
         yield Gauge("raft_maxmemory_bytes", "maxmemory; 0 if unlimited", value=status.maxmemory)
         yield Gauge("raft_clients", "Connected clients", value=status.clients)
         yield Gauge("raft_queued_commands", "Commands awaiting a reply", value=status.queued)
-        yield Gauge("raft_uptime_seconds", "Time since the start", value=status.uptime_s)
+        yield Gauge("raft_uptime_seconds", "Time since the process started", value=status.uptime_s)
         if status.clock_ahead_s is not None:
             text = "How far this node's wall clock is ahead of the cluster's"
             yield Gauge("raft_clock_ahead_seconds", text, value=status.clock_ahead_s)
@@ -147,7 +147,10 @@ class Metrics(Collector):
         is_ready = all(problem.is_ready for problem in status.problems)
         yield Gauge("raft_ready", "1 while /readyz answers 200", value=is_ready)
         yield _gauges("raft_build_info", "Version of the program", "version", {status.version: 1})
-        name, text = "raft_certificate_expiry_timestamp_seconds", "When a certificate expires"
+        name, text = (
+            "raft_certificate_expiry_timestamp_seconds",
+            "Expiry of a certificate, in Unix seconds",
+        )
         yield _gauges(name, text, "certificate", status.certificates)
         text = "Commands that clients have sent to this node"
         yield _family(CounterMetricFamily, "raft_commands", text, "kind", self._commands)
@@ -212,7 +215,7 @@ def application(
     async def answer(request: web.Request) -> web.Response:
         foreign = names is not None and request.url.host not in names
         if foreign or "Origin" in request.headers:
-            return web.Response(status=403, text="this is not for web pages\n")
+            return web.Response(status=403, text="cross-origin requests are not allowed\n")
         return pages[request.path](request)
 
     found = web.Application(client_max_size=1 << 10)

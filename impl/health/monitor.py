@@ -145,7 +145,7 @@ class Monitor:
         if is_behind:
             return Problem(kind="behind", text=self._why_reads_wait(), is_ready=False)
         if not is_voter(node.server):
-            text = f"{self._name} is no member of a committed configuration yet"
+            text = f"{self._name} is not a member of a committed configuration yet"
             return Problem(kind="not-voter", text=text, is_ready=False)
         return None
 
@@ -158,24 +158,24 @@ class Monitor:
         if node.fence is not None:
             return f"{self._name} has neither bootstrapped nor joined a cluster yet"
         if node.leads:
-            return f"a majority has not answered {self._name}, which leads"
+            return f"the leader {self._name} has not heard from a majority"
         return f"no leader is known: {checks.describe_reachability(self._member)}"
 
     def _why_no_commit(self) -> str:
         node = self._node
         if node.leads and node.is_log_full:
-            return "proposals wait: the log is at its limit until a snapshot is complete"
-        return "proposals are not committed: a majority does not store them; see status"
+            return "proposals are blocked: the log is at its limit until a snapshot is complete"
+        return "proposals are not committed: a majority has not stored them; see status"
 
     def _why_reads_wait(self) -> str:
         node = self._node
         if node.leads and node.is_log_full:
             return self._why_no_commit()
         if node.leads and node.applied_index < node.server.commit_index:
-            return f"{self._name} leads, and is still applying its log"
+            return f"the leader {self._name} is still applying its log"
         if node.leads or node.leader is None:
             return self._why_no_leader()
-        return f"n{node.leader} leads, and {self._name} lacks what it has written: ask another node"
+        return f"{self._name} lags behind the leader n{node.leader}: ask another node"
 
     def lasting(self) -> tuple[str, ...]:
         """Return the problem texts to send to peers, omitting transient ones such as elections."""
@@ -199,7 +199,7 @@ class Monitor:
                 self._logged[key] = problem.text
                 log.log(logging.INFO if problem.kind == "not-voter" else level, "%s", problem.text)
         for key in sorted(self._logged.keys() - found.keys()):
-            log.info("no longer: %s", self._logged.pop(key))
+            log.info("resolved: %s", self._logged.pop(key))
 
 
 def _key(problem: Problem) -> str:

@@ -1,4 +1,4 @@
-"""Who may take part in the cluster. The rules are ``spec.identity``, ``fencing``, ``replacement``.
+"""Cluster membership. The rules are in ``spec.identity``, ``fencing``, ``replacement``.
 
 ``records`` stores a directory's identity and its evidence about lost data. ``admission`` stands
 between the node and its connections, and decides whose messages count. ``reconciler`` lets a leader

@@ -1,9 +1,9 @@
-"""The members' addresses: a book that is replicated beside the user's state machine.
+"""The address book: the members' addresses, replicated along with the state machine.
 
 Raft knows members by number only. The address of a new member goes through the log, so that every
 node learns it. Each node also keeps the book in a file, because it needs the addresses before it
-can hear what is committed. The file may be out of date. That does no harm: every connection begins
-with a handshake that says who answers.
+can learn what is committed. The file may be out of date. That does no harm: every connection begins
+with a handshake that identifies the peer.
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ class Place:
     clients: Address | None = None
     """For clients; ``None`` until the member has announced it."""
     learner: bool = False
-    """The leader sends it the log although it is no member."""
+    """Whether the leader replicates to it although it is not a voter."""
     returns: bool = False
-    """It has lost its data: the leader removes it, and adds it again."""
+    """Whether it has lost its data, so that the leader removes it and adds it again."""
 
     @property
     def is_joining(self) -> bool:
-        """Does it belong to the cluster, even if it is no member?"""
+        """Whether it is a learner or is rejoining, and so belongs to the cluster without a vote."""
         return self.learner or self.returns
 
 
@@ -52,24 +52,24 @@ Book = Mapping[ServerId, Place]
 
 
 def address_command(member: ServerId, place: Place) -> bytes:
-    """The command that writes a member's addresses into the book."""
+    """Return the command that stores a member's addresses in the address book."""
     return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
 
 
 class WithAddresses:
-    """A state machine with the book beside it."""
+    """A wrapper that adds the address book to a state machine."""
 
     def __init__(self, machine: StateMachine) -> None:
         self.machine = machine
         self.query = machine.query
         self.next_due = machine.next_due
         self.learned: Callable[[Book], None] = lambda book: None
-        """Is called when the book changes."""
+        """Called when the book changes."""
         self.book: dict[ServerId, Place] = {}
 
     @property
     def time_ms(self) -> int:
-        """The latest time that the log has told, as far as the machine keeps it."""
+        """See ``machine_time_ms``."""
         return machine_time_ms(self.machine)
 
     @property
@@ -84,16 +84,16 @@ class WithAddresses:
 
     @property
     def quota(self) -> int:
-        """That of the machine, if it has one."""
+        """The machine's memory quota, or 0 if it has none."""
         return int(getattr(self.machine, "quota", 0))
 
     @property
     def key_count(self) -> int:
-        """Those of the machine, if it counts them."""
+        """The machine's number of keys, or 0 if it does not count them."""
         return int(getattr(self.machine, "key_count", 0))
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
-        """Apply commands in order: those to the book here, the others to the machine."""
+        """Apply address commands here, and pass the others to the machine, in order."""
         if not any(map(bytes.startswith, commands, repeat(PREFIX))):
             return self.machine.apply(time_ms, commands)
         results: list[Result] = []
@@ -106,16 +106,16 @@ class WithAddresses:
         return results
 
     def decide(self, commands: Sequence[bytes], *about: int) -> Sequence[bytes]:
-        """See ``impl.machine.Deciding``."""
+        """Let the machine rewrite the commands; see ``impl.machine.Deciding``."""
         return decided(self.machine, commands, *about)
 
     def snapshot(self) -> Iterator[bytes]:
-        """The book in the first chunk, then the machine's chunks."""
+        """Return the address book as the first chunk, followed by the machine's chunks."""
         head = msgspec.msgpack.encode(_serialize(self.book))
         return chain([len(head).to_bytes(4) + head], self.machine.snapshot())
 
     def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
-        """Chunks may be cut anywhere."""
+        """Restore the address book and the machine. Chunk boundaries may fall anywhere."""
         stream = iter(chunks)
         data = b""
         while len(data) < 4 or len(data) < 4 + int.from_bytes(data[:4]):
@@ -132,7 +132,7 @@ class WithAddresses:
     def _learn(self, book: Book) -> None:
         for member, place in book.items():
             known = self.book.get(member)
-            if known is not None and place.clients is not None:  # it tells its own addresses
+            if known is not None and place.clients is not None:  # the member's own announcement
                 place = replace(known, peers=place.peers, clients=place.clients)
             elif known is not None and known.peers == place.peers:
                 place = replace(place, clients=known.clients)
@@ -141,7 +141,7 @@ class WithAddresses:
 
 
 _Serialized = dict[str, tuple[str, str, bool]]
-"""By number. That of a member that returns has a plus sign, which former versions pass over."""
+"""Keyed by member number. A rejoining member's has a plus sign, which earlier releases ignore."""
 
 
 def _serialize(book: Book) -> _Serialized:
@@ -152,7 +152,7 @@ def _serialize(book: Book) -> _Serialized:
 
 
 def _decode(data: bytes) -> dict[ServerId, Place]:
-    """Raises ``msgspec.ValidationError`` or ``ConfigError`` on what ``_serialize`` has not made."""
+    """Decode an address book. Raises ``msgspec.ValidationError`` or ``ConfigError``."""
     return _deserialize(msgspec.msgpack.decode(data, type=_Serialized))
 
 
@@ -172,7 +172,7 @@ def _deserialize(serialized: _Serialized) -> dict[ServerId, Place]:
 
 
 def save(directory: Path, book: Book) -> None:
-    """Write the file unless it is right; a reader sees the old or the new one, never a mixture."""
+    """Replace the address book's file atomically, unless it is already up to date."""
     content = json.dumps(_serialize(book), indent=2).encode() + b"\n"
     with suppress(OSError):
         if (directory / FILE).read_bytes() == content:
@@ -183,7 +183,7 @@ def save(directory: Path, book: Book) -> None:
 
 
 def load(directory: Path) -> dict[ServerId, Place]:
-    """The book in the file; empty if there is no file. Raises ``ConfigError`` if it is damaged."""
+    """Read the address book; empty if there is no file. Raises ``ConfigError`` if it is corrupt."""
     path = directory / FILE
     try:
         return _deserialize(msgspec.json.decode(path.read_bytes(), type=_Serialized))

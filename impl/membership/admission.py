@@ -1,4 +1,4 @@
-"""The gate between a node and its connections: whose messages count, and as which server's.
+"""Peer admission: decides whose messages a node accepts, and under which server ID.
 
 Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
 which has the sender's introduction and evidence. From these the rules of ``spec.identity`` and
@@ -59,9 +59,9 @@ The members of an existing cluster try to connect to it at least this often.
 
 # Why a peer takes no part, as a predicate of the sentence "n2 ...".
 LOST = "has lost its data"
-FOREIGN = "is of another cluster"
+FOREIGN = "belongs to another cluster"
 OUTDATED = "runs a version without cluster IDs"
-UNDECIDED = "has joined no cluster yet"
+UNDECIDED = "has not joined a cluster yet"
 REPLACED = "has a directory that was replaced"
 
 
@@ -76,20 +76,20 @@ class Admission:
     def __init__(
         self, peers: Peers, records: Records, initial: Configuration, *, may_bootstrap: bool
     ) -> None:
-        """``initial`` is the configuration with which the directory was created."""
+        """Create the gate; ``initial`` is the configuration that the directory was created with."""
         self._peers, self._records, self._initial = peers, records, initial
         self._may_bootstrap = may_bootstrap
         self.flush = peers.flush
         self.evidence = records.evidence
         self.introductions: dict[ServerId, Introduction] = {}
-        """Those of the connected peers, by member number."""
+        """The introductions of the connected peers, by member number."""
         self.exclusions: dict[ServerId, str] = {}
         """Why connected peers take no part, by member number."""
         self.has_waited = False
         self.checksums: tuple[Checksum, ...] | None = None
         """What an embedded member offers for comparison."""
         self.on_offer_received: Callable[[], None] = lambda: None
-        """Is called when an offer has arrived."""
+        """Called when an offer has arrived."""
         self._routes: dict[ServerId, ServerId] = {}
         """The member number at which each server is reached."""
         self._sources: dict[ServerId, ServerId] = {}
@@ -120,7 +120,7 @@ class Admission:
 
     @property
     def introduction(self) -> Introduction:
-        """What this node says of itself."""
+        """The introduction that this node sends to its peers."""
         return introduce(self.identity, self._node.server, may_bootstrap=self._may_bootstrap)
 
     @property
@@ -137,7 +137,7 @@ class Admission:
         return [self.introductions[m] for m in self._routes.values() if m in self.introductions]
 
     def predecessor_witness(self) -> ServerId | None:
-        """Return a peer that has met another directory of this member, if one is connected."""
+        """Return a connected peer that has seen an earlier directory of this member, if any."""
         offers = self._peers.offers()
         return next(
             (m for m in sorted(offers) if says_data_was_lost(self.identity, offers[m])), None
@@ -194,7 +194,7 @@ class Admission:
         return {**spoken, **{i: spoken[member_of(i)] for i in known}}
 
     def removed_by(self) -> ServerId | None:
-        """Return the member number of a leader which says that this node is no member."""
+        """Return the member number of a leader which says that this node is not a member."""
         return self._peers.removed_by()
 
     # --- The transport's gate ---------------------------------------------------------------
@@ -212,7 +212,7 @@ class Admission:
         )
 
     def on_offer(self) -> None:
-        """Decide again, since a peer has sent an offer."""
+        """Re-evaluate identity, fence and routes after a peer's offer."""
         self._reevaluate()
         self.on_offer_received()
 
@@ -295,7 +295,7 @@ class Admission:
             self._node.restart_as(as_identified(self.identity, self._node.server, self._initial))
         if self.identity.cluster not in (None, former.cluster):
             is_new = is_incarnation(self._node.server.server_id)
-            message = "joins cluster %s as a new server" if is_new else "is a founder of cluster %s"
+            message = "joined cluster %s as a new server" if is_new else "bootstrapped cluster %s"
             log.info(message, show_cluster(self.identity.cluster))
         self._reevaluate()
         self._peers.offer_changes()
@@ -366,7 +366,7 @@ class Admission:
         return REPLACED if self._was_replaced(member, peer, offer) else ""
 
     def _was_replaced(self, member: ServerId, peer: Introduction, offer: Offer) -> bool:
-        """Return whether a peer takes itself for a member whose place a successor has taken."""
+        """Return whether a peer considers itself a member, but a newer incarnation replaced it."""
         server, server_id = self._node.server, peer.identity.server_id
         return (
             peer.is_member

@@ -1,6 +1,7 @@
-"""The leader's loop that makes the configuration what is wanted, by ``spec.replacement``.
+"""The leader's reconciliation loop: moves the configuration towards the desired membership.
 
-It keeps no state that matters: whoever leads sees the same newcomers, and takes the next step.
+The rules are in ``spec.replacement``. It needs no durable state: any leader sees the same
+newcomers, and takes the next step.
 """
 
 from __future__ import annotations
@@ -57,7 +58,8 @@ class Reconciler:
         current = member_numbers(self.node.server.configuration.old)
         for member in sorted(current.intersection(map(member_of, arrived - self._arrived))):
             text = (
-                "n%d has lost its data or starts late: it catches up, and replaces its predecessor"
+                "n%d has lost its data or started late: it will catch up and replace its "
+                "previous incarnation"
             )
             log.warning(text, member)
         self._arrived = arrived

@@ -29,7 +29,7 @@ class Network(Protocol):
         """Return the servers that cannot be reached now, each with the reason."""
 
     def removed_by(self) -> ServerId | None:
-        """Return the member number of a leader which says that this node is no member."""
+        """Return the member number of a leader which says that this node is not a member."""
 
 
 class Disk(Protocol):

@@ -87,7 +87,7 @@ def failure_of(outcome: NotDone | Unknown) -> Failure:
         case NotDone(reason=reason, code=code):
             return Failure(code, reason)
         case Unknown(reason=reason):
-            text = f"the command may or may not have been carried out: {reason}"
+            text = f"the command may or may not have been executed: {reason}"
             return Failure("UNKNOWN", text)
         case _:
             assert_never(outcome)

@@ -140,10 +140,10 @@ class Process:
                 self.close()  # the worker still awaits a reply, so it cannot be reused
                 raise
         if code == -signal.SIGPROF:
-            text = f"the script was stopped after {MAX_SECONDS:g} s of computing"
+            text = f"the script was stopped after {MAX_SECONDS:g} s of CPU time"
             return Failure("ERR", f"{text}: it has changed nothing")
         return Failure(
-            "ERR", f"the script was not carried out: its process ended ({code}, {cause})"
+            "ERR", f"the script was not executed: its worker process exited ({code}, {cause})"
         )
 
     async def _round_trip(self, message: Job | Result) -> Computed:
@@ -256,7 +256,7 @@ class Scripts:
             if isinstance(computed, Failure):
                 return _done(computed)
             for level, text in computed.notes:
-                log.log(LEVELS[level], "a script says: %s", shown(text))
+                log.log(LEVELS[level], "script: %s", shown(text))
             condition = computed.condition
             if not computed.changes and call is None:
                 was_read_atomically = len(condition) == sum(map(len, known.values()))
@@ -283,7 +283,7 @@ class Scripts:
             known = {}
             for key, _, *other in condition:
                 known.setdefault(other[0] if other else 0, []).append(key)
-        return NotDone("others kept changing the keys of the script", "TRYAGAIN")
+        return NotDone("other clients kept changing the keys of the script", "TRYAGAIN")
 
     def _job(self, args: list[bytes]) -> Job:
         """Parse EVAL or a related command."""

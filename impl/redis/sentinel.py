@@ -85,7 +85,7 @@ class Sentinel:
                 usable = len(members.everyone) - len(members.down)
                 text = f"{usable} usable Sentinels."
                 if not members.has_quorum or 2 * usable <= len(members.everyone):
-                    raise Refused(Failure("NOQUORUM", f"{text} They are no majority."))
+                    raise Refused(Failure("NOQUORUM", f"{text} They are not a majority."))
                 return f"OK {text}"
         return _number(self.members().own)  # MYID
 

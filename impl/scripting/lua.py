@@ -240,7 +240,7 @@ class _Calls:
         packed = _encode(within(self._database, operation))
         self._remaining_bytes -= len(packed)
         if self._remaining_bytes < 0 or len(self.changes) == MAX_CHANGES:
-            return _error("the script asks for too much")
+            return _error("the script exceeds the limit on the number or size of its writes")
         before = self._store.timeline.revision
         (result,) = self._store.apply(self._time_ms, [packed])
         if always or self._store.timeline.revision != before:

@@ -68,7 +68,7 @@ class Administration:
         self._is_taking = False
         self._committed_at_start = self.node.server.commit_index
 
-    # --- The book -------------------------------------------------------------------------------
+    # --- The address book -----------------------------------------------------------------------
 
     async def announce_addresses(self) -> None:
         """Keep this node's addresses in the address book, until cancelled.
@@ -120,7 +120,7 @@ class Administration:
                         "LEARN|ADD|PROMOTE|REMOVE|REPLACE, TRANSFER, LOG, SNAPSHOT, or COMPACT",
                     )
         except UnicodeDecodeError:
-            return b"-ERR a word of the command is no text\r\n"
+            return b"-ERR an argument is not valid UTF-8\r\n"
         except (ConfigError, StorageError) as error:
             return error_reply("ERR", str(error))
         except Refusal as error:
@@ -176,7 +176,7 @@ class Administration:
             case "READ", [_], [offset]:
                 piece = self.exports.read(words[0], parse_number(offset))
                 if piece is None:
-                    raise Refusal("ERR", "this snapshot is not kept any more: take another one")
+                    raise Refusal("ERR", "this snapshot is no longer available: take another one")
                 return encode(piece)
         raise Refusal("ERR", "give SNAPSHOT TAKE [SERIAL], or SNAPSHOT READ sha256 offset")
 
@@ -213,7 +213,7 @@ class Administration:
         if not await wait_until(
             lambda: base_index(node.server.log) >= index or node.snapshot_failure, COMPACT_S
         ):
-            text = f"no snapshot was complete within {COMPACT_S:g} s: look at this node's log"
+            text = f"no snapshot was complete within {COMPACT_S:g} s: see this node's log"
             raise Refusal("UNKNOWN", text)
         if base_index(node.server.log) < index:
             raise Refusal("REFUSED", f"no snapshot is stored: {node.snapshot_failure}")
@@ -241,7 +241,7 @@ class Administration:
         if node.leader != member:
             failure = self.network.failures().get(member)
             reason = f"cannot be reached ({failure})" if failure else "did not take over in time"
-            cause = self.member.health.reports().get(member, "look at status")
+            cause = self.member.health.reports().get(member, "see status")
             raise Refusal("REFUSED", f"n{member} {reason}: {cause}")
         return {"leader": member}
 
@@ -256,7 +256,7 @@ class Administration:
         try:
             await self._transfer(member_of(successor))
         except Refusal as error:
-            log.warning("leadership is not handed over: %s", error)
+            log.warning("leadership transfer failed: %s", error)
 
 
 def _entry_row(entries: Log, index: Index) -> dict[str, Any]:

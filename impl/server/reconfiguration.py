@@ -131,7 +131,7 @@ class MembershipChanges:
         cancelled = {member: place.peers} if place and place.is_joining else {}
         staying = frozenset(i for i in current.old if member_of(i) != member)
         if staying == current.old and not cancelled:
-            raise Refusal("REFUSED", f"n{member} is no member")
+            raise Refusal("REFUSED", f"n{member} is not a member")
         return _Change(staying, {}, cancelled)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
@@ -197,9 +197,9 @@ class MembershipChanges:
         if not is_quorum(Configuration(old=after), reached):
             raise Refusal(
                 "REFUSED",
-                f"of the {len(after)} members there would be, only {len(reached)} can be "
-                f"reached and {len(after) // 2 + 1} are needed ({causes}); replace the "
-                "unreachable ones or bring them back first",
+                f"only {len(reached)} of the resulting {len(after)} members are reachable, and "
+                f"{len(after) // 2 + 1} are needed ({causes}); replace the unreachable ones or "
+                "bring them back first",
             )
 
     async def _execute(self, current: Configuration, after: frozenset[ServerId]) -> int:
@@ -219,11 +219,11 @@ class MembershipChanges:
             if server.current_term != term or not isinstance(server.role, Leader):
                 raise Refusal(
                     "UNKNOWN",
-                    "the leader changed meanwhile: the change may be done or not, look at "
-                    "member list, then ask again",
+                    "the leader changed meanwhile: the change may or may not have happened; "
+                    "check `member list`, then retry",
                 )
             if server.configuration not in (current, wanted, replace(current, new=after)):
-                raise Refusal("REFUSED", "another change came first: look at member list")
+                raise Refusal("REFUSED", "another change came first: check `member list`")
             if server.configuration == current:
                 if now() - asked_at > node.timing.election_timeout_s[0]:
                     refusal, asked_at = node.change_membership(after), now()

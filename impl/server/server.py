@@ -175,7 +175,7 @@ class Server:
             )
         http = await self._start_http()
         scheme = "rediss" if contexts else "redis"
-        log.info("serves %s://%s", scheme, self._settings.listen_clients)
+        log.info("serving %s://%s", scheme, self._settings.listen_clients)
         notify_systemd("READY=1")
         self.member.run_in_background(self.administration.announce_addresses())
         if any(self._tls):
@@ -203,30 +203,30 @@ class Server:
         app = application(self, self.metrics, self._settings.election_timeout_max, address)
         with listening("listen-http", address):
             runner, port = await serve_http(app, address)
-        log.info("is observed at http://%s", Address(address.host, port))
+        log.info("serving metrics and status at http://%s", Address(address.host, port))
         return runner
 
     def cut_off(self, is_cut_off: bool) -> None:
         """Start or end a simulated network partition between this node and the other members."""
         self.peers.is_cut_off = is_cut_off
-        log.warning("%s the other members", "cut off from" if is_cut_off else "reaches")
+        log.warning("%s the other members", "cut off from" if is_cut_off else "reconnected to")
 
     def reload(self) -> None:
         """Reload certificates, password and log level; log the settings that need a restart."""
         self._reload_certificates()
         if (file := self._settings.password_file) is not None:
-            with self._keeping_previous_on_error("password stays"):
+            with self._keeping_previous_on_error("password"):
                 self.listener.password = read_password(file)
-                log.info("the password was read again")
-        with self._keeping_previous_on_error("settings stay"):
+                log.info("reloaded the password")
+        with self._keeping_previous_on_error("settings"):
             self._apply_settings(self._reload_settings())
 
     def _reload_certificates(self) -> None:
         if any(self._tls):
-            with self._keeping_previous_on_error("certificates stay"):
+            with self._keeping_previous_on_error("certificates"):
                 for contexts in filter(None, self._tls):
                     contexts.reload()
-                log.info("certificates were read again")
+                log.info("reloaded the certificates")
 
     async def _watch_certificates(self) -> None:
         """Reload certificates whose files have changed and then stayed the same for a moment.
@@ -249,7 +249,7 @@ class Server:
         try:
             yield
         except ConfigError as error:
-            log.error("the former %s in use: %s", subject, error)
+            log.error("reload failed, keeping the previous %s: %s", subject, error)
             self._unusable[subject] = str(error)
 
     def _apply_settings(self, settings: Settings) -> None:
@@ -264,7 +264,7 @@ class Server:
             if getattr(settings, f.name) != getattr(self._settings, f.name)
         ]
         if waiting:
-            log.warning("what has changed in %s needs a restart", ", ".join(waiting))
+            log.warning("a restart is needed to apply the changes to %s", ", ".join(waiting))
 
     def _fail(self, reason: str) -> None:
         if not self._failure.done():

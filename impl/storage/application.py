@@ -36,7 +36,7 @@ def check(directory: Path, application: str) -> None:
 
 
 def bind_directory(directory: Path, application: str) -> None:
-    """Check the kind of a directory, and record it for an embedded member."""
+    """Check the application kind of a directory, and record it for an embedded member."""
     check(directory, application)
     if application and not application_of(directory):
         with disk_errors(directory):

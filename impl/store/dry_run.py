@@ -106,4 +106,4 @@ def _out_of_memory(operation: list[Any]) -> list[Any]:
 
 def too_long(length: int, max_value: int) -> str:
     """Return the error text for a value that exceeds ``max-value``."""
-    return f"{length} bytes are too long: at most {max_value}, max-value"
+    return f"{length} bytes are too long: max-value is {max_value}"

@@ -170,13 +170,13 @@ class Timeline:
             return [[self.revision, ALL], []]
         position = (position[0], position[1])
         if position[0] > self.revision:  # of another cluster, such as an earlier restore
-            text = f"the last change is {self.revision}: read the keys again, then go on from now"
+            text = f"the last change is {self.revision}: read the keys again, then resume from $"
             return Failure("TRIMMED", text)
         since = self._quiet.get((database, prefix, position), position)
         events = self.events_after(since if position[0] else self.dropped, (database, prefix))
         if events is None:
             oldest = "-".join(map(str, self.dropped))
-            text = f"only changes after {oldest} are kept: read the keys again, then go on from now"
+            text = f"only changes after {oldest} are kept: read the keys again, then resume from $"
             return Failure("TRIMMED", text)
         found = list(islice(events, min(count, MAX_CHANGES)))
         if not found:

@@ -16,7 +16,7 @@ MAX_JOURNAL_BYTES = 3 * WAL_BYTES
 """For a log that is compacted often."""
 MAX_SNAPSHOTS = 3
 """The latest one, one that is being written, and one that is being received."""
-PROTOCOL_ERROR = "what no server would"
+PROTOCOL_ERROR = "an impossible message"
 DATA_LOSS = "has lost entries", "older copy", "leads without"
 LOCAL_ATTRIBUTES = {
     "on_change": "a node's own listeners",

@@ -75,7 +75,7 @@ def reject_writes() -> Iterator[None]:
 
 
 class Disks(FileSystem):
-    """A file system in which each machine meets the faults of its own disk."""
+    """A file system in which each machine has the faults of its own disk."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)

@@ -185,7 +185,7 @@ async def twin(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[st
     async with nemesis.cluster.maintenance:
         duplicate = nemesis.cluster.twin(node)
         duplicate.start()
-        yield f"another process claims to be {node}"
+        yield f"a second process runs as {node}"
         await duplicate.stop()
         await nemesis.cluster.recover(node)
 

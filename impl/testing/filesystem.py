@@ -75,7 +75,7 @@ class FileSystem(apsw.VFS):
         self.sync_fails_at: int | None = None
         """The number of the fsync that fails."""
         self.on_sync: Callable[[], None] = lambda: None
-        """Is called whenever something has become durable."""
+        """Called whenever something has become durable."""
         rename, unlink = Path.rename, Path.unlink
 
         def watched_rename(path: Path, target: Path) -> Path:

@@ -115,7 +115,7 @@ async def _keep_writing(client: PlainClient) -> None:
 
 
 async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: float = 0) -> str:
-    """Wait until there is no complaint for ``stable_s``; return the last one if time runs out."""
+    """Wait until no problem is found for ``stable_s``; return the last one on timeout."""
     now = asyncio.get_running_loop().time
     deadline, clean_since = now() + within_s, now()
     while True:

@@ -49,10 +49,10 @@ class HandshakeError(Exception):
 def check(hello: Hello, own: Hello) -> None:
     """Raise ``HandshakeError`` unless ``hello`` is addressed to the sender of ``own``."""
     if hello.cluster_id != own.cluster_id:
-        text = f"is of cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
+        text = f"belongs to cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
         raise HandshakeError(RejectReason.CLUSTER, text)
     if hello.receiver != own.sender:
-        text = f"looks for n{hello.receiver}, this is n{own.sender}: see --members"
+        text = f"expected n{hello.receiver}, but this is n{own.sender}: see --members"
         raise HandshakeError(RejectReason.MEMBER, text)
 
 
@@ -121,4 +121,4 @@ def offer_in(message: PeerMessage | Health) -> Offer | None:
     try:
         return msgspec.json.decode(found[2], type=Offer)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise Malformed(f"no offer: {error}") from error
+        raise Malformed(f"invalid offer: {error}") from error

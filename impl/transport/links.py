@@ -502,7 +502,7 @@ class Peers:
         """
         is_crowded = len(self.addresses) >= self.limits.connections
         if not hello.address or hello.sender == self.hello.sender or is_crowded:
-            raise HandshakeError(RejectReason.MEMBER, f"n{hello.sender} is no peer of this node")
+            raise HandshakeError(RejectReason.MEMBER, f"n{hello.sender} is not a peer of this node")
         try:
             self.add(hello.sender, Address.parse(hello.address))
         except ConfigError as error:
@@ -643,4 +643,4 @@ class Peers:
             for connection in list(self.incoming):
                 idle = self.now() - connection.heard_at
                 if connection.peer is not None and idle > self.limits.idle_s:
-                    connection.refuse(RejectReason.SILENT, "nothing arrived for too long")
+                    connection.refuse(RejectReason.SILENT, "idle timeout")

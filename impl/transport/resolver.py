@@ -56,6 +56,6 @@ class Resolver:
             kept = [address for address in self._known if address in found]
             self._known = [*dict.fromkeys((*kept, *found))]
         self.error = cause or self.error
-        assert self._query is not None, "it has asked"
+        assert self._query is not None, "a query is pending"
         self._query.set_result(None)
         self._query = None

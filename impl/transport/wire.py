@@ -253,7 +253,7 @@ def _of_union(kinds: tuple[Any, ...]) -> Codec:
     def load(wire: tuple[str, msgspec.Raw]) -> Any:
         name, raw = wire
         if name not in decoders:
-            raise Malformed(f"unknown message {name[:40]!r}: is it of a later version?")
+            raise Malformed(f"unknown message {name[:40]!r}: is it from a later version?")
         decoder, convert = decoders[name]
         assert convert is not None, "members of a union are dataclasses"
         try:
@@ -261,7 +261,7 @@ def _of_union(kinds: tuple[Any, ...]) -> Codec:
         except msgspec.ValidationError as error:
             if (whole := _with_later_fields(classes[name], raw)) is not None:
                 return load((name, whole))
-            raise Malformed(f"{name} with other fields than in this version: {error}") from error
+            raise Malformed(f"{name} has unexpected fields: {error}") from error
 
     pair = tuple[str, msgspec.Raw]
     if optional:
@@ -318,7 +318,7 @@ def version_in(body: bytes) -> int:
     try:
         return msgspec.msgpack.decode(_array.decode(body)[0], type=int)
     except (msgspec.MsgspecError, IndexError, RecursionError) as error:
-        raise Malformed(f"no handshake: {error}") from error
+        raise Malformed(f"invalid handshake: {error}") from error
 
 
 def hello_in(body: bytes) -> Hello:

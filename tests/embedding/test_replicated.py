@@ -123,14 +123,14 @@ def test_mistakes_in_calls_and_reads_are_named():
 
     with Simulation(Odd, members=1, strict=False) as simulation:
         for error, text, use in [
-            (TypeError, "no @command of Odd", lambda odd: odd.call(Shop.add, "tea")),
+            (TypeError, "not a @command of Odd", lambda odd: odd.call(Shop.add, "tea")),
             (TypeError, "not of an instance", lambda odd: odd.call(Odd().large, 1)),
             (TypeError, "argument size of Odd.large", lambda odd: odd.call(Odd.large, "9")),
             (TypeError, "missing a required argument", lambda odd: odd.call(Odd.large)),
             (TypeError, "a read must not run it", lambda odd: odd.read(lambda s: s.large(1))),
             (TypeError, "return a generator", lambda odd: odd.read(lambda s: (x for x in "ab"))),
             (TypeError, "not an async one", lambda odd: odd.read(asynchronous)),
-            (TypeError, "give a function", lambda odd: odd.read("value")),
+            (TypeError, "pass a function", lambda odd: odd.read("value")),
             (CommandRaised, "SystemExit: 3", lambda odd: odd.call(Odd.leave)),
             (PermissionError, r"\[Errno 13\] not yours", lambda odd: odd.call(Odd.deny)),
             (CommandRaised, "has taken effect.*Expected `int`", lambda odd: odd.call(Odd.lie)),
@@ -274,7 +274,7 @@ def test_a_cluster_grows_and_shrinks_through_any_member():
         simulation.stop(1)
         simulation.run(3, lambda shop: shop.remove_member(3))
         simulation.stop(3)
-        with pytest.raises(ChangeRefused, match="n3 is no member"):
+        with pytest.raises(ChangeRefused, match="n3 is not a member"):
             simulation.run(2, lambda shop: shop.remove_member(3))
         assert simulation.call(Shop.add, "tea") == 1001
         assert status(simulation, 4).members == (2, 4)

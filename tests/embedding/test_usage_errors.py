@@ -38,8 +38,8 @@ def made(*fields, method=nothing, **more):
 @pytest.mark.parametrize(
     ("kind", "text"),
     [
-        (Shop(), "give the class Shop"),
-        (OutOfStock, "no dataclass"),
+        (Shop(), "pass the class Shop"),
+        (OutOfStock, "not a dataclass"),
         (make_dataclass("Made", [("x", int, 0)]), "no method with @command"),
         (made(("x", int)), "Made.x needs a default"),
         (made(("x", dict[str, set[int]], field(default_factory=dict))), "Made.x .* order of a set"),
@@ -74,7 +74,7 @@ def test_a_command_cannot_be_async():
         ({"member": 2}, "member 2 is not among members"),
         ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
         ({"members": {1: "127.0.0.1:1", 2: "127.0.0.1:1"}}, "n1 and n2 have the same address"),
-        ({"max_bytes": "1G"}, "max_bytes has to be a number"),
+        ({"max_bytes": "1G"}, "max_bytes must be a number"),
     ],
 )
 def test_a_wrong_setting_is_refused(options, text):

@@ -83,8 +83,8 @@ def test_an_endpoint_that_is_not_a_node_exits_with_3(
 ) -> None:
     with something(*answers) as endpoint:
         code, output = run(*words, "--endpoints", endpoint)
-    assert (code, "does not answer as a node does" in output) == (3, True), output
-    assert "does it want TLS (--cacert)?" in output
+    assert (code, "is this a node's client port" in output) == (3, True), output
+    assert "does it require TLS (--cacert)?" in output
 
 
 @pytest.mark.parametrize("words", CHANGES, ids=" ".join)
@@ -92,7 +92,7 @@ def test_an_endpoint_that_is_not_a_node_exits_with_3(
 def test_an_unanswered_write_has_an_unknown_outcome(words: list[str], answers: list[bytes]) -> None:
     with something(*answers) as endpoint:
         code, output = run(*words, "--endpoints", f"127.0.0.1:1,{endpoint}")
-    assert (code, "whether it was done is not known" in output) == (4, True), output
+    assert (code, "may or may not have taken effect" in output) == (4, True), output
 
 
 def test_an_unanswered_read_is_retried_on_another_node() -> None:
@@ -136,16 +136,19 @@ def test_noauth_suggests_the_password_option() -> None:
     ("words", "said"),
     [
         (["get", "k", "--endpoints", "here"], "is not an address"),
-        (["get", "k", "--cert", "{file}"], "--cert and --key belong together"),
+        (["get", "k", "--cert", "{file}"], "--cert and --key must be given together"),
         (["get", "k", "--cacert", "{file}"], "there is no certificate in"),
-        (["get", "k", "--cert", "{file}", "--key", "{file}"], "are no certificate and its key"),
+        (
+            ["get", "k", "--cert", "{file}", "--key", "{file}"],
+            "are not a matching certificate and key",
+        ),
         (["get", "k", "--password-file", "{file}"], "is empty"),
         (["member", "add", "4"], "give number=host:port"),
         (["member", "add", "4=a,5=b:1"], "is not an address"),
         (["transfer", "0"], "x>=1"),
         (["bench", "--reads", "2"], "0<=x<=1"),
         (["cluster", "up", "--port", "70000"], "1<=x<=64000"),
-        (["stats"], "is status meant?"),
+        (["stats"], "did you mean status?"),
         (["config", "check", "--config", "{file}/x"], "Not a directory"),
         (["serve", "--hartbeat", "1"], "--heartbeat"),
     ],

@@ -70,14 +70,14 @@ def certificate(days_left: float) -> Iterator[Problem]:
 @pytest.mark.parametrize(
     ("found", "kind", "said", "is_ready"),
     [
-        (check_data(member(is_full=True)), "disk-full", "make room", False),
+        (check_data(member(is_full=True)), "disk-full", "free some space", False),
         (check_data(member(busy_s=9)), "disk-hangs", "has not finished a write for 9 s", False),
         (check_data(member(access_error=os.strerror(errno.EMFILE))), "disk-barred", "ulimit", True),
         (check_data(member(snapshot_failure="d/taken.part")), "no-snapshot", "d/taken.part", True),
         (
             check_clients((100, "::1", 9), 100),
             "max-clients",
-            "(9 from ::1) and takes no more",
+            "(9 from ::1) and accepts no more",
             False,
         ),
         (check_clients((80, "::1", 9), 100), "max-clients", "ulimit", False),

@@ -93,9 +93,9 @@ def test_startup_errors_are_reported_in_one_line(tmp_path: Path) -> None:
     cluster.stop()
     port = cluster.ports[2].peers
     with socket.create_server(("127.0.0.1", port)):
-        text = f"Error: another program listens on port {port}, which is that of n2"
+        text = f"Error: another program listens on port {port}, which n2 needs"
         assert said(two) == text
-    assert "has a cluster of 2: leave -n out" in said(two, "-n", "3")
+    assert "has a cluster of 2 nodes: omit -n" in said(two, "-n", "3")
     damaged.mkdir()
     (damaged / "cluster.json").write_text("{", encoding="utf-8")
     assert "has a damaged cluster.json" in said(damaged)

@@ -146,7 +146,7 @@ def test_a_down_member_is_shown_and_an_unsafe_removal_is_rejected(nodes: Nodes) 
     eventually(lambda: any(p["problem"] for p in leader.status()["peers"]), "the leader notices it")
     unwise = nodes.run("member", "remove", str(other))
     assert unwise.returncode == 1
-    assert "only 1 can be reached and 2 are needed" in unwise.stderr
+    assert "only 1 of the resulting 2 members are reachable, and 2 are needed" in unwise.stderr
     for member in {*nodes} - {down}:
         eventually(lambda: nodes[member].get("/readyz")[0] == 200, "it is ready")  # noqa: B023
     told = {row["endpoint"]: row["problem"] for row in rows(nodes, "status")}
@@ -199,7 +199,7 @@ def test_scripts_can_set_get_and_delete(nodes: Nodes) -> None:
         assert client.dbsize() == 1  # nothing is left of it
         client.set("bench:7", "precious")
         refused = nodes.run("bench", "--seconds", "0.1")
-        assert (refused.returncode, "give another --prefix" in refused.stderr) == (1, True)
+        assert (refused.returncode, "use another --prefix" in refused.stderr) == (1, True)
         assert client.get("bench:7") == b"precious"
         client.delete("bench:7")
         load = nodes.begin("bench", "--seconds", "60")
@@ -276,12 +276,14 @@ def test_leadership_is_transferred_on_demand_and_at_shutdown(nodes: Nodes) -> No
     before = leader.metric("raft_leader_changes_total")
     assert before >= 1
     done = nodes.run("transfer", str(heir.member))
-    assert (done.returncode, done.stdout) == (0, f"member {heir.member} leads\n"), done.stderr
+    assert (done.returncode, done.stdout) == (0, f"member {heir.member} is the leader\n"), (
+        done.stderr
+    )
     assert nodes.leader() is heir
     term, before_the_end = heir.status()["term"], len(heir.log)
     heir.signal(signal.SIGTERM)
     assert heir.wait() == 0
-    assert "handed over" not in heir.log[before_the_end:]  # no complaint
+    assert "leadership transfer failed" not in heir.log[before_the_end:]  # no complaint
     assert nodes.leader() is not heir
     assert leader.status()["term"] > term
     assert leader.metric("raft_leader_changes_total") >= before + 2
@@ -308,7 +310,7 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
     try:
         node.start(cluster.first, "--config", str(settings))
         eventually(cluster.leader, "it leads itself")
-        assert "leads" not in node.log
+        assert "became leader" not in node.log
         password.write_text("new")
         assert [lets_in(word) for word in ("old", "new")] == [True, False]
         settings.write_text(
@@ -316,7 +318,7 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
         )
         node.signal(signal.SIGHUP)
         eventually(lambda: "log-level is info, it was warning" in node.log, "it is told")
-        needs_restart = "changed in max-clients needs a restart"  # a flag still wins
+        needs_restart = "needed to apply the changes to max-clients"  # a flag still wins
         eventually(lambda: needs_restart in node.log, "it is told what needs a restart")
         assert [lets_in(word) for word in ("old", "new")] == [False, True]
         settings.write_text('log-level = "loud"\n')

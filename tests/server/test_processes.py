@@ -126,7 +126,7 @@ def test_clients_that_hold_too_much_are_closed_and_others_served(nodes: Nodes) -
 def test_a_command_beyond_the_limits_gets_an_error(nodes: Nodes) -> None:
     with client(nodes.leader()) as connection:
         for size in (9 << 20, 20 << 20):
-            with pytest.raises(redis.ResponseError, match=r"too long: at most \d+"):
+            with pytest.raises(redis.ResponseError, match=r"too long: max-value is \d+"):
                 connection.set("a", bytes(size))
         assert connection.mset({f"m{number}": 1 for number in range(70_000)})
         assert connection.mget("m0", "m69999") == [b"1", b"1"]
@@ -161,7 +161,7 @@ def test_hostile_bytes_close_their_connection_and_nothing_else(nodes: Nodes) -> 
     assert node.process is not None
     assert node.process.poll() is None
     write(node, "a", "1")
-    assert "closes the connection with unknown peer" in node.log
+    assert "closed the connection with unknown peer" in node.log
 
 
 def test_clients_that_never_read_take_little_memory_and_hold_up_nobody(nodes: Nodes) -> None:

@@ -116,7 +116,7 @@ def test_an_empty_unreadable_or_stale_source_is_rejected(nodes: Nodes, pair) -> 
     assert "NOPERM" in refusal(f"redis://me:p@{address}")  # it cannot see the other databases
     old.replicaof("127.0.0.1", free_port())
     assert "link is down" in refusal(f"redis://{address}")
-    assert "allow its user INFO" in refusal(f"redis://me:p@{address}/0", "--delete")
+    assert "allow the Redis user to run INFO" in refusal(f"redis://me:p@{address}/0", "--delete")
 
 
 def test_a_copy_does_not_expire_before_its_original(nodes: Nodes, pair) -> None:

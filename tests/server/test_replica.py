@@ -177,7 +177,7 @@ def test_a_command_that_cannot_be_replicated_is_rejected_at_once(
 ) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
     Replica(Counter(), member=1, members=members, data_dir=tmp_path, request_timout="2s")
-    assert "'request_timout'; is request_timeout meant? (it is ignored)" in caplog.text
+    assert "'request_timout'; did you mean request_timeout? (it is ignored)" in caplog.text
 
     async def run() -> None:
         async with Replica(

@@ -175,7 +175,7 @@ def test_a_command_with_too_many_arguments_is_read_and_dropped(
     client = Server().connect()
     assert client.call("MSET", *["k", "v"] * 4999) == b"OK"
     assert str(client.call("MSET", *["k", "v"] * 5000)) == (
-        "ERR 10001 words are too many for one command: at most 10000"
+        "ERR 10001 arguments are too many for one command: at most 10000"
     )
     assert client.call("GET", "k") == b"v"
 
@@ -472,7 +472,7 @@ def test_values_are_bounded(server: Server) -> None:
         ("SESSION", "CALL", "1", "1", "1", "SET", "k", "v" * 101),
     ):
         reply = client.call(*words)
-        assert str(reply) == "ERR 101 bytes are too long: at most 100, max-value"
+        assert str(reply) == "ERR 101 bytes are too long: max-value is 100"
     client.call("MULTI")
     client.call("APPEND", "k", "v" * 101)
     assert str(client.call("EXEC")).startswith("EXECABORT")
@@ -707,7 +707,7 @@ def test_a_script_respects_max_value() -> None:
     )
     computed = Interpreter().run(job, 1, lambda query: None)
     assert len(computed.changes) == 1
-    assert b"10 bytes are too long: at most 9, max-value" in computed.reply
+    assert b"10 bytes are too long: max-value is 9" in computed.reply
 
 
 @pytest.fixture

@@ -144,7 +144,7 @@ def test_every_flipped_byte_is_refused_in_one_line(saved: Path) -> None:
         content[place] ^= 1 << place % 8
     saved.write_bytes(content)
     verify(saved)
-    assert {" is no saved", " has format ", ": the descri", ": the conten"} <= said
+    assert {" is not a sa", " has format ", ": its header", ": the conten"} <= said
 
 
 def test_a_truncated_file_or_trailing_bytes_are_rejected(saved: Path) -> None:
@@ -579,7 +579,7 @@ def lines_of(*words: str) -> Iterator[tuple[int, str]]:
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        (["verify", "{saved}"], 0, "is whole: 2 keys up to index 7"),
+        (["verify", "{saved}"], 0, "is intact: 2 keys up to index 7"),
         (["inspect", "{saved}", "-w", "simple"], 0, "old\t1\t7\t3\t9\t-\t2\t"),
         (["verify", "{dir}/missing"], 2, "does not exist"),
         (["verify", "{dir}/damaged"], 1, "the contents are damaged"),

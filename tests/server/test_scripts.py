@@ -205,7 +205,7 @@ def test_errors_name_their_script_and_line(client: Connection) -> None:
 
 def test_a_scripts_resource_use_is_bounded(client: Connection) -> None:
     for script, problem in (
-        ("while true do redis.call('incr', KEYS[1]) end", "the script asks for too much"),
+        ("while true do redis.call('incr', KEYS[1]) end", "the script exceeds the limit"),
         ("return redis.call('set', KEYS[1], ('x'):rep(2^21))", "max-value"),
         ("return ('x'):rep(2^30)", "not enough memory"),
     ):

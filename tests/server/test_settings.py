@@ -97,7 +97,7 @@ def test_a_path_means_what_it_would_in_a_shell(
     "text", ["$HOME/d", "/d/$POD", "/d-${POD}", "/d$(POD)", '"/d', "/d # here", "\u201c/d\u201d"]
 )
 def test_a_path_that_only_a_shell_understands_is_refused(text: str) -> None:
-    with pytest.raises(ConfigError, match="which only a shell understands"):
+    with pytest.raises(ConfigError, match="which only a shell expands"):
         configured({"data_dir": text})
 
 
@@ -118,8 +118,8 @@ def test_the_environment_may_name_the_file(tmp_path: Path) -> None:
 def test_an_unknown_setting_is_an_error_with_a_suggestion(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text("hartbeat = 1\n")
-    assert "is heartbeat meant?" in complaint(file=file)
-    assert "is RAFT_DATA_DIR meant?" in complaint(environment={"RAFT_DATADIR": "x"})
+    assert "did you mean heartbeat?" in complaint(file=file)
+    assert "did you mean RAFT_DATA_DIR?" in complaint(environment={"RAFT_DATADIR": "x"})
     file.write_text("= 1\n")
     assert str(file) in complaint(file=file)
     assert "No such file" in complaint(file=tmp_path / "missing")
@@ -187,11 +187,11 @@ def test_other_encodings_are_rejected_naming_the_expected_one(
         ({"cluster": "a/b"}, "is not a cluster name"),
         ({"cluster": "x" * 65}, "give 1 to 64 letters"),
         ({"member": "3"}, "add 3=host:port to --members"),
-        ({"member": "3", "listen_peers": "127.0.0.1:1"}, "started with --join"),
+        ({"member": "3", "listen_peers": "127.0.0.1:1"}, "start it with --join"),
         ({"members": "1=127.0.0.1:1,1=127.0.0.1:2"}, "member 1 is given twice"),
         ({"members": "127.0.0.1:1"}, "give number=host:port"),
         ({"members": "1=localhost"}, "is not an address"),
-        ({"members": "1=no host:1"}, "neither the name of a host nor an IP address"),
+        ({"members": "1=no host:1"}, "neither a host name nor an IP address"),
         ({"members": "1=h:" + "1" * 5000}, "is not an address"),
         ({"max_clients": "1" * 5000}, "is not a count"),
         ({"heartbeat": "soon"}, "give it as 150ms or 1.5s"),
@@ -264,16 +264,14 @@ def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
     """A directory that a failed start has left behind would make a cluster of its own."""
     settings = configured().settings
     begun = Stored(configuration=Configuration(old=frozenset({ServerId(1)})))
-    with pytest.raises(
-        ConfigError, match=r"begun with \[1\] as first members, now they are \[1, 2\]"
-    ):
+    with pytest.raises(ConfigError, match=r"created with the initial members \[1\], not \[1, 2\]"):
         check_first_members(settings, begun)
     check_first_members(settings, Stored(configuration=first_members(settings)))
     begun.current_term = Term(1)  # from now on the log knows better
     check_first_members(settings, begun)
     joining = configured({"join": "true"}).settings
     check_first_members(joining, Stored(configuration=first_members(joining)))
-    with pytest.raises(ConfigError, match="now they are none"):
+    with pytest.raises(ConfigError, match=", not none"):
         check_first_members(joining, Stored(configuration=first_members(settings)))
 
 

@@ -382,7 +382,9 @@ def test_an_interrupted_creation_starts_over(directory: Path) -> None:
 def test_somebody_elses_files_are_refused(directory: Path, other: tuple[str, int]) -> None:
     filled(directory)
     cluster_id, server_id = other
-    with pytest.raises(StorageDamaged, match=r"watermark is of n2 of cluster .blue., not of n"):
+    with pytest.raises(
+        StorageDamaged, match=r"watermark belongs to n2 of cluster .blue., not to n"
+    ):
         open_storage(
             directory, cluster_id=cluster_id, server_id=ServerId(server_id), configuration=FIRST
         )

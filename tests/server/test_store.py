@@ -324,7 +324,9 @@ def test_an_invalid_command_gets_a_reply_and_changes_nothing(command: bytes) -> 
     [["new", b"k"], ["in", 1, ["new", b"k"]], ["exec", [], [["get", b"k"], ["new", b"k"]]]],
 )
 def test_a_replica_stops_at_an_operation_that_it_does_not_know(command: list[object]) -> None:
-    with pytest.raises(NotImplementedError, match="'new' is of a later version: upgrade this node"):
+    with pytest.raises(
+        NotImplementedError, match="'new' is from a later version: upgrade this node"
+    ):
         KeyValueStore().apply(1, [pack(command)])
 
 

@@ -123,7 +123,7 @@ def test_the_client_and_the_log_get_the_reason_for_a_rejected_certificate(
             said[name] = runner.run(refused(node.server, client))
     assert "the node refuses: " in said["none"]
     assert said["strange"] == "TLS: the node refuses: unknown ca"
-    assert "refuses a client: it shows no certificate" in caplog.text
+    assert "rejected a client: it presented no certificate" in caplog.text
     assert "its certificate is not accepted: unable to get local issuer" in caplog.text
 
 
@@ -294,7 +294,7 @@ def test_an_intermediate_ca_is_accepted(tmp_path: Path) -> None:
     middle = Authority("middle", root)
     member = Contexts(issued(tmp_path, [root], [middle], middle), ("c", ONE))
     asyncio.run(meet(member.server, member.client))
-    with pytest.raises(ConfigError, match="or what stands between the two is missing in it"):
+    with pytest.raises(ConfigError, match="or lacks an intermediate certificate"):
         Contexts(issued(tmp_path, [root], [], middle), ("c", ONE))
 
 
@@ -305,7 +305,7 @@ def test_an_intermediate_ca_is_accepted(tmp_path: Path) -> None:
         ({"usages": [Usage.CLIENT_AUTH]}, "lacks serverAuth"),
         ({"days": -1}, "has expired"),
         ({"uri": "raft:c/member/2"}, "must have the URI raft:c/member/1"),
-        ({"signer": Authority("stranger")}, "is not signed by the authority"),
+        ({"signer": Authority("stranger")}, "is not signed by the CA"),
     ],
     ids=lambda value: value if isinstance(value, str) else next(iter(value)),
 )

@@ -116,11 +116,11 @@ WELCOME = HANDSHAKE.frame(HELLO)
             f"speaks version 9, not {VERSION}",
         ),
         (b"\x16\x03\x01\x02\x00", RejectReason.MALFORMED, "uses TLS, and this node does not"),
-        (WELCOME + framed(["Later", []]), RejectReason.MALFORMED, "is it of a later version?"),
+        (WELCOME + framed(["Later", []]), RejectReason.MALFORMED, "is it from a later version?"),
         (framed([VERSION, "blue"]), RejectReason.MALFORMED, "length"),
-        (framed([]), RejectReason.MALFORMED, "no handshake"),
-        (framed({}), RejectReason.MALFORMED, "no handshake"),
-        (LENGTH.pack(1000) + b"\x91" * 1000, RejectReason.MALFORMED, "no handshake"),
+        (framed([]), RejectReason.MALFORMED, "invalid handshake"),
+        (framed({}), RejectReason.MALFORMED, "invalid handshake"),
+        (LENGTH.pack(1000) + b"\x91" * 1000, RejectReason.MALFORMED, "invalid handshake"),
         (HANDSHAKE.frame(replace(HELLO, version=0)), RejectReason.VERSION, "speaks version 0"),
         (
             HANDSHAKE.frame(replace(HELLO, cluster_id="red")),
@@ -132,7 +132,11 @@ WELCOME = HANDSHAKE.frame(HELLO)
             RejectReason.MEMBER,
             "looks for n2, this is n1",
         ),
-        (HANDSHAKE.frame(replace(HELLO, sender=ServerId(3))), RejectReason.MEMBER, "n3 is no peer"),
+        (
+            HANDSHAKE.frame(replace(HELLO, sender=ServerId(3))),
+            RejectReason.MEMBER,
+            "n3 is not a peer",
+        ),
         (LENGTH.pack(1 << 30), RejectReason.MALFORMED, "longer than"),
         (WELCOME + LENGTH.pack(3) + b"???", RejectReason.MALFORMED, "n2"),
         (

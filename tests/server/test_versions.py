@@ -104,7 +104,7 @@ def test_a_cluster_is_upgraded_and_rolled_back_under_load(old_root: Path, tmp_pa
     uses = 3 * restarts
     assert found == 3 * [[b"%d" % uses, uses * b"x", b"2.5", b"held", None, b"2"]]
     for node in nodes.values():
-        assert "closes the connection" not in node.log
+        assert "the connection with" not in node.log
         assert "Traceback" not in node.log
 
 

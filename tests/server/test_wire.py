@@ -138,7 +138,10 @@ def test_fields_of_a_wrong_shape_are_malformed(name: str, wrong: object) -> None
         (b"", "truncated"),
         (msgspec.msgpack.encode(("Pickle", ())), "unknown message 'Pickle'"),
         (msgspec.msgpack.encode(("StaleTerm", (-1,))), "Expected `int` >= 0"),
-        (msgspec.msgpack.encode(("StaleTerm", (1, 2))), "StaleTerm with other fields.*length 1"),
+        (
+            msgspec.msgpack.encode(("StaleTerm", (1, 2))),
+            "StaleTerm has unexpected fields.*length 1",
+        ),
         (b"\x91" * 5000 + b"\xc0", "array|recursion"),
     ],
 )

@@ -48,7 +48,7 @@ def test_leader_is_not_ready_while_proposals_are_not_committed(live, fault: str)
             setattr(node.disk, fault, False)
         await asyncio.sleep(3)
         assert [node.problems() for node in operator.nodes] == [{}, {}, {}]
-        assert "no longer: proposals are not committed" in leader.logged()
+        assert "resolved: proposals are not committed" in leader.logged()
 
     live(scenario)
 

@@ -202,7 +202,7 @@ def test_first_members_with_different_lists_do_not_bootstrap(live) -> None:
         start(*nodes)
         await asyncio.sleep(5)
         assert not leaders(nodes)
-        assert all("other --members" in node.problems()["no-cluster"].text for node in nodes)
+        assert all("different --members" in node.problems()["no-cluster"].text for node in nodes)
 
     live(scenario, 1)
 

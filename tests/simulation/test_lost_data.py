@@ -331,7 +331,7 @@ def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> 
         node.disk.is_full = True
         (node.data / "store" / "journal.db").chmod(0o750)
         await asyncio.sleep(1)
-        assert "was touched, and cannot be opened again (" in lost_data(node)
+        assert "was modified externally and cannot be reopened (" in lost_data(node)
         node.disk.is_full = False
         await all_have(operator, b"v")
 

@@ -98,7 +98,7 @@ async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
     three.knows_it = False
     three.start()
     await asyncio.sleep(5)
-    assert "'turn' is of a later version: upgrade this node" in (three.reason or "")
+    assert "'turn' is from a later version: upgrade this node" in (three.reason or "")
 
 
 def test_a_command_is_added_while_two_versions_run(turn: None) -> None:

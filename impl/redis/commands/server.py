@@ -193,7 +193,7 @@ def is_master(session: Session, leads: bool, sentinel_client_hosts: Collection[s
 def _sentinel_reply(session: Session, args: list[bytes]) -> object:
     """Handle SENTINEL and ROLE."""
     if session.sentinel is None:
-        raise Refused(Failure("ERR", "this node does not know where clients reach the others"))
+        raise Refused(Failure("ERR", "this node does not know the members' client addresses"))
     is_role = args[0].lower() == b"role"
     return session.sentinel.role() if is_role else session.sentinel.answer(args)
 
@@ -327,7 +327,11 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         "Set settings",
     ),
     ("config|resetstat", _accept, "No effect"),
-    ("config|rewrite", _refuse("the settings of a node are not changed here"), "Refused"),
+    (
+        "config|rewrite",
+        _refuse("CONFIG REWRITE is not supported: edit the node's configuration file"),
+        "Refused",
+    ),
     "loading,stale connection -",
     ("command [subcommand]", _deferred(lambda *_: command_info.rows(KNOWN, ())), "All commands"),
     ("command|count", _deferred(lambda *_: len(KNOWN)), "The number of commands"),
@@ -360,7 +364,7 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     ("object|encoding key", _derived(_encoding), "Get the encoding that Redis would use"),
     ("object|refcount key", _derived(lambda _: 1), "Return 1 if the key exists"),
     ("object|idletime key", _derived(lambda _: 0), "Return 0: reads are not recorded"),
-    ("object|freq key", _refuse("how often a key is read is not known"), "Refused"),
+    ("object|freq key", _refuse("access frequency is not tracked"), "Refused"),
     (
         "memory|usage key [SAMPLES count]",
         _derived(lambda value: len(value) + KEY_BYTES),
