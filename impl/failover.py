@@ -189,14 +189,14 @@ class Failover:
             if leader == connection.address or self._is_avoided(leader):
                 return connection
             try:
-                found = await self._connect(leader)
+                to_leader = await self._connect(leader)
             except (OSError, ValueError):
                 return connection
         except BaseException:
             connection.close()
             raise
         connection.close()
-        return found
+        return to_leader
 
     async def _connect(self, address: str) -> Connection:
         with self._avoided_if_slow(address):

@@ -17,16 +17,16 @@ from impl.config.address import Address, ConfigError
 from impl.config.settings import Settings
 from impl.health.monitor import Monitor
 from impl.machine import StateMachine
-from impl.membership.address_book import NOTHING, Book, WithAddresses, load, save
+from impl.membership.address_book import NOTHING, AddressBook, WithAddresses, load, save
 from impl.membership.admission import Admission
 from impl.membership.reconciler import Reconciler
-from impl.membership.records import Records
+from impl.membership.records import IdentityStore
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.recording import Recorder
 from impl.storage.application import bind_directory
-from impl.storage.journal import Stored
+from impl.storage.journal import PersistentState
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread
 from impl.transport.links import PeerLimits, Peers, Security
@@ -81,7 +81,7 @@ class Member:
             now=clock.now,
         )
         server = stored.recovered(settings.member)
-        records = Records(
+        records = IdentityStore(
             storage,
             self.files,
             settings.member,
@@ -142,14 +142,14 @@ class Member:
         self._tasks.append(asyncio.create_task(work))
         self._tasks[-1].add_done_callback(ended)
 
-    def _learn(self, book: Book) -> None:
+    def _learn(self, book: AddressBook) -> None:
         """Adopt the addresses in the address book, and save it for the next start."""
         for member, address in self._usable(book).items():
             if member != self.settings.member and self.peers.addresses.get(member) != address:
                 self.peers.add(member, address)
         self._save(book)
 
-    def _usable(self, book: Book) -> dict[ServerId, Address]:
+    def _usable(self, book: AddressBook) -> dict[ServerId, Address]:
         """Return the addresses in the book that take precedence over those in the settings.
 
         A node that is not where the book says has moved, or is a copy whose book leads to the
@@ -162,7 +162,7 @@ class Member:
         trusts_settings = self._has_moved or own is None
         return {m: p.peers for m, p in book.items() if not (trusts_settings and m in given)}
 
-    def _save(self, book: Book) -> None:
+    def _save(self, book: AddressBook) -> None:
         def done(is_written: bool) -> None:
             self._saving -= 1
 
@@ -228,7 +228,7 @@ def first_members(settings: Settings) -> Configuration:
     return Configuration(old=frozenset(() if settings.join else (i for i, _ in settings.members)))
 
 
-def check_first_members(settings: Settings, stored: Stored) -> None:
+def check_first_members(settings: Settings, stored: PersistentState) -> None:
     """Raise ``ConfigError`` if an unused directory was created with other initial members.
 
     Once the directory is in use, the log determines the members and the settings are ignored.

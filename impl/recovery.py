@@ -13,7 +13,7 @@ from impl.embedding.objects import ObjectMachine
 from impl.embedding.schema import Schema
 from impl.machine import StateMachine
 from impl.membership.address_book import WithAddresses
-from impl.replica import Guarded
+from impl.replica import GuardedMachine
 
 
 def backup_directory(kind: type | StateMachine, data_dir: Path | str, file: Path | str) -> None:
@@ -25,7 +25,7 @@ def backup_directory(kind: type | StateMachine, data_dir: Path | str, file: Path
     if isinstance(kind, type):
         machine, application = WithAddresses(ObjectMachine(Schema(kind))), ObjectMachine.KIND
     else:
-        machine, application = Guarded(kind), Guarded.KIND
+        machine, application = GuardedMachine(kind), GuardedMachine.KIND
     with new_file(Path(file)) as draft:
         directories.save_directory(Path(data_dir), draft, machine, application)
 

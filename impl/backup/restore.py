@@ -18,12 +18,12 @@ from typing import IO, cast
 
 import msgspec
 
-from impl.backup.saved_snapshots import Verified, head
+from impl.backup.saved_snapshots import VerifiedSnapshot, head
 from impl.backup.snapshot_download import describe
 from impl.config.address import Address, ConfigError
 from impl.machine import StateMachine, machine_time_ms, restore_at_once
 from impl.membership import address_book
-from impl.membership.address_book import Place, WithAddresses
+from impl.membership.address_book import MemberAddresses, WithAddresses
 from impl.node.writes import commands_in
 from impl.storage.application import REPLICA, application_of, bind_directory, check
 from impl.storage.files import (
@@ -34,7 +34,7 @@ from impl.storage.files import (
     sync_directory,
 )
 from impl.storage.journal import Owner, read_owner
-from impl.storage.snapshots import Chunked
+from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
 from spec.events import PersistSnapshot, PersistTermAndVote
@@ -60,8 +60,8 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
             shutil.copytree(directory, copy, copy_function=shutil.copyfile)
             for each in (copy, *copy.iterdir()):
                 each.chmod(0o700)
-            with stopped(copy) as found:
-                yield found
+            with stopped(copy) as opened:
+                yield opened
         return
     owner = read_owner(directory / "store" / "watermark")
     empty_configuration = Configuration(old=frozenset())  # only a new directory would use this
@@ -103,7 +103,7 @@ def save_directory(
         is_alone = numbers_in(covers.configuration) == (owner.server_id,)
         now_ms = time.time_ns() // 1_000_000
         with TemporaryFile(dir=path.parent) as contents:
-            written = Chunked(path, contents)
+            written = ChunkWriter(path, contents)
             for chunk in machine.snapshot():
                 written.write(chunk)
             about = describe(
@@ -152,7 +152,7 @@ _UNREADABLE = (
 """The exceptions that a state machine raises when given an invalid state."""
 
 
-def read_state(saved: Verified) -> WithAddresses:
+def read_state(saved: VerifiedSnapshot) -> WithAddresses:
     """Load the state in a saved snapshot. Raises ``StorageDamaged`` if it is invalid."""
     store = KeyValueStore()
     machine = WithAddresses(store)
@@ -172,7 +172,7 @@ def read_state(saved: Verified) -> WithAddresses:
 
 
 def restore(
-    saved: Verified,
+    saved: VerifiedSnapshot,
     *,
     cluster: str,
     members: Mapping[ServerId, Address],
@@ -196,7 +196,9 @@ def restore(
         undo.pop_all()
 
 
-def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: str) -> StateMachine:
+def _state_for(
+    saved: VerifiedSnapshot, members: Mapping[ServerId, Address], cluster: str
+) -> StateMachine:
     """Return the saved state, adapted to be the initial state of a new cluster."""
     if saved.about.application:
         opaque = cast(StateMachine, _Opaque())
@@ -211,7 +213,7 @@ def _state_for(saved: Verified, members: Mapping[ServerId, Address], cluster: st
         except ValueError:
             text = f"{saved.path}: saved_at is not a valid time: {saved.about.saved_at}"
             raise StorageDamaged(text) from None
-    machine.book = {member: Place(address) for member, address in members.items()}
+    machine.book = {member: MemberAddresses(address) for member, address in members.items()}
     return machine
 
 
@@ -230,10 +232,10 @@ class _Opaque:
 def _require_unused(directory: Path) -> None:
     with disk_errors(directory):
         if directory.exists():
-            found = sorted({path.name for path in directory.iterdir()} - {"lost+found"})
-            if found:
+            names = sorted({path.name for path in directory.iterdir()} - {"lost+found"})
+            if names:
                 raise StorageError(
-                    f"{directory} is not empty ({found[0]}): restore into an empty directory"
+                    f"{directory} is not empty ({names[0]}): restore into an empty directory"
                 )
 
 
@@ -274,7 +276,7 @@ def _publish_staged(draft: Path, undo: ExitStack) -> None:
 def _fill(
     directory: Path,
     machine: StateMachine,
-    saved: Verified,
+    saved: VerifiedSnapshot,
     cluster: str,
     members: frozenset[ServerId],
     member: ServerId,

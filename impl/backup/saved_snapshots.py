@@ -39,7 +39,7 @@ _Natural = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 _Positive = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
 
 
-class About(
+class SnapshotMetadata(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
 ):
     """The metadata of a saved snapshot."""
@@ -73,11 +73,11 @@ class About(
 
 
 @dataclass(frozen=True, slots=True)
-class Verified:
+class VerifiedSnapshot:
     """A saved snapshot whose size and digests have been verified."""
 
     path: Path
-    about: About
+    about: SnapshotMetadata
     size: int
     """The size of the whole file, in bytes."""
     sha256: str
@@ -90,13 +90,13 @@ class Verified:
             yield from chunks_in(self.path, file, self.about.size)
 
 
-def head(about: About) -> bytes:
+def head(about: SnapshotMetadata) -> bytes:
     """Return the header that precedes the contents."""
     line = msgspec.json.encode(about)
     return b"%b%d\n%b\n%b\n" % (_MAGIC, FORMAT, sha256(line).hexdigest().encode(), line)
 
 
-def verify(path: Path) -> Verified:
+def verify(path: Path) -> VerifiedSnapshot:
     """Check a file's size and digests. Raises ``StorageDamaged``, naming the corrupt part."""
     whole, contents, size = sha256(), sha256(), 0
     with disk_errors(path), open(path, "rb") as file:
@@ -114,10 +114,10 @@ def verify(path: Path) -> Verified:
         raise StorageDamaged(f"{path} is damaged: {size - about.size} bytes follow its contents")
     if contents.hexdigest() != about.sha256:
         raise StorageDamaged(f"{path}: the contents are damaged, their sha256 does not match")
-    return Verified(path, about, start + size, whole.hexdigest())
+    return VerifiedSnapshot(path, about, start + size, whole.hexdigest())
 
 
-def _read_head(path: Path, file: IO[bytes]) -> About:
+def _read_head(path: Path, file: IO[bytes]) -> SnapshotMetadata:
     first, digest, line = (file.readline(MAX_LINE) for _ in range(3))
     if not first.startswith(_MAGIC):
         raise StorageDamaged(f"{path} is not a saved snapshot, or its first line is damaged")
@@ -131,7 +131,7 @@ def _read_head(path: Path, file: IO[bytes]) -> About:
     if digest != sha256(line.removesuffix(b"\n")).hexdigest().encode() + b"\n":
         raise StorageDamaged(f"{path}: its header (lines 2 and 3) is damaged")
     try:
-        return msgspec.json.decode(line, type=About)
+        return msgspec.json.decode(line, type=SnapshotMetadata)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise StorageDamaged(f"{path}: its header cannot be read: {error}") from None
 

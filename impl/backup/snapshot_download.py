@@ -17,11 +17,11 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO
 
-from impl.backup.saved_snapshots import About
+from impl.backup.saved_snapshots import SnapshotMetadata
 from impl.health.status import version
 from impl.node.node import Node
 from impl.storage.files import StorageError, disk_errors
-from impl.storage.snapshots import Chunked
+from impl.storage.snapshots import ChunkWriter
 from spec.identity import member_numbers
 from spec.state import ServerId, Snapshot
 
@@ -40,13 +40,19 @@ class _Export:
 
 
 def describe(
-    snapshot: Snapshot, *, cluster: str, member: ServerId, keys: int, written: Chunked, now_ms: int
-) -> About:
+    snapshot: Snapshot,
+    *,
+    cluster: str,
+    member: ServerId,
+    keys: int,
+    written: ChunkWriter,
+    now_ms: int,
+) -> SnapshotMetadata:
     """Return the metadata of a saved snapshot."""
     moment = datetime.datetime.fromtimestamp(now_ms // 1000, datetime.UTC)
     configuration = snapshot.configuration
     reference = written.reference
-    return About(
+    return SnapshotMetadata(
         cluster=cluster,
         member=member,
         index=snapshot.last_included_index,
@@ -75,7 +81,7 @@ class Exports:
     def __post_init__(self) -> None:
         self._open: dict[str, _Export] = {}
 
-    async def take(self) -> About:
+    async def take(self) -> SnapshotMetadata:
         """Write the current state to a file and return its metadata. Raises ``StorageError``.
 
         Each chunk is produced in the event loop and written in a thread.
@@ -91,7 +97,7 @@ class Exports:
                 parent = self.directory if self.directory.exists() else None  # gone in a rescue
                 file: IO[bytes] = TemporaryFile(dir=parent)  # noqa: SIM115 (kept open)
             try:
-                written = Chunked(self.directory, file)
+                written = ChunkWriter(self.directory, file)
                 for chunk in chunks:
                     await asyncio.to_thread(written.write, chunk)
                 with disk_errors(self.directory):

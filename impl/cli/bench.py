@@ -14,7 +14,7 @@ import hiredis
 import uvloop
 
 from impl.cli.connection import (
-    Access,
+    ClusterAccess,
     NotReached,
     Refused,
     Row,
@@ -144,7 +144,7 @@ def bench(
     prefix: str,
     spread: bool,
     form: str,
-    access: Access,
+    access: ClusterAccess,
 ) -> None:
     """Measure the throughput and latency of a running cluster.
 
@@ -160,7 +160,9 @@ def bench(
     try:
         uvloop.run(_bench(access, load, clients, spread))
         rows = [
-            _row(kind, found, clients, seconds) for kind, found in load.latencies.items() if found
+            _row(kind, latencies, clients, seconds)
+            for kind, latencies in load.latencies.items()
+            if latencies
         ]
         show(rows, form)
         if form == "table" and rows:
@@ -176,7 +178,7 @@ def bench(
         raise SystemExit(1)
 
 
-async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None:
+async def _bench(access: ClusterAccess, load: Load, clients: int, spread: bool) -> None:
     targets = await _reachable(access) if spread else [await _leader(access)]
     if load.reads:
         await _prepare(access, load.keys, load.value)
@@ -194,7 +196,7 @@ async def _bench(access: Access, load: Load, clients: int, spread: bool) -> None
         load.errors["timed out"] += len(late)
 
 
-async def _require_unused(access: Access, keys: list[bytes]) -> None:
+async def _require_unused(access: ClusterAccess, keys: list[bytes]) -> None:
     """Raise ``Refused`` if any of the keys exists, since the benchmark deletes them all."""
     for part in _parts(keys, BATCH_KEYS):
         if await ask_any(access, "EXISTS", *part):
@@ -202,14 +204,14 @@ async def _require_unused(access: Access, keys: list[bytes]) -> None:
             raise Refused(f"keys like {name!r} already exist: delete them, or use another --prefix")
 
 
-async def _prepare(access: Access, keys: list[bytes], value: bytes) -> None:
+async def _prepare(access: ClusterAccess, keys: list[bytes], value: bytes) -> None:
     """Give values to the keys that will be read."""
     for part in _parts(keys, max(1, min(BATCH_KEYS, BATCH_BYTES // (len(value) + 1)))):
         words = [word for key in part for word in (key, value)]
         await ask_any(access, "MSET", *words, changes=True)
 
 
-async def _remove(access: Access, keys: list[bytes]) -> None:
+async def _remove(access: ClusterAccess, keys: list[bytes]) -> None:
     for part in _parts(keys, BATCH_KEYS):
         await ask_any(access, "DEL", *part, changes=True)
 
@@ -218,16 +220,18 @@ def _parts(keys: list[bytes], size: int) -> list[list[bytes]]:
     return [keys[start : start + size] for start in range(0, len(keys), size)]
 
 
-async def _reachable(access: Access) -> Sequence[Address]:
+async def _reachable(access: ClusterAccess) -> Sequence[Address]:
     """Return the endpoints that know a leader, or all if none does."""
-    found = await asyncio.gather(
+    statuses = await asyncio.gather(
         *(ask_one(access, at, "RAFT", "STATUS") for at in access.endpoints)
     )
-    pairs = zip(access.endpoints, found, strict=True)
-    return [at for at, it in pairs if isinstance(it, dict) and it["leader"]] or access.endpoints
+    pairs = zip(access.endpoints, statuses, strict=True)
+    return [
+        at for at, status in pairs if isinstance(status, dict) and status["leader"]
+    ] or access.endpoints
 
 
-async def _leader(access: Access) -> Address:
+async def _leader(access: ClusterAccess) -> Address:
     deadline = time.monotonic() + access.timeout_s
     while (answer := await ask_any(access, "RAFT", "LEADER")) is None:  # as during an election
         if time.monotonic() > deadline:
@@ -238,7 +242,7 @@ async def _leader(access: Access) -> Address:
     return Address.parse(answer.decode())
 
 
-async def _connect(access: Access, address: Address, load: Load) -> BenchClient:
+async def _connect(access: ClusterAccess, address: Address, load: Load) -> BenchClient:
     try:
         async with asyncio.timeout(access.timeout_s):
             client = await BenchClient.open(str(address), access.tls)

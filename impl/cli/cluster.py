@@ -13,7 +13,7 @@ from typing import Any
 import click
 
 from impl.cli.connection import (
-    Access,
+    ClusterAccess,
     Refused,
     Row,
     ask_any,
@@ -33,11 +33,11 @@ CATCH_UP_S = 600.0
 """How long a command waits for a new member to catch up, or for a node to write a snapshot."""
 
 
-def _ask(access: Access, *words: bytes | str) -> Any:
+def _ask(access: ClusterAccess, *words: bytes | str) -> Any:
     return asyncio.run(ask_any(access, *words))
 
 
-def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
+def _ask_once(access: ClusterAccess, *words: bytes | str, extra_s: float = 0.0) -> Any:
     """Send a command that changes state, without retrying if its outcome is unknown."""
     return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
 
@@ -48,7 +48,7 @@ def _ask_once(access: Access, *words: bytes | str, extra_s: float = 0.0) -> Any:
 @click.command()
 @connection_options
 @output_options
-def status(form: str, access: Access) -> None:
+def status(form: str, access: ClusterAccess) -> None:
     """Show the status of every node, or the reason why it is unreachable."""
     answers = asyncio.run(_status_of_all(access))
     running = {answer["member"] for answer in answers.values() if isinstance(answer, dict)}
@@ -62,7 +62,7 @@ def status(form: str, access: Access) -> None:
 @click.option("--strict", is_flag=True, help="Also fail for a warning, such as a slow disk.")
 @connection_options
 @output_options
-def health(endpoints_only: bool, strict: bool, form: str, access: Access) -> None:
+def health(endpoints_only: bool, strict: bool, form: str, access: ClusterAccess) -> None:
     """Check that every member is ready, as /readyz does.
 
     Exits with 0 if all are, with 1 if only some are, and with 3 if none is. A learner does not
@@ -99,13 +99,15 @@ def _health_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
     }
 
 
-async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, dict[str, Any] | str]:
+async def _status_of_all(
+    access: ClusterAccess, discovers: bool = True
+) -> dict[str, dict[str, Any] | str]:
     """Return the status or error of each endpoint, and of the members discovered through them."""
-    found: dict[str, dict[str, Any] | str] = {}
+    statuses: dict[str, dict[str, Any] | str] = {}
     waiting = list(access.endpoints)
     while waiting:
         answers = await asyncio.gather(*(ask_one(access, at, "RAFT", "STATUS") for at in waiting))
-        found.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
+        statuses.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
         named = {
             member["client"]
             for answer in answers
@@ -113,23 +115,23 @@ async def _status_of_all(access: Access, discovers: bool = True) -> dict[str, di
             for member in answer["addresses"]
             if member["client"] and discovers
         }
-        known = {answer["client"] for answer in found.values() if isinstance(answer, dict)}
-        waiting = [Address.parse(a) for a in sorted(named - known - set(found))]
+        known = {answer["client"] for answer in statuses.values() if isinstance(answer, dict)}
+        waiting = [Address.parse(a) for a in sorted(named - known - set(statuses))]
     removed = {
         member["client"]
-        for answer in found.values()
+        for answer in statuses.values()
         if isinstance(answer, dict)
         for member in answer["addresses"]
         if member["role"] == "removed"
     }
     # An endpoint may be an alias of a node's advertised address, so list each node once.
     by_node: dict[object, str] = {}
-    for endpoint, answer in found.items():
+    for endpoint, answer in statuses.items():
         if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
             continue  # a removed node is expected to be down
         key = answer["member"] if isinstance(answer, dict) else endpoint
         by_node.setdefault(key, endpoint)
-    return {by_node[key]: found[by_node[key]] for key in sorted(by_node, key=str)}
+    return {by_node[key]: statuses[by_node[key]] for key in sorted(by_node, key=str)}
 
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
@@ -170,12 +172,12 @@ def member() -> None:
 @member.command("list")
 @connection_options
 @output_options
-def member_list(form: str, access: Access) -> None:
+def member_list(form: str, access: ClusterAccess) -> None:
     """List the members and the learners."""
     show(json.loads(_ask(access, "RAFT", "MEMBER", "LIST")), form)
 
 
-def _change(access: Access, words: Sequence[str], dry_run: bool, form: str) -> None:
+def _change(access: ClusterAccess, words: Sequence[str], dry_run: bool, form: str) -> None:
     dry = ["DRYRUN"] if dry_run else []
     answer = _ask_once(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
     show([json.loads(answer)], form)
@@ -200,7 +202,7 @@ def _one_member(text: str) -> str:
 @click.argument("new", metavar="N=HOST:PORT")
 @click.option("--learner", is_flag=True, help="Add it as a learner, and do not promote it.")
 @_changes_members
-def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access) -> None:
+def member_add(new: str, learner: bool, dry_run: bool, form: str, access: ClusterAccess) -> None:
     """Add node N, at its peer address, as a voter once it has caught up.
 
     Start the node first, with --join. It does not vote until it has caught up, so adding it cannot
@@ -213,7 +215,7 @@ def member_add(new: str, learner: bool, dry_run: bool, form: str, access: Access
 @member.command("promote")
 @_NUMBER
 @_changes_members
-def member_promote(number: int, dry_run: bool, form: str, access: Access) -> None:
+def member_promote(number: int, dry_run: bool, form: str, access: ClusterAccess) -> None:
     """Promote learner N to a voter once it has caught up."""
     _change(access, ["PROMOTE", str(number)], dry_run, form)
 
@@ -221,7 +223,7 @@ def member_promote(number: int, dry_run: bool, form: str, access: Access) -> Non
 @member.command("remove")
 @_NUMBER
 @_changes_members
-def member_remove(number: int, dry_run: bool, form: str, access: Access) -> None:
+def member_remove(number: int, dry_run: bool, form: str, access: ClusterAccess) -> None:
     """Remove member N; the leader may remove itself."""
     _change(access, ["REMOVE", str(number)], dry_run, form)
 
@@ -230,7 +232,7 @@ def member_remove(number: int, dry_run: bool, form: str, access: Access) -> None
 @click.argument("number", metavar="OLD", type=click.IntRange(min=1))
 @click.argument("new", metavar="N=HOST:PORT")
 @_changes_members
-def member_replace(number: int, new: str, dry_run: bool, form: str, access: Access) -> None:
+def member_replace(number: int, new: str, dry_run: bool, form: str, access: ClusterAccess) -> None:
     """Replace member OLD, dead or alive, by node N in one change."""
     _change(access, ["REPLACE", str(number), _one_member(new)], dry_run, form)
 
@@ -238,7 +240,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Acce
 @click.command()
 @_NUMBER
 @connection_options
-def transfer(number: int, access: Access) -> None:
+def transfer(number: int, access: ClusterAccess) -> None:
     """Transfer leadership to member N."""
     _ask_once(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} is the leader")
@@ -250,7 +252,7 @@ def transfer(number: int, access: Access) -> None:
 @click.command("get")
 @click.argument("key")
 @connection_options
-def get_command(key: str, access: Access) -> None:
+def get_command(key: str, access: ClusterAccess) -> None:
     """Print the value of KEY; exit 1 if there is none."""
     value = _ask(access, "GET", key)
     if value is None:
@@ -262,7 +264,7 @@ def get_command(key: str, access: Access) -> None:
 @click.argument("key")
 @click.argument("value")
 @connection_options
-def set_command(key: str, value: str, access: Access) -> None:
+def set_command(key: str, value: str, access: ClusterAccess) -> None:
     """Set KEY to VALUE."""
     _ask_once(access, "SET", key, value)
     click.echo("OK")
@@ -271,7 +273,7 @@ def set_command(key: str, value: str, access: Access) -> None:
 @click.command("del")
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
 @connection_options
-def del_command(keys: tuple[str, ...], access: Access) -> None:
+def del_command(keys: tuple[str, ...], access: ClusterAccess) -> None:
     """Delete keys, and print how many existed."""
     click.echo(_ask_once(access, "DEL", *keys))
 
@@ -282,7 +284,7 @@ def del_command(keys: tuple[str, ...], access: Access) -> None:
     "--after", default="$", show_default=True, help="Start after this revision; 0: oldest."
 )
 @connection_options
-def watch(prefix: str, after: str, access: Access) -> None:
+def watch(prefix: str, after: str, access: ClusterAccess) -> None:
     """Print every change to the keys that begin with PREFIX, as JSON lines, until Ctrl-C.
 
     Only database 0 is watched. No change is skipped or repeated. To resume, on any node, pass the
@@ -292,7 +294,7 @@ def watch(prefix: str, after: str, access: Access) -> None:
         asyncio.run(_watch(access, prefix, after))
 
 
-async def _watch(access: Access, prefix: str, after: str) -> None:
+async def _watch(access: ClusterAccess, prefix: str, after: str) -> None:
     """Print changes, failing over to another node if necessary."""
     if after == "$":  # pin the position, so that a failover cannot skip changes
         after = str(await ask_any(access, "REVISION"))
@@ -342,7 +344,7 @@ def log() -> None:
 @click.option("--count", type=click.IntRange(1, 10_000), default=100, show_default=True)
 @connection_options
 @output_options
-def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
+def log_dump(first: int | None, count: int, form: str, access: ClusterAccess) -> None:
     """Show log entries of the first reachable node."""
     words = ["RAFT", "LOG", str(first or 0), str(count)]
     show(json.loads(_ask(access, *words)), form)
@@ -351,7 +353,7 @@ def log_dump(first: int | None, count: int, form: str, access: Access) -> None:
 @click.command()
 @connection_options
 @output_options
-def compact(form: str, access: Access) -> None:
+def compact(form: str, access: ClusterAccess) -> None:
     """Make every node compact its log into a snapshot now.
 
     The nodes keep serving, and reuse the freed memory and disk space. A member that is down
@@ -363,12 +365,12 @@ def compact(form: str, access: Access) -> None:
         raise SystemExit(3 if all(row["snapshot"] is None for row in rows) else 1)
 
 
-async def _compact_all(access: Access) -> list[Row]:
+async def _compact_all(access: ClusterAccess) -> list[Row]:
     members = json.loads(await ask_any(access, "RAFT", "MEMBER", "LIST"))
     return await asyncio.gather(*(_compact(access, member) for member in members))
 
 
-async def _compact(access: Access, member: dict[str, Any]) -> Row:
+async def _compact(access: ClusterAccess, member: dict[str, Any]) -> Row:
     row: Row = {"node": member["member"], "endpoint": member["client"], "snapshot": None}
     answer: Any = "it has not announced its client address"
     if member["client"]:

@@ -44,7 +44,7 @@ class OutcomeUnknown(click.ClickException):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Access:
+class ClusterAccess:
     """The addresses, TLS options and credentials for connecting to the nodes' client ports."""
 
     endpoints: tuple[Address, ...]
@@ -98,7 +98,7 @@ def exit_codes() -> Iterator[None]:
 
 
 async def ask_any(
-    access: Access, *words: bytes | str, changes: bool = False, extra_s: float = 0.0
+    access: ClusterAccess, *words: bytes | str, changes: bool = False, extra_s: float = 0.0
 ) -> Any:
     """Ask the endpoints in turn until one answers, or end the command with an exit code.
 
@@ -109,7 +109,9 @@ async def ask_any(
         return await failover.ask(*map(os.fsencode, words), **options)
 
 
-async def ask_one(access: Access, address: Address, *words: str, extra_s: float = 0.0) -> Any:
+async def ask_one(
+    access: ClusterAccess, address: Address, *words: str, extra_s: float = 0.0
+) -> Any:
     """Return one node's decoded JSON reply, or an error message as a string."""
     try:
         with closing(access.failover(address)) as failover:
@@ -178,7 +180,7 @@ def connection_options(command: Callable[..., None]) -> Callable[..., None]:
         **others: object,
     ) -> None:
         with usage():
-            access = Access(
+            access = ClusterAccess(
                 endpoints=tuple(Address.parse(part.strip()) for part in endpoints.split(",")),
                 tls=tls_context(tls_cacert, tls_cert, tls_key),
                 has_certificate=tls_cert is not None,

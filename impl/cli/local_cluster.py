@@ -242,10 +242,10 @@ def ask_http(port: int, path: str) -> dict[str, Any]:
     try:
         with closing(HTTPConnection(HOST, port, timeout=0.5)) as connection:
             connection.request("GET", path)
-            found: dict[str, Any] = json.load(connection.getresponse())
+            response: dict[str, Any] = json.load(connection.getresponse())
     except (OSError, HTTPException, ValueError):
         return {}
-    return found
+    return response
 
 
 def choose_ports(size: int, first: int) -> list[Ports]:

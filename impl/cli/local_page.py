@@ -48,14 +48,14 @@ class LocalPage(ThreadingHTTPServer):
     def overview(self) -> dict[str, Any]:
         """Return the status of every node, and the elections that they know of."""
         with ThreadPoolExecutor(max(len(self.nodes), 1)) as pool:
-            found = list(pool.map(_ask, self.nodes, self.nodes.values()))
-        for node in found:
+            nodes = list(pool.map(_ask, self.nodes, self.nodes.values()))
+        for node in nodes:
             node["trouble"] = self.faults.get(node["member"])
-        answered = [node for node in found if "elections" in node]
+        answered = [node for node in nodes if "elections" in node]
         leaders = {(e["term"], e["leader"]): e for node in answered for e in node["elections"]}
         return {
             "nodes": [
-                {k: node.get(k) for k in ("member", "status", "error", "trouble")} for node in found
+                {k: node.get(k) for k in ("member", "status", "error", "trouble")} for node in nodes
             ],
             "elections": [leaders[key] for key in sorted(leaders, reverse=True)][:10],
             "load": {
@@ -68,9 +68,9 @@ class LocalPage(ThreadingHTTPServer):
 
 def _ask(member: int, port: int) -> dict[str, Any]:
     """Return one node's overview, or the reason why there is none."""
-    if not (found := ask_http(port, "/overview")):
+    if not (response := ask_http(port, "/overview")):
         return {"member": member, "error": "is starting or has exited: see its log"}
-    return {**found, **found["nodes"][0]}
+    return {**response, **response["nodes"][0]}
 
 
 class _Handler(BaseHTTPRequestHandler):

@@ -21,7 +21,7 @@ from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.cli.local_page import LocalPage
 from impl.config.address import ConfigError
 from impl.config.dev_certificates import make_development_certificates
-from impl.config.settings import Configured, Settings, configure, parse_cluster, read_password
+from impl.config.settings import ResolvedSettings, Settings, configure, parse_cluster, read_password
 from impl.config.settings import show as shown
 from impl.config.tls import for_clients, for_members
 from impl.health.logging_setup import start_logging
@@ -83,7 +83,7 @@ def prepare_process() -> None:
     gc.freeze()
 
 
-def _checked(read: Callable[[], Configured]) -> Configured:
+def _checked(read: Callable[[], ResolvedSettings]) -> ResolvedSettings:
     """Read the settings and the files that they name, or end the command with exit code 2."""
     with usage():
         configuration = read()
@@ -106,7 +106,7 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     setting, certificate or password file.
     """
 
-    def read() -> Configured:
+    def read() -> ResolvedSettings:
         return configure(flags, os.environ, config)
 
     configuration = _checked(read)

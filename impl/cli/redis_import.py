@@ -22,7 +22,7 @@ import click
 import hiredis
 
 from impl.cli.connection import (
-    Access,
+    ClusterAccess,
     NotReached,
     OutcomeUnknown,
     Refused,
@@ -58,7 +58,7 @@ EXIT_SKIPPED = 5
 class Server:
     """A client of Redis or of the cluster. Commands go to the database number ``database``."""
 
-    def __init__(self, name: str, access: Access) -> None:
+    def __init__(self, name: str, access: ClusterAccess) -> None:
         self.database = 0
         self.connections = 0
         """The number of connections used so far. Each may have reached a different process."""
@@ -158,9 +158,9 @@ class Copy:
 
     async def _copy_batch(self, keys: list[bytes]) -> None:
         queries = [look for key in keys for look in (("TYPE", key), ("STRLEN", key))]
-        found = await self.redis.ask(queries, "WRONGTYPE")
+        replies = await self.redis.ask(queries, "WRONGTYPE")
         strings, size = list[bytes](), 0
-        for key, kind, length in zip(keys, found[::2], found[1::2], strict=True):
+        for key, kind, length in zip(keys, replies[::2], replies[1::2], strict=True):
             if isinstance(length, hiredis.ReplyError):
                 self._skip(key, f"of type {kind.decode()}")
             elif length > MAX_VALUE_BYTES:
@@ -268,7 +268,11 @@ async def _database_sizes(redis: Server, number: int | None, deletes: bool) -> d
 
 
 async def _import(
-    source: Access, target: Access, number: int | None, deletes: bool, copies: list[Copy]
+    source: ClusterAccess,
+    target: ClusterAccess,
+    number: int | None,
+    deletes: bool,
+    copies: list[Copy],
 ) -> None:
     """Copy one database, or all that Redis has; ``copies`` records the progress."""
     with closing(Server("Redis", source)) as redis, closing(Server("the cluster", target)) as store:
@@ -308,7 +312,7 @@ def import_command(
     source_key: Path | None,
     delete: bool,
     form: str,
-    access: Access,
+    access: ClusterAccess,
 ) -> None:
     """Copy all strings from a running Redis, with their TTLs.
 
@@ -359,7 +363,7 @@ def _stop(copies: list[Copy], reason: str, if_nothing: type[click.ClickException
     raise OutcomeUnknown(f"{reason}; {copied} keys were copied so far: run this again")
 
 
-def _read_url(text: str) -> tuple[Access, int | None]:
+def _read_url(text: str) -> tuple[ClusterAccess, int | None]:
     """Return where Redis is, and the database if one is named. Raises ``ConfigError``.
 
     No message quotes the URL, since any part of a malformed one may belong to the password.
@@ -380,7 +384,7 @@ def _read_url(text: str) -> tuple[Access, int | None]:
     numbers = {*map(whole, [*filter(None, [url.path.strip("/")]), *(db for _, db in query)])}
     if None in numbers or len(numbers) > 1:
         raise ConfigError("the URL must name at most one database, by its number")
-    return Access(
+    return ClusterAccess(
         endpoints=(address,),
         tls=ssl.create_default_context() if url.scheme == "rediss" else None,
         user=unquote_to_bytes(url.username) if url.username else None,

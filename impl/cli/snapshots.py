@@ -13,10 +13,10 @@ import click
 import msgspec
 
 from impl.backup.restore import restore, save_directory
-from impl.backup.saved_snapshots import About, Verified, head, new_file, verify
+from impl.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, new_file, verify
 from impl.cli.cluster import CATCH_UP_S
 from impl.cli.connection import (
-    Access,
+    ClusterAccess,
     Refused,
     connection_options,
     exit_codes,
@@ -69,7 +69,7 @@ def _file_errors() -> Iterator[None]:
 )
 @connection_options
 @output_options
-def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Access) -> None:
+def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: ClusterAccess) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
     The snapshot comes from the first endpoint that can answer, which keeps serving. It is a
@@ -86,7 +86,7 @@ def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: Acc
     _show(verified, form)
 
 
-async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
+async def _fetch(access: ClusterAccess, file: IO[bytes], serial: bool) -> None:
     """Take a snapshot and fetch it in pieces. If the node fails, start over with the next one."""
 
     async def attempt(node: Connection) -> None:
@@ -110,9 +110,9 @@ async def _fetch(access: Access, file: IO[bytes], serial: bool) -> None:
         await failover.run(attempt, extra_s=DOWNLOAD_S)
 
 
-def _about(answer: bytes) -> About:
+def _about(answer: bytes) -> SnapshotMetadata:
     try:
-        return msgspec.json.decode(answer, type=About)
+        return msgspec.json.decode(answer, type=SnapshotMetadata)
     except msgspec.MsgspecError as error:
         raise Refused(f"the node seems to run another version: {error}") from None
 
@@ -141,7 +141,7 @@ def inspect(file: Path, form: str) -> None:
         _show(verify(file), form)
 
 
-def _show(verified: Verified, form: str) -> None:
+def _show(verified: VerifiedSnapshot, form: str) -> None:
     fields = msgspec.structs.asdict(verified.about)
     fields |= {"node": fields["member"], "bytes": verified.size, "sha256": verified.sha256}
     names = "cluster node index term members joining keys saved_at version bytes sha256"
@@ -182,11 +182,11 @@ def restore_command(
         wanted = _directories(directories, listed)
     with _file_errors():
         saved = verify(file)
-    former = saved.about.cluster
+    old_cluster = saved.about.cluster
     if cluster is None:
-        cluster = f"{former[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
+        cluster = f"{old_cluster[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
     with usage("--cluster"):
-        if (name := parse_cluster(cluster)) == former:
+        if (name := parse_cluster(cluster)) == old_cluster:
             raise ConfigError(f"{name!r} is the name of the backed-up cluster: choose a new name")
     with _file_errors():
         restore(saved, cluster=name, members=listed, directories=wanted)
@@ -204,7 +204,7 @@ def restore_command(
 
 
 def _directories(given: Sequence[str], members: dict[ServerId, Address]) -> dict[ServerId, Path]:
-    found: dict[ServerId, Path] = {}
+    directories: dict[ServerId, Path] = {}
     for text in given:
         number, equals, directory = text.partition("=")
         if not equals or not directory:
@@ -212,7 +212,9 @@ def _directories(given: Sequence[str], members: dict[ServerId, Address]) -> dict
         member = parse_member(number)
         if member not in members:
             raise ConfigError(f"n{member} is not among --members")
-        if member in found or Path(directory).resolve() in {d.resolve() for d in found.values()}:
+        if member in directories or Path(directory).resolve() in {
+            d.resolve() for d in directories.values()
+        }:
             raise ConfigError(f"{text!r}: each member needs one directory of its own")
-        found[member] = Path(directory)
-    return found
+        directories[member] = Path(directory)
+    return directories

@@ -167,8 +167,10 @@ class ClusterClock:
         self._walls = {i: self._walls[i] for i in members(configuration) if i in self._walls}
         now = self._clock.now()
         if self.is_known:
-            most = 1000 * MAX_SLEW * (now - self._slewed_at)
-            self._offset += max(-most, min(most, self._median_wall_offset() - self._offset))
+            max_step_ms = 1000 * MAX_SLEW * (now - self._slewed_at)
+            self._offset += max(
+                -max_step_ms, min(max_step_ms, self._median_wall_offset() - self._offset)
+            )
         self._slewed_at = now
         if self.is_checked():
             self._compare(ROUND_S)
@@ -257,16 +259,16 @@ class ClusterClock:
         own = self.ahead_ms
         if own is None:
             return None
-        most = self._median_wall_offset() - self._offset
-        if abs(most) > TOLERATED_MS:
+        majority = self._median_wall_offset() - self._offset
+        if abs(majority) > TOLERATED_MS:
             remedy = (
                 "if the machines were suspended, keys expire that much later; to correct it, "
                 "stop all nodes and start them again"
-                if most > 0
+                if majority > 0
                 else "to correct it, save a snapshot and restore it"
             )
             text = (
-                f"the cluster's clock is {_describe_offset(-most)} most nodes' clocks: TIME, "
+                f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: TIME, "
                 f"EXPIREAT and EXAT differ by that; {remedy}"
             )
         elif abs(own) > TOLERATED_MS:

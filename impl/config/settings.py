@@ -117,9 +117,9 @@ def _parse_path(text: str) -> Path:
         return Path(text)
     if not (bare := text.strip()):
         raise ConfigError("it is empty: give a path")
-    if found := _SHELL_SYNTAX.search(bare):
+    if matched := _SHELL_SYNTAX.search(bare):
         raise ConfigError(
-            f"{bare[:80]!r} has {found[0].strip()!r}, which only a shell expands: give the "
+            f"{bare[:80]!r} has {matched[0].strip()!r}, which only a shell expands: give the "
             "literal path, or create it first if that is its name"
         )
     return Path(os.path.expanduser(bare))
@@ -360,7 +360,7 @@ def _flag(name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Configured:
+class ResolvedSettings:
     """Settings, and the source of each."""
 
     settings: Settings
@@ -393,7 +393,7 @@ def show(value: object) -> str:
 
 def configure(
     flags: Mapping[str, str | None], environment: Mapping[str, str], file: Path | None = None
-) -> Configured:
+) -> ResolvedSettings:
     """Merge the settings of a node from flags, environment and file.
 
     ``flags`` are by name, ``None`` where not given. Raises ``ConfigError`` with one line.
@@ -421,7 +421,7 @@ def configure(
                     f"{ENVIRONMENT_PREFIX}{f.name.upper()} or {name} in the file"
                 )
             origin[f.name] = "default"
-    return Configured(Settings(**values), origin)
+    return ResolvedSettings(Settings(**values), origin)
 
 
 def _parsed(name: str, parse: Callable[[str], Any], text: str, source: str) -> Any:
@@ -509,10 +509,11 @@ def _from_file(path: Path) -> dict[str, str]:
 def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
     """Name the character at the place of a syntax error, if it is not ASCII."""
     if place := re.search(r"line (\d+), column (\d+)", str(error)):
-        found = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1]
-        if not found.isascii():
+        character = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1]
+        if not character.isascii():
             return (
-                f": U+{ord(found):04X} {unicodedata.name(found, '')} is at that position; retype it"
+                f": U+{ord(character):04X} {unicodedata.name(character, '')} is at that position; "
+                "retype it"
             )
     return ""
 
@@ -523,7 +524,7 @@ def flags_from_keywords(given: Mapping[str, object], *, is_strict: bool = False)
     Unless ``is_strict``, an unknown or ineffective name is only logged, because existing programs
     may pass one.
     """
-    found = {}
+    flags = {}
     for name, value in given.items():
         try:
             _known(name, f"{name!r}", str)
@@ -535,8 +536,8 @@ def flags_from_keywords(given: Mapping[str, object], *, is_strict: bool = False)
             log.warning("%s (it is ignored)", error)
         else:
             if value is not None:
-                found[name] = _text_of(name, value, "the arguments")
-    return found
+                flags[name] = _text_of(name, value, "the arguments")
+    return flags
 
 
 def _text_of(key: str, value: object, where: str) -> str:

@@ -56,12 +56,12 @@ class Files:
 
     def stamp(self) -> list[tuple[int, int, int]]:
         """Return a value that changes when a file is written or replaced, also behind a link."""
-        found = []
+        stamps = []
         for path in filter(None, (self.cert, self.key, self.cacert)):
             with suppress(OSError):
                 status = path.stat()
-                found.append((status.st_ino, status.st_size, status.st_ctime_ns))
-        return found
+                stamps.append((status.st_ino, status.st_size, status.st_ctime_ns))
+        return stamps
 
 
 @dataclass(frozen=True, slots=True)

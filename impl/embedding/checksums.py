@@ -41,7 +41,7 @@ KEPT = 3
 RESULTS = "results"
 
 
-class Comparison:
+class DivergenceDetector:
     """The checks of one member."""
 
     def __init__(
@@ -155,7 +155,9 @@ class Comparison:
                 for theirs in checksums:
                     if theirs.index == own.index:
                         peers[peer] = _differ(own, theirs)
-            others = {peer: found for peer in peers if (found := self._binding(peers[peer]))}
+            others = {
+                peer: differing for peer in peers if (differing := self._binding(peers[peer]))
+            }
             if others and 2 * len(others) >= size:
                 self._on_diverged(self._explain(own, others))
                 return
@@ -175,7 +177,7 @@ class Comparison:
         self.saving -= 1
 
     def _explain(self, own: Checksum, others: dict[ServerId, list[str]]) -> str:
-        parts = _list([part for found in others.values() for part in found])
+        parts = _list([part for differing in others.values() for part in differing])
         peers = " and ".join(f"n{peer}" for peer in sorted(others))
         after = self.agreed_index if self.agreed_index < own.index else 0
         commands = self._application.suspects(after)

@@ -20,7 +20,7 @@ from impl.config.address import ConfigError
 from impl.config.settings import Settings, configure, flags_from_keywords
 from impl.embedding.application import Application
 from impl.embedding.backups import save_member
-from impl.embedding.checksums import Comparison
+from impl.embedding.checksums import DivergenceDetector
 from impl.errors import Stopped, Unavailable
 from impl.health.checks import reaches_quorum
 from impl.machine import StateMachine
@@ -143,7 +143,7 @@ class Host:
         self._opened = None
         self.node = member.node
         self._ended = asyncio.Event()
-        self._comparison = Comparison(member, self._application, self._on_diverged)
+        self._comparison = DivergenceDetector(member, self._application, self._on_diverged)
         member.health.sources.append(self._problems)
         self._application.on_frozen = self._read_frozen
         self._application.on_failure = self._on_exception
@@ -214,8 +214,8 @@ class Host:
         if self._pid is None:
             raise RuntimeError(f"this {type(self).__name__} is not started: use `async with`")
         node, members = self.node, numbers_in(self.node.server.configuration)
-        found = () if self._ended.is_set() else self._member.health.problems()
-        problems = [with_keyword_names(problem.text) for problem in found]
+        current = () if self._ended.is_set() else self._member.health.problems()
+        problems = [with_keyword_names(problem.text) for problem in current]
         return Status(
             member=self._settings.member,
             leader=None if self._ended.is_set() else node.leader,

@@ -77,7 +77,7 @@ def _loaded_class(module: str, name: str) -> type[Exception] | None:
     kinds: list[type[Exception]] = [Exception]
     for kind in kinds:
         kinds += kind.__subclasses__()
-    found = [k for k in kinds if k.__qualname__ == name and not issubclass(k, ExceptionGroup)]
-    same = [k for k in found if k.__module__ == module]
-    moved = [k for k in found if "__main__" in (module, k.__module__)]
+    candidates = [k for k in kinds if k.__qualname__ == name and not issubclass(k, ExceptionGroup)]
+    same = [k for k in candidates if k.__module__ == module]
+    moved = [k for k in candidates if "__main__" in (module, k.__module__)]
     return next(reversed(same or moved), None)

@@ -221,10 +221,10 @@ def _version(hint: object, title: str) -> int:
 
 def _inner(info: types.Type) -> list[tuple[str, types.Type]]:
     """Return the types directly inside a type, each with its field name if it has one."""
-    found = [(f.name, f.type) for f in getattr(info, "fields", ())]
-    found += [("", t) for n in ("item_types", "types") for t in getattr(info, n, ())]
+    named = [(f.name, f.type) for f in getattr(info, "fields", ())]
+    named += [("", t) for n in ("item_types", "types") for t in getattr(info, n, ())]
     names = "key_type", "value_type", "item_type", "type"
-    return found + [("", getattr(info, name)) for name in names if hasattr(info, name)]
+    return named + [("", getattr(info, name)) for name in names if hasattr(info, name)]
 
 
 def _structure(info: types.Type, outer: tuple[int, ...]) -> object:

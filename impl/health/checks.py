@@ -102,20 +102,20 @@ def _rejected_peers(member: Monitored) -> Iterator[Problem]:
     admission, peers = member.admission, member.peers
     connections = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
     connections += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
-    own, found = show_cluster(admission.identity.cluster) or "without an ID", {}
+    own, texts = show_cluster(admission.identity.cluster) or "without an ID", {}
     for peer, offer, address in connections:
         if offer is None:
             continue
         if admission.identity.cluster is not None and offer.introduction is None:
-            found[peer] = f"n{peer} at {address} {OUTDATED}, and is refused: upgrade it"
+            texts[peer] = f"n{peer} at {address} {OUTDATED}, and is refused: upgrade it"
         elif admission.is_foreign(peer, offer):
             other = show_cluster(introduction_in(peer, offer).identity.cluster) or "without an ID"
-            found[peer] = (
+            texts[peer] = (
                 f"n{peer} at {address} {FOREIGN} ({other}, not {own}), and is refused: check its "
                 "address; if it belongs here, save a snapshot of it, and start it empty"
             )
-    for peer in sorted(found):
-        yield Problem(kind="foreign-cluster", text=found[peer])
+    for peer in sorted(texts):
+        yield Problem(kind="foreign-cluster", text=texts[peer])
 
 
 def _own_loss(member: Monitored) -> str:

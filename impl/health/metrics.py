@@ -183,8 +183,8 @@ _gauges = partial(_family, Gauge)
 
 def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
     """Return one field of each peer for which it is known, by member number."""
-    found = {peer.member: getattr(peer, name) for peer in peers}
-    return {member: value for member, value in found.items() if value is not None}
+    values = {peer.member: getattr(peer, name) for peer in peers}
+    return {member: value for member, value in values.items() if value is not None}
 
 
 def application(
@@ -198,8 +198,8 @@ def application(
         return web.Response(status=503 if reason else 200, text=f"{printable(reason) or 'ok'}\n")
 
     def overview(_: web.Request) -> web.Response:
-        found = dataclasses.asdict(node.status())
-        nodes = [{"member": found["member"], "status": found}]
+        status = dataclasses.asdict(node.status())
+        nodes = [{"member": status["member"], "status": status}]
         body = {"nodes": nodes, "elections": list(metrics.elections), "load": metrics.load()}
         return web.json_response(body)
 
@@ -218,9 +218,9 @@ def application(
             return web.Response(status=403, text="cross-origin requests are not allowed\n")
         return pages[request.path](request)
 
-    found = web.Application(client_max_size=1 << 10)
-    found.router.add_routes([web.get(path, answer) for path in pages])
-    return found
+    status = web.Application(client_max_size=1 << 10)
+    status.router.add_routes([web.get(path, answer) for path in pages])
+    return status
 
 
 async def serve_http(app: web.Application, address: Address) -> tuple[web.AppRunner, int]:

@@ -191,14 +191,14 @@ class Monitor:
     def _log_changes(self, errors: Iterable[Problem], warnings: Iterable[Problem]) -> None:
         """Log each condition once when it has lasted for a while, and once when it ends."""
         now = self._now()
-        found = {_key(problem): (logging.WARNING, problem) for problem in warnings}
-        found |= {_key(problem): (logging.ERROR, problem) for problem in errors}
-        self._since = {key: self._since.get(key, now) for key in found}
-        for key, (level, problem) in found.items():
+        current = {_key(problem): (logging.WARNING, problem) for problem in warnings}
+        current |= {_key(problem): (logging.ERROR, problem) for problem in errors}
+        self._since = {key: self._since.get(key, now) for key in current}
+        for key, (level, problem) in current.items():
             if key not in self._logged and now - self._since[key] >= MIN_DURATION_S:
                 self._logged[key] = problem.text
                 log.log(logging.INFO if problem.kind == "not-voter" else level, "%s", problem.text)
-        for key in sorted(self._logged.keys() - found.keys()):
+        for key in sorted(self._logged.keys() - current.keys()):
             log.info("resolved: %s", self._logged.pop(key))
 
 

@@ -31,7 +31,7 @@ FILE = "addresses.json"
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class MemberAddresses:
     """Where a member listens."""
 
     peers: Address
@@ -48,10 +48,10 @@ class Place:
         return self.learner or self.returns
 
 
-Book = Mapping[ServerId, Place]
+AddressBook = Mapping[ServerId, MemberAddresses]
 
 
-def address_command(member: ServerId, place: Place) -> bytes:
+def address_command(member: ServerId, place: MemberAddresses) -> bytes:
     """Return the command that stores a member's addresses in the address book."""
     return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
 
@@ -63,9 +63,9 @@ class WithAddresses:
         self.machine = machine
         self.query = machine.query
         self.next_due = machine.next_due
-        self.learned: Callable[[Book], None] = lambda book: None
+        self.learned: Callable[[AddressBook], None] = lambda book: None
         """Called when the book changes."""
-        self.book: dict[ServerId, Place] = {}
+        self.book: dict[ServerId, MemberAddresses] = {}
 
     @property
     def time_ms(self) -> int:
@@ -129,7 +129,7 @@ class WithAddresses:
         self.book = {}
         self._learn(_decode(data[4:end]))
 
-    def _learn(self, book: Book) -> None:
+    def _learn(self, book: AddressBook) -> None:
         for member, place in book.items():
             known = self.book.get(member)
             if known is not None and place.clients is not None:  # the member's own announcement
@@ -144,21 +144,21 @@ _Serialized = dict[str, tuple[str, str, bool]]
 """Keyed by member number. A rejoining member's has a plus sign, which earlier releases ignore."""
 
 
-def _serialize(book: Book) -> _Serialized:
+def _serialize(book: AddressBook) -> _Serialized:
     return {
         f"{'+' * p.returns}{member}": (str(p.peers), str(p.clients or ""), p.learner)
         for member, p in sorted(book.items())
     }
 
 
-def _decode(data: bytes) -> dict[ServerId, Place]:
+def _decode(data: bytes) -> dict[ServerId, MemberAddresses]:
     """Decode an address book. Raises ``msgspec.ValidationError`` or ``ConfigError``."""
     return _deserialize(msgspec.msgpack.decode(data, type=_Serialized))
 
 
-def _deserialize(serialized: _Serialized) -> dict[ServerId, Place]:
+def _deserialize(serialized: _Serialized) -> dict[ServerId, MemberAddresses]:
     return {
-        ServerId(int(member)): Place(
+        ServerId(int(member)): MemberAddresses(
             Address.parse(peers),
             Address.parse(clients) if clients else None,
             learner,
@@ -171,7 +171,7 @@ def _deserialize(serialized: _Serialized) -> dict[ServerId, Place]:
 # --- The file -----------------------------------------------------------------------------------
 
 
-def save(directory: Path, book: Book) -> None:
+def save(directory: Path, book: AddressBook) -> None:
     """Replace the address book's file atomically, unless it is already up to date."""
     content = json.dumps(_serialize(book), indent=2).encode() + b"\n"
     with suppress(OSError):
@@ -182,7 +182,7 @@ def save(directory: Path, book: Book) -> None:
         publish(draft, directory / FILE)
 
 
-def load(directory: Path) -> dict[ServerId, Place]:
+def load(directory: Path) -> dict[ServerId, MemberAddresses]:
     """Read the address book; empty if there is no file. Raises ``ConfigError`` if it is corrupt."""
     path = directory / FILE
     try:
@@ -195,7 +195,7 @@ def load(directory: Path) -> dict[ServerId, Place]:
         ) from None
 
 
-def was_removed(server: Server, book: Book, peer: ServerId) -> bool:
+def was_removed(server: Server, book: AddressBook, peer: ServerId) -> bool:
     """Return whether a peer was removed. If it is not in the book, only a leader knows."""
     everyone = numbers_in(server.configuration)
     place, role = book.get(peer), server.role

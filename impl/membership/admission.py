@@ -13,7 +13,7 @@ from functools import partial
 from hashlib import sha256
 
 from impl.membership.compat import evidence_in, has_had_data, introduction_in, says_data_was_lost
-from impl.membership.records import Records
+from impl.membership.records import IdentityStore
 from impl.node.node import Node
 from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers
@@ -74,7 +74,7 @@ class Admission:
     """The node's network, in terms of server IDs; ``attach`` the node before anything else."""
 
     def __init__(
-        self, peers: Peers, records: Records, initial: Configuration, *, may_bootstrap: bool
+        self, peers: Peers, records: IdentityStore, initial: Configuration, *, may_bootstrap: bool
     ) -> None:
         """Create the gate; ``initial`` is the configuration that the directory was created with."""
         self._peers, self._records, self._initial = peers, records, initial
@@ -177,14 +177,14 @@ class Admission:
 
     def failures(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
-        by_member, found = self._peers.failures(), {}
+        by_member, by_server = self._peers.failures(), {}
         for server in (*peers_of(self._node.server), *self._routes, *by_member):
             member = member_of(server)
             if member in by_member:
-                found[server] = by_member[member]
+                by_server[server] = by_member[member]
             elif self.server_at(member) not in (None, server):
-                found[server] = LOST
-        return found
+                by_server[server] = LOST
+        return by_server
 
     @property
     def spoken(self) -> Mapping[ServerId, int]:
@@ -326,7 +326,7 @@ class Admission:
         """Find the server behind each connection, and notify the node of changes."""
         node, routes, sources = self._node, self._routes, self._sources
         exclusions = {member: self._why_excluded(member, offers[member]) for member in offers}
-        self.exclusions = {member: why for member, why in exclusions.items() if why}
+        self.exclusions = {member: reason for member, reason in exclusions.items() if reason}
         self._routes, self._sources = {}, {}
         for member, link in self._peers.links.items():
             # Version 3 answers no offer. Only a cluster without an ID sends to it all the same.

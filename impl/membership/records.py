@@ -33,7 +33,7 @@ class _Marks(msgspec.Struct):
     evidence: Evidence | None = None
 
 
-class Records:
+class IdentityStore:
     """Reads both files at the start, and writes them on the thread for files."""
 
     def __init__(

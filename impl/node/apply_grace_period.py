@@ -20,7 +20,7 @@ LATEST = 100
 """How many of the latest entries are examined."""
 
 
-class Grace:
+class ApplyGracePeriod:
     """Estimates how long other servers may still be busy applying entries."""
 
     def __init__(self, clock: LoopClock) -> None:

@@ -58,7 +58,7 @@ class Fetch:
 
 
 @dataclass(eq=False, kw_only=True)
-class Fetching:
+class SnapshotFetcher:
     """Fetches one file at a time."""
 
     receive: Callable[[bytes], SnapshotFileReceiver]

@@ -77,7 +77,7 @@ class Queued(Script):
         return b"+QUEUED\r\n"
 
 
-class Later(msgspec.Struct, frozen=True):
+class Unparsed(msgspec.Struct, frozen=True):
     """An unparsed command after an EXEC that may or may not select another database."""
 
     args: list[bytes]

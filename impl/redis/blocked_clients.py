@@ -32,7 +32,7 @@ class StreamRead:
 
     def answer(self, results: Sequence[Result] = ()) -> None:
         """Schedule a check for changes, since thousands of readers may become ready at once."""
-        self.listener.stream_turns.add(self._poll)
+        self.listener.stream_queue.add(self._poll)
 
     def _poll(self) -> None:
         if self.is_over:

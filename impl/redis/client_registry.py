@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from impl.machine import Failure
 from impl.node.requests import NotDone
-from impl.redis.actions import Action, Later, Read, Script, Write
+from impl.redis.actions import Action, Read, Script, Unparsed, Write
 from impl.redis.commands.data import SYNTAX, Refused, number, shown
 from impl.redis.commands.syntax import Options
 from impl.store.database import integer
@@ -48,8 +48,8 @@ class ClientRegistry:
         return self._line(session, self.find(session.identity.number))
 
     def _line(self, session: Session, client: Client | None) -> bytes:
-        found = session.described() | (client.described(self._now()) if client else {})
-        return " ".join(f"{name}={found.get(name, 0)}" for name in _FIELDS).encode() + b"\n"
+        fields = session.described() | (client.described(self._now()) if client else {})
+        return " ".join(f"{name}={fields.get(name, 0)}" for name in _FIELDS).encode() + b"\n"
 
     def listed(self, given: Options) -> bytes:
         """Handle ``CLIENT LIST``."""
@@ -103,16 +103,18 @@ class ClientRegistry:
         skip_me = given.get(b"SKIPME", [b"no" if is_old else b"yes"])[-1].lower()
         if skip_me not in (b"yes", b"no"):
             raise Refused(SYNTAX)
-        found = self._matching({b"ADDR": [args[2]]} if is_old else given)
-        found = [client for client in found if client.session is not requester or skip_me == b"no"]
-        if is_old and not found:
+        targets = self._matching({b"ADDR": [args[2]]} if is_old else given)
+        targets = [
+            client for client in targets if client.session is not requester or skip_me == b"no"
+        ]
+        if is_old and not targets:
             raise Refused(_NO_SUCH_CLIENT)
-        for client in found:
+        for client in targets:
             if client.session is requester:
                 client.close()  # after the reply is sent
             else:
                 client.disconnect()
-        return "OK" if is_old else len(found)
+        return "OK" if is_old else len(targets)
 
     def unblock(self, args: Sequence[bytes]) -> int:
         """Handle ``CLIENT UNBLOCK id [TIMEOUT | ERROR]``, which ends a client's XREAD."""
@@ -143,9 +145,9 @@ class ClientRegistry:
         self.is_paused, self._end = True, loop.call_later(self._ends_at - now, self.resume)
         return "OK"
 
-    def stops(self, action: Action | Later) -> bool:
+    def stops(self, action: Action | Unparsed) -> bool:
         """Return whether a pause holds this command back."""
-        is_change = isinstance(action, Write | Script | Later)
+        is_change = isinstance(action, Write | Script | Unparsed)
         return self.is_paused and (is_change or (self._stops_reads and isinstance(action, Read)))
 
     @property

@@ -91,5 +91,5 @@ class RedisConfig:
 
 def _bytes_in(text: str) -> int | None:
     """Parse a size as Redis writes it, such as ``100mb``."""
-    found = re.fullmatch(r"([0-9]{1,18})([kmg]?b?)", text.lower())
-    return min(int(found[1]) * _UNITS[found[2]], 1 << 62) if found else None
+    matched = re.fullmatch(r"([0-9]{1,18})([kmg]?b?)", text.lower())
+    return min(int(matched[1]) * _UNITS[matched[2]], 1 << 62) if matched else None

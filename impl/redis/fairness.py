@@ -1,11 +1,11 @@
 """Fair scheduling: demanding clients take turns, so that the others need not wait behind them.
 
-``LoopTurns``: one event loop serves all clients, so none may keep it busy for long. Long input is
+``LoopQueue``: one event loop serves all clients, so none may keep it busy for long. Long input is
 parsed, and many replies are built, a slice at a time and one client after another.
 
-``LogTurns``: the log takes commands in their order of arrival. If ten clients could each put 40 MB
-into it at once, all others would wait for seconds. So the total size of large requests in flight is
-limited.
+``LargeWriteQueue``: the log takes commands in their order of arrival. If ten clients could each put
+40 MB into it at once, all others would wait for seconds. So the total size of large requests in
+flight is limited.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ COMMAND_COST = 100
 """The fixed cost of a command, added to its size in bytes."""
 
 
-class LoopTurns:
+class LoopQueue:
     """A queue of work, of which each iteration of the event loop does one piece."""
 
     def __init__(self) -> None:
@@ -53,7 +53,7 @@ class LoopTurns:
             self._schedule()
 
 
-class LogTurns:
+class LargeWriteQueue:
     """A queue of large write requests."""
 
     def __init__(self) -> None:

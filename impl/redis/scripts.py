@@ -76,7 +76,7 @@ class Job(msgspec.Struct, array_like=True):
     """The cluster time, in microseconds."""
 
 
-class Computed(msgspec.Struct, array_like=True):
+class ScriptResult(msgspec.Struct, array_like=True):
     """The outcome of a script."""
 
     reply: bytes
@@ -93,7 +93,7 @@ class Computed(msgspec.Struct, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Computed).decode
+_decode = msgspec.msgpack.Decoder(ScriptResult).decode
 
 
 def digest(source: bytes) -> bytes:
@@ -120,7 +120,7 @@ class Process:
             self._process = subprocess.Popen(command, stdin=end, stdout=end)
         self._reader, self._writer = await asyncio.open_connection(sock=ours)
 
-    async def compute(self, job: Job, ask: Ask) -> Computed | Failure:
+    async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:
         """Run a script; return a failure if the worker ends first."""
         async with self._turn:
             try:
@@ -146,7 +146,7 @@ class Process:
             "ERR", f"the script was not executed: its worker process exited ({code}, {cause})"
         )
 
-    async def _round_trip(self, message: Job | Result) -> Computed:
+    async def _round_trip(self, message: Job | Result) -> ScriptResult:
         data = _encode(message)
         self._writer.write(len(data).to_bytes(4) + data)
         size = int.from_bytes(await self._reader.readexactly(4))
@@ -173,7 +173,7 @@ class WorkerPool:
         self._slow = slow or Process()
         self._long: set[bytes] = set()
 
-    async def compute(self, job: Job, ask: Ask) -> Computed | Failure:
+    async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:
         """Run a script in the worker that suits it."""
         name = digest(job.source)
         process = self._slow if name in self._long else self._quick
@@ -246,10 +246,10 @@ class Scripts:
         known = {job.database: job.keys}
         for _ in range(ATTEMPTS):
             queries = [key_query(number, keys) for number, keys in known.items()]
-            found = await outcome_of(partial(self.read, queries))
-            if not isinstance(found, Done):
-                return found
-            job.found = [(*item, x) for item, x in zip(known.items(), found.results, strict=True)]
+            outcome = await outcome_of(partial(self.read, queries))
+            if not isinstance(outcome, Done):
+                return outcome
+            job.found = [(*item, x) for item, x in zip(known.items(), outcome.results, strict=True)]
             seconds, rest_us = cast(list[Any], self.query(("time",)))
             job.time_us = 1_000_000 * int(seconds) + int(rest_us)
             computed = await self.process.compute(job, ask)

@@ -235,8 +235,8 @@ class Subscriptions:
 
     def messages(self, channel: bytes, message: object) -> list[list[object]]:
         """Return one push message for each subscription that matches the channel."""
-        found: list[list[object]] = []
+        pushes: list[list[object]] = []
         if channel in self._channels:
-            found.append([b"message", channel, message])
+            pushes.append([b"message", channel, message])
         patterns = [pattern for pattern in self._patterns if matches(pattern, channel)]
-        return found + [[b"pmessage", pattern, channel, message] for pattern in patterns]
+        return pushes + [[b"pmessage", pattern, channel, message] for pattern in patterns]

@@ -42,7 +42,7 @@ from impl.redis.commands.data import (
 )
 from impl.redis.commands.server import KNOWN
 from impl.redis.replies import Rendered, encode
-from impl.redis.scripts import MAX_SECONDS, Ask, Computed, Job, digest, key_query
+from impl.redis.scripts import MAX_SECONDS, Ask, Job, ScriptResult, digest, key_query
 from impl.scripting.lua_code import CompileError, compiled
 from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
@@ -78,14 +78,14 @@ class Interpreter:
     def __init__(self) -> None:
         self._store = KeyValueStore()
 
-    def run(self, job: Job, time_ms: int, ask: Ask) -> Computed:
+    def run(self, job: Job, time_ms: int, ask: Ask) -> ScriptResult:
         """Run a script, without a time limit."""
         calls = _Calls(self._store, job, time_ms, ask)
-        is_known = all(calls.load(*found) for found in job.found)
+        is_known = all(calls.load(*loaded) for loaded in job.found)
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
         for number, keys in calls.known.items():
             self._store.apply(time_ms, [_encode(within(number, ("del", *keys)))])
-        return Computed(reply, calls.changes, calls.condition, calls.notes)
+        return ScriptResult(reply, calls.changes, calls.condition, calls.notes)
 
 
 class _Calls:
@@ -179,21 +179,21 @@ class _Calls:
             query = within(number, operation)
             return _EMPTY.query(0, query) if number in self._flushed else self._ask(query)
 
-        known, found, local = self.known[number], query_node(), self._query(operation)
-        if isinstance(found, Failure):
-            return found
+        known, remote, local = self.known[number], query_node(), self._query(operation)
+        if isinstance(remote, Failure):
+            return remote
         match operation:
             case ["dbsize"]:
-                return found - sum(known.values()) + local
+                return remote - sum(known.values()) + local
             case ["keys", _]:
-                return [key for key in found if key not in known] + local
+                return [key for key in remote if key not in known] + local
             case ["scan", _, pattern, _]:
-                last = self._query(("scan", 0, pattern, MAX_SCAN))[1] if found[0] == b"0" else []
-                return [found[0], [key for key in found[1] if key not in known] + last]
+                last = self._query(("scan", 0, pattern, MAX_SCAN))[1] if remote[0] == b"0" else []
+                return [remote[0], [key for key in remote[1] if key not in known] + last]
             case ["randomkey", _]:
                 candidates = map(query_node, range(RANDOMKEY_ATTEMPTS))
                 return next((k for k in candidates if k is not None and k not in known), local)
-        return found
+        return remote
 
     def _other(self, args: list[bytes]) -> Result:
         """Execute a non-data command."""
@@ -217,10 +217,10 @@ class _Calls:
         reply = cast(bytes, self._ask(("answer", args)))
         reader = hiredis.Reader()
         reader.feed(reply)
-        found: Any = reader.gets()
-        if isinstance(found, hiredis.ReplyError):
-            return Failure(*str(found).split(" ", 1))
-        result: Result = found.decode() if reply.startswith(b"+") else found
+        parsed: Any = reader.gets()
+        if isinstance(parsed, hiredis.ReplyError):
+            return Failure(*str(parsed).split(" ", 1))
+        result: Result = parsed.decode() if reply.startswith(b"+") else parsed
         return result
 
     def note(self, level: float, text: bytes) -> None:
@@ -392,16 +392,16 @@ def main() -> None:
     def receive() -> bytes:
         return source.read(int.from_bytes(source.read(4)))
 
-    def send(message: Computed) -> None:
+    def send(message: ScriptResult) -> None:
         answer = _encode(message)
         sink.write(len(answer).to_bytes(4) + answer)
         sink.flush()
 
     def ask(query: Operation) -> Result:
-        send(Computed(b"", [], [], [], query))
-        if not (found := receive()):
+        send(ScriptResult(b"", [], [], [], query))
+        if not (reply := receive()):
             os._exit(0)  # the node has ended
-        return decode_result(found)
+        return decode_result(reply)
 
     while question := receive():
         job = _decode(question)

@@ -28,7 +28,7 @@ from impl.config.address import ConfigError, parse_member, whole
 from impl.health.checks import reaches_quorum
 from impl.health.status import Status
 from impl.member import Member
-from impl.membership.address_book import Place, WithAddresses, address_command
+from impl.membership.address_book import MemberAddresses, WithAddresses, address_command
 from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.redis.replies import encode
@@ -58,7 +58,7 @@ class Administration:
 
     member: Member
     machine: WithAddresses
-    own: Callable[[], Place]
+    own: Callable[[], MemberAddresses]
     status: Callable[[], Status]
     exports: Exports
 
@@ -137,7 +137,7 @@ class Administration:
             "addresses": [self._row(m, p) for m, p in sorted(book.items())],
         }
 
-    def _row(self, member: ServerId, place: Place) -> dict[str, Any]:
+    def _row(self, member: ServerId, place: MemberAddresses) -> dict[str, Any]:
         is_member = member in numbers_in(self.node.server.configuration)
         role = "member" if is_member else "learner" if place.is_joining else "removed"
         return {

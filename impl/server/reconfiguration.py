@@ -19,7 +19,7 @@ from typing import Any
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.health.checks import unreachable
 from impl.member import Member
-from impl.membership.address_book import Place, WithAddresses, address_command
+from impl.membership.address_book import MemberAddresses, WithAddresses, address_command
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from spec.fast_replace import replace
 from spec.identity import member_numbers, member_of
@@ -59,7 +59,7 @@ class MembershipChanges:
 
     member: Member
     machine: WithAddresses
-    own: Callable[[], Place]
+    own: Callable[[], MemberAddresses]
 
     def __post_init__(self) -> None:
         self.node, self.network = self.member.node, self.member.peers
@@ -102,7 +102,7 @@ class MembershipChanges:
         """Return the leader's address for clients, if it is known."""
         leader = self.node.leader
         if leader == self.member.settings.member:
-            place: Place | None = self.own()
+            place: MemberAddresses | None = self.own()
         else:
             place = self.machine.book.get(leader) if leader is not None else None
         return str(place.clients).encode() if place and place.clients else None
@@ -138,7 +138,7 @@ class MembershipChanges:
         change = self._adding(self.node.server.configuration, new)
         await self._reach(change)
         if not dry_run:
-            place = Place(new[1], learner=True)
+            place = MemberAddresses(new[1], learner=True)
             require_done(await self.propose(address_command(new[0], place)))
             self.member.reconciler.tick()
         return {"learner": new[0], "done": not dry_run}
@@ -155,11 +155,12 @@ class MembershipChanges:
             index = 0
             if not dry_run:
                 updates = [
-                    address_command(m, Place(address)) for m, address in change.cancelled.items()
+                    address_command(m, MemberAddresses(address))
+                    for m, address in change.cancelled.items()
                 ]
                 for m, address in change.new.items():  # a learner stays one if this is interrupted
                     is_learner = m in self.machine.book and self.machine.book[m].learner
-                    updates.append(address_command(m, Place(address, learner=is_learner)))
+                    updates.append(address_command(m, MemberAddresses(address, learner=is_learner)))
                 if updates:
                     require_done(await self.propose(*updates))
                 index = await self._execute(current, after)
@@ -237,10 +238,10 @@ class MembershipChanges:
 
 
 def _parse_one_member(text: str) -> tuple[ServerId, Address]:
-    found = parse_members(text)
-    if len(found) != 1:
+    members = parse_members(text)
+    if len(members) != 1:
         raise ConfigError(f"{text!r}: give one member, as n=host:port")
-    return found[0]
+    return members[0]
 
 
 def require_done(outcome: Outcome) -> None:

@@ -30,7 +30,7 @@ from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
 from impl.health.status import PeerStatus, Status, resident_bytes, version
 from impl.member import Member, limits_of, open_directory
-from impl.membership.address_book import Place, WithAddresses, was_removed
+from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.membership.admission import show_cluster
 from impl.node.node import Observer, Probes
 from impl.redis.auth import VERSION
@@ -38,7 +38,7 @@ from impl.redis.change_stream import Watchers
 from impl.redis.listener import ClientLimits, ClientListener, raise_file_limit
 from impl.redis.scripts import WorkerPool
 from impl.redis.sentinel import Members, Sentinel
-from impl.redis.session import About
+from impl.redis.session import InfoSections
 from impl.server.raft_commands import Administration
 from impl.storage.snapshots import Reference
 from impl.storage.storage import SqliteStorage
@@ -135,7 +135,7 @@ class Server:
         )
         self.metrics.observe(self, self.listener.commands, self.listener.errors)
 
-    def _own_place(self) -> Place:
+    def _own_place(self) -> MemberAddresses:
         """Return this node's advertised addresses.
 
         Resolve a wildcard host from the address book.
@@ -143,7 +143,9 @@ class Server:
         peers, clients = self._settings.advertised_peer_address, self._settings.client_address
         if peers.is_wildcard and (known := self.machine.book.get(self._settings.member)):
             peers = known.peers
-        return Place(peers, Address(peers.host, clients.port) if clients.is_wildcard else clients)
+        return MemberAddresses(
+            peers, Address(peers.host, clients.port) if clients.is_wildcard else clients
+        )
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """Return this node's lasting health problems, and whether the peer was removed."""
@@ -346,14 +348,14 @@ class Server:
         """Return the members' client addresses. During an election this node names itself."""
         book, leader = self.machine.book, self.node.leader
         own = self._own_place().clients or self._settings.client_address
-        found = {
+        addresses = {
             m: book[m].clients or own
             for m in numbers_in(self.node.server.configuration)
             if m in book and book[m].clients
         }
-        found[self._settings.member] = own
+        addresses[self._settings.member] = own
         offers, failures = self.peers.offers(), self.peers.failures()
-        down = {m for m in found if m in failures or (m in offers and offers[m].is_down)}
+        down = {m for m in addresses if m in failures or (m in offers and offers[m].is_down)}
         if self.health.is_down:
             down.add(self._settings.member)
         is_lost = False
@@ -361,13 +363,13 @@ class Server:
             leader, is_lost = self._settings.member, self.health.is_down
         return Members(
             own=own,
-            leader=None if is_lost else found.get(leader, own),
-            everyone=tuple(found.values()),
-            down=frozenset(found[m] for m in down),
+            leader=None if is_lost else addresses.get(leader, own),
+            everyone=tuple(addresses.values()),
+            down=frozenset(addresses[m] for m in down),
             has_quorum=reaches_quorum(self.member),
         )
 
-    def about(self) -> About:
+    def about(self) -> InfoSections:
         """Return the fields of INFO. Fields that Redis also has keep their Redis meaning."""
         node, server, problems = self.node, self.node.server, self.health.problems()
         return {

@@ -23,13 +23,13 @@ def application_of(directory: Path) -> str:
 
 def check(directory: Path, application: str) -> None:
     """Raise ``StorageError`` if the directory has the data of another kind."""
-    found = application_of(directory)
+    recorded = application_of(directory)
     with disk_errors(directory):
-        if not found and not (directory / "store").exists():
+        if not recorded and not (directory / "store").exists():
             return
-        may_be_replica = not found and not (directory / "addresses.json").exists()
-    if found != application and not (may_be_replica and application == REPLICA):
-        other = found or ("Replica or server" if may_be_replica else "server")
+        may_be_replica = not recorded and not (directory / "addresses.json").exists()
+    if recorded != application and not (may_be_replica and application == REPLICA):
+        other = recorded or ("Replica or server" if may_be_replica else "server")
         raise StorageError(
             f"{directory} has the data of a {other}, not a {application or 'server'}"
         )

@@ -21,8 +21,8 @@ _parts = re.compile(rb"([+-]?)(\d+\.?\d*|\.\d+)(?:[eE]([+-]?\d{1,5}))?").fullmat
 
 def parse(word: bytes) -> Fraction | None:
     """Parse a number; return ``None`` if it is invalid."""
-    found = _parts(word) if len(word) <= MAX_EXPONENT else None
-    if found is None or abs(int(found[3] or 0)) > MAX_EXPONENT:
+    matched = _parts(word) if len(word) <= MAX_EXPONENT else None
+    if matched is None or abs(int(matched[3] or 0)) > MAX_EXPONENT:
         return None
     return rounded(Fraction(word.decode()))
 

@@ -14,8 +14,8 @@ LONG = 200
 
 def matcher(pattern: bytes) -> Callable[[bytes], object]:
     """Return a faster ``matches`` for one pattern and many texts."""
-    found = _is_plain(pattern)
-    head = found[0] if found else b""
+    matched = _is_plain(pattern)
+    head = matched[0] if matched else b""
     if pattern == head + b"*":
         return lambda text: text.startswith(head)
     if len(pattern) > LONG:

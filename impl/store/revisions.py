@@ -178,11 +178,11 @@ class Timeline:
             oldest = "-".join(map(str, self.dropped))
             text = f"only changes after {oldest} are kept: read the keys again, then resume from $"
             return Failure("TRIMMED", text)
-        found = list(islice(events, min(count, MAX_CHANGES)))
-        if not found:
+        matching = list(islice(events, min(count, MAX_CHANGES)))
+        if not matching:
             self.was_quiet(database, prefix, position, self.revision)
-        end = (found[-1].revision, found[-1].number) if found else position
-        return [list(end), [[e.revision, e.number, e.key, e.value] for e in found]]
+        end = (matching[-1].revision, matching[-1].number) if matching else position
+        return [list(end), [[e.revision, e.number, e.key, e.value] for e in matching]]
 
     def was_quiet(self, database: int, prefix: bytes, since: Position, until: int) -> None:
         """Remember that no key with a prefix changed after ``since`` up to revision ``until``.

@@ -40,8 +40,8 @@ async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         views = [(n.raft.leader, n.raft.applied_index) if n.task else None for n in nodes]
         if len(set(views)) == 1 and views[0] and views[0][0]:
             return
-        found = dict(zip(map(str, nodes), views, strict=True))
-        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {found}"
+        by_node = dict(zip(map(str, nodes), views, strict=True))
+        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
 
 
 def check_replicas(nodes: Sequence[Node]) -> None:

@@ -12,8 +12,8 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from impl.testing.filesystem import FileSystem, Stored
-from impl.testing.loop import HERE
+from impl.testing.filesystem import DurableFile, FileSystem
+from impl.testing.loop import CURRENT_MACHINE
 
 LATENCY_S = 0.001, 0.004
 """The range of the latency of one job, such as a write with its fsync."""
@@ -36,7 +36,7 @@ class Disk:
     """If set, fsync fails for some files, and this is called each time."""
     bad_share: float = 0.5
     """The share of files that lie on a bad part of the disk."""
-    tested: set[Stored] = field(default_factory=set)
+    tested: set[DurableFile] = field(default_factory=set)
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run a callback of this machine with the few pages that happen to be free."""
@@ -52,7 +52,7 @@ class Disk:
         self.free_pages -= 1
         return not self.is_full or self.free_pages >= 0
 
-    def fails(self, stored: Stored) -> bool:
+    def fails(self, stored: DurableFile) -> bool:
         """Return whether an fsync fails. It fails once at most: then the sector is remapped."""
         if self.on_failure is None or stored in self.tested:
             return False
@@ -82,12 +82,12 @@ class Disks(FileSystem):
         self._patch(mmap, "mmap", Mapped)
 
     def step(self) -> None:
-        machine = HERE.get()
+        machine = CURRENT_MACHINE.get()
         if machine is not None and not machine.disk.take_page():
             raise OSError(errno.ENOSPC, "No space left on device")
 
-    def fails(self, stored: Stored) -> bool:
-        machine = HERE.get()
+    def fails(self, stored: DurableFile) -> bool:
+        machine = CURRENT_MACHINE.get()
         return machine is not None and machine.disk.fails(stored)
 
 
@@ -95,7 +95,7 @@ class Mapped(mmap.mmap):
     """A mapped file. Writing to it on a full disk kills the process with SIGBUS."""
 
     def __setitem__(self, place: Any, value: Any) -> None:
-        machine = HERE.get()
+        machine = CURRENT_MACHINE.get()
         if machine is not None and not machine.disk.take_page():
             machine.abort("SIGBUS: wrote to a mapped file on a full disk")
         super().__setitem__(place, value)

@@ -30,13 +30,13 @@ BASE_VFS = "unix"
 
 
 @dataclass(eq=False)
-class Stored:
+class DurableFile:
     """The durable state of a file or a directory."""
 
     number: int
     """Its inode number, which is not reused because ``file`` keeps it open."""
     file: int
-    names: dict[str, Stored] = field(default_factory=dict)
+    names: dict[str, DurableFile] = field(default_factory=dict)
     pages: dict[int, bytes] = field(default_factory=dict)
     size: int = 0
     changed: set[int] = field(default_factory=set)
@@ -65,7 +65,7 @@ class FileSystem(apsw.VFS):
         super().__init__("simulated", BASE_VFS, makedefault=True)
         self.root = root
         self._cleanup = ExitStack()
-        self._stored: dict[int, Stored] = {}
+        self._stored: dict[int, DurableFile] = {}
         self.steps = 0
         """How many writes, renames, removals and fsyncs there were."""
         self.fails_at: int | None = None
@@ -100,21 +100,21 @@ class FileSystem(apsw.VFS):
         if self.steps == self.fails_at:
             raise OSError(errno.ENOSPC, "No space left on device")
 
-    def fails(self, stored: Stored) -> bool:
+    def fails(self, stored: DurableFile) -> bool:
         """Return whether this fsync of a file fails."""
         self.syncs += 1
         return self.syncs == self.sync_fails_at
 
     # --- Durability -----------------------------------------------------------------------------
 
-    def at(self, path: Path | str) -> Stored:
+    def at(self, path: Path | str) -> DurableFile:
         """Return the durable state of the file that is at a path now."""
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         number = os.fstat(file).st_ino
         if number in self._stored:
             os.close(file)
         else:
-            self._stored[number] = stored = Stored(number, file)
+            self._stored[number] = stored = DurableFile(number, file)
             self._cleanup.callback(finalize(stored, os.close, file))
         return self._stored[number]
 
@@ -139,7 +139,7 @@ class FileSystem(apsw.VFS):
             if not os.fstat(stored.file).st_nlink:
                 del self._stored[stored.number]  # it may still be durable under a former name
 
-    def sync(self, stored: Stored, changed: Iterable[int]) -> None:
+    def sync(self, stored: DurableFile, changed: Iterable[int]) -> None:
         """Make the changed pages of a file durable, or raise ``OSError``."""
         if self.fails(stored):
             raise OSError(errno.EIO, "Input/output error")
@@ -167,7 +167,7 @@ class FileSystem(apsw.VFS):
                     self.note_names(path)
         self._rebuild(self.at(source), target)
 
-    def _rebuild(self, stored: Stored, target: Path) -> None:
+    def _rebuild(self, stored: DurableFile, target: Path) -> None:
         if stored.is_directory:
             target.mkdir()
             for name, inside in stored.names.items():

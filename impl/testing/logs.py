@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from dataclasses import dataclass
 
-from impl.testing.loop import HERE, Loop
+from impl.testing.loop import CURRENT_MACHINE, Loop
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Log(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info:
             self._loop.errors.append(self.format(record))
-        machine = HERE.get()
+        machine = CURRENT_MACHINE.get()
         name = machine.name if machine else ""
         self.lines.append(Line(self._loop.time(), name, record.levelno, record.getMessage()))
 

@@ -47,7 +47,7 @@ class Machine:
     def context(self) -> Context:
         """Return a context in which callbacks and tasks belong to this machine."""
         context = copy_context()
-        context.run(HERE.set, self)
+        context.run(CURRENT_MACHINE.set, self)
         return context
 
     def begin(self, callback: Callback) -> None:
@@ -69,7 +69,7 @@ class Machine:
         self.loop.ready(held)
 
 
-HERE: ContextVar[Machine | None] = ContextVar("HERE", default=None)
+CURRENT_MACHINE: ContextVar[Machine | None] = ContextVar("HERE", default=None)
 """The machine of the running callback; ``None`` for clients and tests, which have no faults."""
 
 
@@ -82,7 +82,7 @@ class Call:
         self.function: Callback | None = function
         self.arguments = arguments
         self.context = context
-        self.machine = context.get(HERE)
+        self.machine = context.get(CURRENT_MACHINE)
         self.when = 0.0
         self.slept_s = math.inf
         """For a timer, its machine's ``slept_s`` when it was set. Further sleep delays it."""
@@ -217,7 +217,7 @@ class Loop(asyncio.BaseEventLoop):
         self, executor: Any, func: Callback, *args: Any
     ) -> asyncio.Future[Any]:
         """Queue a job. The jobs of one executor run in order, each after the disk's latency."""
-        future, machine = self.create_future(), HERE.get()
+        future, machine = self.create_future(), CURRENT_MACHINE.get()
         if machine is None:  # a task is being closed at the end of the simulation
             return future
         jobs = machine.jobs[executor]

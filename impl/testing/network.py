@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from impl.testing.logs import Log
-from impl.testing.loop import HERE, Call, Loop, Machine
+from impl.testing.loop import CURRENT_MACHINE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
 TCP_TIMEOUT_S = 10.0
@@ -33,7 +33,7 @@ class NetworkLoop(Loop):
         """The directions that are partitioned."""
         self.slow_s: dict[Direction, float] = {}
         """Additional latency, by direction."""
-        self.connections: list[End] = []
+        self.connections: list[Endpoint] = []
         self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
         self._ports = 40_000
         self.log = Log(self)
@@ -46,10 +46,10 @@ class NetworkLoop(Loop):
     async def create_server(  # type: ignore[override]
         self, factory: Factory, host: str, port: int, **_: object
     ) -> SimpleNamespace:
-        place, machine = (host, port), HERE.get()
+        place, machine = (host, port), CURRENT_MACHINE.get()
         assert machine is not None, "only a simulated machine can listen"
-        found = self._listeners.get(place)
-        if found is not None and not found[0].is_dead:
+        listener = self._listeners.get(place)
+        if listener is not None and not listener[0].is_dead:
             raise OSError(98, "Address already in use")
         self._listeners[place] = machine, factory
 
@@ -62,9 +62,9 @@ class NetworkLoop(Loop):
 
     async def create_connection(  # type: ignore[override]
         self, factory: Factory, host: str, port: int, **_: object
-    ) -> tuple[End, asyncio.Protocol]:
+    ) -> tuple[Endpoint, asyncio.Protocol]:
         """Connect to a listener. While the link is partitioned, keep trying."""
-        here = HERE.get()
+        here = CURRENT_MACHINE.get()
         while True:
             listener = self._listeners.get((host, port)) or self._listeners.get(("0.0.0.0", port))
             way = name_of(here), name_of(listener[0] if listener else None)
@@ -76,7 +76,10 @@ class NetworkLoop(Loop):
             raise ConnectionRefusedError(111, "Connection refused")
         machine, accept = listener
         self._ports += 1
-        one, other = End(self, here, (host, port)), End(self, machine, ("127.0.0.1", self._ports))
+        one, other = (
+            Endpoint(self, here, (host, port)),
+            Endpoint(self, machine, ("127.0.0.1", self._ports)),
+        )
         one.other, other.other = other, one
         self.connections += one, other
 
@@ -95,11 +98,11 @@ def name_of(machine: Machine | None) -> str:
     return machine.name if machine else "clients"
 
 
-class End(asyncio.Transport):
+class Endpoint(asyncio.Transport):
     """One end of a connection."""
 
     protocol: asyncio.Protocol
-    other: End
+    other: Endpoint
 
     def __init__(self, loop: NetworkLoop, machine: Machine | None, peer: tuple[str, int]) -> None:
         super().__init__({"peername": peer})
@@ -108,7 +111,7 @@ class End(asyncio.Transport):
         self._random = Random(loop.random.random())
         """A generator of its own, since servers may use their connections in any order."""
         self._context = copy_context()
-        self._context.run(HERE.set, machine)
+        self._context.run(CURRENT_MACHINE.set, machine)
         self._incoming: deque[tuple[float, float, bytes | None]] = deque()
         """The data in flight to this end, with the times when it was sent and when it arrives."""
         self._timer: Call | None = None

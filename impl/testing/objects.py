@@ -124,9 +124,9 @@ class Simulation(Generic[S]):
         """The Raft leader among the available members. Time passes until there is one."""
 
         async def find() -> int:
-            while not (found := [m for m in self.available if self._nodes[m].leads]):
+            while not (leaders := [m for m in self.available if self._nodes[m].leads]):
                 await asyncio.sleep(0.05)
-            return found[0]
+            return leaders[0]
 
         return self._simulation.run(find(), 60)
 

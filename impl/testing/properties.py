@@ -77,16 +77,16 @@ def choices(
     if not kinds:
         yield ()
         return
-    *former, kind = kinds
+    *earlier, kind = kinds
     if get_origin(kind) is Annotated:
         relation = kind.__metadata__[0]
         spare = len(signature(relation).parameters) - 1
-        for chosen in choices(tuple(former), servers, history):
+        for chosen in choices(tuple(earlier), servers, history):
             related_to = chosen[len(chosen) - spare :]
             yield *chosen, frozenset(s.server_id for s in servers if relation(*related_to, s))
         return
     values = None
-    for chosen in choices(tuple(former), servers, history):
+    for chosen in choices(tuple(earlier), servers, history):
         if values is None:
             wanted = Server if kind is Log else kind
             values = [value for value in (*servers, *history) if isinstance(value, wanted)]

@@ -73,7 +73,7 @@ UNREPORTED = {
 }
 
 
-class Worst(Random):
+class WorstCase(Random):
     """Chooses the last variant of a fault, which is severe enough to be reported."""
 
     def choice(self, seq: Any) -> Any:
@@ -91,7 +91,7 @@ async def check_reported(
     began, begin = loop.time(), stale_copy if name == "stale_copy" else FAULTS[name].begin
     victim.reason = None
     writing = asyncio.create_task(_keep_writing(PlainClient(operator.ports, Random(1))))
-    async with begin(Nemesis(operator), victim, Worst(1)) as description:
+    async with begin(Nemesis(operator), victim, WorstCase(1)) as description:
         await asyncio.sleep(lasts_s)
         missing = await _poll(lambda: _missing(operator, report, victim, began), REPORT_S - lasts_s)
         assert not missing, f"a fault is not reported: {description}, but {missing}"
@@ -120,10 +120,10 @@ async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: floa
     deadline, clean_since = now() + within_s, now()
     while True:
         await asyncio.sleep(POLL_S)
-        if found := find_problem():
+        if problem := find_problem():
             clean_since = now()
             if now() > deadline:
-                return found
+                return problem
         elif now() > clean_since + stable_s:
             return ""
 

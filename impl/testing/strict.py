@@ -117,7 +117,7 @@ def _losses(own: Any, restored: Any, path: str, seen: dict[int, str]) -> Iterato
 @contextmanager
 def _impure_calls(command: Command) -> Iterator[list[str]]:
     """Collect the calls of clocks, random numbers and the like, which two runs may not reveal."""
-    found: list[str] = []
+    calls: list[str] = []
     generator = getattr(random.random, "__self__", None)
 
     def note(frame: FrameType, event: str, function: Any) -> None:
@@ -135,11 +135,11 @@ def _impure_calls(command: Command) -> Iterator[list[str]]:
                 return
             caller = caller.f_back
         if caller is not None:
-            found.append(name.replace("posix.", "os."))
+            calls.append(name.replace("posix.", "os."))
 
-    former = sys.getprofile()
+    previous = sys.getprofile()
     sys.setprofile(note)
     try:
-        yield found
+        yield calls
     finally:
-        sys.setprofile(former)
+        sys.setprofile(previous)

@@ -323,8 +323,8 @@ class System:
             while not isinstance(reply := await node.ask("MGET", key), list):
                 assert self.loop.now < deadline, f"a node does not serve after healing: {node}"
                 await asyncio.sleep(0.2)
-            found: bytes | None = reply[0]
-            return found
+            stored: bytes | None = reply[0]
+            return stored
 
         while self._pipelines:
             _, pipeline = self._pipelines.pop()

@@ -64,9 +64,9 @@ class Pipeline:
 
     def check(self, value: bytes) -> None:
         """Check that each command took effect at most once, in order, and as its reply says."""
-        found = [int(number) for number in value.split(b",")[:-1]]
-        assert found == sorted(set(found)), f"pipelined writes are out of order: {found}"
-        lost, executed = self.acknowledged - set(found), self.refused & set(found)
+        numbers = [int(number) for number in value.split(b",")[:-1]]
+        assert numbers == sorted(set(numbers)), f"pipelined writes are out of order: {numbers}"
+        lost, executed = self.acknowledged - set(numbers), self.refused & set(numbers)
         assert not lost, f"acknowledged pipelined writes are lost: {lost} of {self.key!r}"
         assert not executed, f"refused pipelined writes took effect: {executed} of {self.key!r}"
 

@@ -115,10 +115,10 @@ def offer_in(message: PeerMessage | Health) -> Offer | None:
     """Decode an offer; return ``None`` for any other message. Raises ``Malformed``."""
     if type(message) is not ForwardFailed or message.request_id != 0:
         return None
-    found = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)
-    if not found or not found[2]:
-        return Offer(int(found[1]) if found else VERSION)
+    matched = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)
+    if not matched or not matched[2]:
+        return Offer(int(matched[1]) if matched else VERSION)
     try:
-        return msgspec.json.decode(found[2], type=Offer)
+        return msgspec.json.decode(matched[2], type=Offer)
     except (msgspec.DecodeError, RecursionError) as error:
         raise Malformed(f"invalid offer: {error}") from error

@@ -570,12 +570,12 @@ class Peers:
 
     def offers(self) -> Mapping[ServerId, Offer]:
         """Return each connected peer's latest offer, preferring those from this cluster."""
-        found = {}
+        latest = {}
         for peer, link in self.links.items() if not self.is_cut_off else ():
             offers = [offer for offer in (self.incoming_offer(peer), link.answer) if offer]
             if offers:
-                found[peer] = max(offers, key=lambda o: (not self._is_foreign(peer, o), o.serial))
-        return found
+                latest[peer] = max(offers, key=lambda o: (not self._is_foreign(peer, o), o.serial))
+        return latest
 
     def _is_foreign(self, peer: ServerId, offer: Offer) -> bool:
         return self.gate is not None and self.gate.is_foreign(peer, offer)

@@ -42,14 +42,14 @@ class Resolver:
         self._known.sort(key=lambda each: each != address)
 
     def _look_up(self, loop: asyncio.AbstractEventLoop) -> None:
-        found, cause = [], ""
+        addresses, cause = [], ""
         try:
             answers = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
-            found = [str(answer[4][0]) for answer in answers]
+            addresses = [str(answer[4][0]) for answer in answers]
         except (OSError, UnicodeError) as error:
             cause = getattr(error, "strerror", None) or str(error)
         with suppress(RuntimeError):  # the loop is closed
-            loop.call_soon_threadsafe(self._on_answer, found, cause)
+            loop.call_soon_threadsafe(self._on_answer, addresses, cause)
 
     def _on_answer(self, found: list[str], cause: str) -> None:
         if found:

@@ -11,7 +11,14 @@ from hypothesis import strategies as st
 
 from impl.config.address import Address, ConfigError
 from impl.machine import Result, restore_at_once
-from impl.membership.address_book import FILE, Place, WithAddresses, address_command, load, save
+from impl.membership.address_book import (
+    FILE,
+    MemberAddresses,
+    WithAddresses,
+    address_command,
+    load,
+    save,
+)
 from impl.testing.filesystem import FileSystem
 from spec.state import ServerId
 
@@ -50,7 +57,7 @@ class Appender:
 
 
 places = st.builds(
-    Place,
+    MemberAddresses,
     st.builds(Address, st.sampled_from(["127.0.0.1", "::1", "db.example"]), st.integers(1, 65535)),
     st.none() | st.just(Address("10.0.0.1", 6379)),
 )
@@ -60,7 +67,7 @@ commands = st.lists(st.binary(max_size=3).filter(lambda c: c[:1] != b"\0") | not
 
 @given(commands, st.integers(1, 5))
 def test_the_book_and_the_machine_do_not_disturb_each_other(
-    given_commands: list[bytes | tuple[ServerId, Place]], cut: int
+    given_commands: list[bytes | tuple[ServerId, MemberAddresses]], cut: int
 ) -> None:
     told: list[int] = []
     both = WithAddresses(Appender())
@@ -88,15 +95,19 @@ def test_a_new_peer_address_forgets_the_old_client_address() -> None:
     machine = WithAddresses(Appender())
     member = ServerId(3)
     machine.apply(
-        0, [address_command(member, Place(one, two)), address_command(member, Place(one))]
+        0,
+        [
+            address_command(member, MemberAddresses(one, two)),
+            address_command(member, MemberAddresses(one)),
+        ],
     )
-    assert machine.book[member] == Place(one, two)
-    machine.apply(0, [address_command(member, Place(two))])
-    assert machine.book[member] == Place(two, None)
+    assert machine.book[member] == MemberAddresses(one, two)
+    machine.apply(0, [address_command(member, MemberAddresses(two))])
+    assert machine.book[member] == MemberAddresses(two, None)
 
 
 def test_the_addresses_survive_a_power_cut(tmp_path: Path) -> None:
-    node, book = tmp_path / "node", {ServerId(2): Place(Address("127.0.0.1", 7), None)}
+    node, book = tmp_path / "node", {ServerId(2): MemberAddresses(Address("127.0.0.1", 7), None)}
     node.mkdir()
     power = FileSystem(node)
     try:
@@ -110,7 +121,7 @@ def test_the_addresses_survive_a_power_cut(tmp_path: Path) -> None:
 
 def test_the_address_file_round_trips_and_corruption_is_reported(tmp_path: Path) -> None:
     assert load(tmp_path) == {}
-    book = {ServerId(2): Place(Address("127.0.0.1", 7), None)}
+    book = {ServerId(2): MemberAddresses(Address("127.0.0.1", 7), None)}
     save(tmp_path, book)
     assert load(tmp_path) == book
     for damage in ("{", '{"x": ["a", "b"]}', '{"1": ["nowhere", ""]}', '["1"]'):
@@ -124,10 +135,10 @@ def test_announcing_a_client_address_does_not_change_learner_status() -> None:
     book = WithAddresses(Appender())
     four, peers, clients = ServerId(4), Address("h", 1), Address("h", 2)
     for place, learner in (
-        (Place(peers, learner=True), True),  # the administrator
-        (Place(peers, clients), True),  # itself
-        (Place(peers), False),  # the administrator, to promote it
-        (Place(peers, clients, learner=True), False),  # itself, with what it has known
+        (MemberAddresses(peers, learner=True), True),  # the administrator
+        (MemberAddresses(peers, clients), True),  # itself
+        (MemberAddresses(peers), False),  # the administrator, to promote it
+        (MemberAddresses(peers, clients, learner=True), False),  # itself, with what it has known
     ):
         book.apply(0, [address_command(four, place)])
         assert book.book[four].learner is learner

@@ -8,7 +8,7 @@ from contextlib import suppress
 import hiredis
 
 from impl.cli.bench import Load, _bench
-from impl.cli.connection import Access
+from impl.cli.connection import ClusterAccess
 from impl.config.address import Address
 
 
@@ -38,7 +38,9 @@ async def interrupted(without_leader):
     async with await asyncio.start_server(serve, "127.0.0.1") as server:
         address = Address(*server.sockets[0].getsockname())
         load = Load(reads=0, keys=[b"k"], value=b"v", seconds=60, password=None)
-        task = asyncio.create_task(_bench(Access(endpoints=(address,)), load, 1, spread=False))
+        task = asyncio.create_task(
+            _bench(ClusterAccess(endpoints=(address,)), load, 1, spread=False)
+        )
         task.add_done_callback(lambda _: writes.set())
         await writes.wait()
         task.cancel()

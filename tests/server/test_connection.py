@@ -344,7 +344,7 @@ def test_a_node_that_stops_answers_all_at_once():
 
 def held(listener):
     """What a listener has in its accounts and queues."""
-    parts = (listener.memory, listener.log_turns, listener.loop_turns)
+    parts = (listener.memory, listener.large_writes, listener.loop_queue)
     waiting = [vars(gathering).copy() for gathering in (listener.writes, listener.reads)]
     for each in waiting:
         del each["_clock"], each["_took_s"], each["_expected"]

@@ -15,7 +15,7 @@ import pytest
 from impl.conditions import Problem
 from impl.config.tls import Validity
 from impl.health.checks import check_certificates, check_clients, check_data, check_links
-from impl.membership.address_book import Place, was_removed
+from impl.membership.address_book import MemberAddresses, was_removed
 from impl.transport.links import PeerHealth
 from impl.transport.wire import Health
 from spec.cluster import initial_server
@@ -105,11 +105,11 @@ def test_only_a_leader_knows_who_was_removed() -> None:
     follower = SimpleNamespace(configuration=configuration, role=Follower())
     assert [was_removed(leader, {}, peer) for peer in (ONE, TWO, THREE)] == [False, False, True]
     assert not was_removed(follower, {}, THREE)
-    assert not was_removed(leader, {THREE: Place(None, returns=True)}, THREE)
+    assert not was_removed(leader, {THREE: MemberAddresses(None, returns=True)}, THREE)
 
 
 def test_removed_members_are_not_listed_as_peers() -> None:
-    book = {TWO: Place(None), THREE: Place(None, learner=True)}
+    book = {TWO: MemberAddresses(None), THREE: MemberAddresses(None, learner=True)}
     for members, removed in ((frozenset({ONE}), [TWO]), (frozenset(), [])):
         server = SimpleNamespace(configuration=Configuration(old=members), role=Follower())
         assert [peer for peer in (ONE, TWO, THREE) if was_removed(server, book, peer)] == removed

@@ -13,7 +13,7 @@ import pytest
 
 from impl.storage import files, journal, storage
 from impl.storage.files import DiskFull, StorageError
-from impl.storage.journal import Stored
+from impl.storage.journal import PersistentState
 from impl.storage.snapshots import SnapshotFiles
 from impl.storage.storage import SqliteStorage
 from impl.testing.filesystem import FileSystem
@@ -67,7 +67,7 @@ def taken(disk: SqliteStorage, state: bytes) -> bytes:
         raise
 
 
-def readable(directory: Path) -> Stored:
+def readable(directory: Path) -> PersistentState:
     """What a new process finds, its snapshot included."""
     found = loaded(directory)
     if found.snapshot is not None:

@@ -16,7 +16,7 @@ import pytest
 from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
-from impl.replica import MAX_BYTES, Guarded, Replica
+from impl.replica import MAX_BYTES, GuardedMachine, Replica
 from spec.replacement import is_voter
 from tests.support.processes import PATIENCE_S, free_port
 
@@ -205,7 +205,7 @@ def test_an_exception_in_timer_driven_work_is_logged_once(caplog: pytest.LogCapt
         def next_due(self) -> int | None:
             raise KeyError("soon")
 
-    late, never = Guarded(Late()), Guarded(Never())
+    late, never = GuardedMachine(Late()), GuardedMachine(Never())
     assert late.next_due() == 5
     assert late.apply(6, ()) == []
     assert [late.next_due(), never.next_due(), never.next_due()] == [None] * 3

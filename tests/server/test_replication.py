@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from impl.node.flow_control import Replication
+from impl.node.flow_control import FlowControl
 from impl.node.limits import Limits
 from spec.raft import SERVER
 from tests.support.cluster import S1, S2, S3, Cluster, leader_role
@@ -16,7 +16,7 @@ def test_lost_entries_are_resent_when_the_driver_checks_for_losses() -> None:
     cluster.exchange(S1, S2)
     cluster.request(S1, "x")
     server, now = cluster.servers[S1], [0.0]
-    flows = Replication(SimpleNamespace(now=lambda: now[0]), 0.1, Limits())
+    flows = FlowControl(SimpleNamespace(now=lambda: now[0]), 0.1, Limits())
 
     def receivers() -> list[int]:
         return [step.to for step in flows.next_steps(server, leader_role(server.role))]

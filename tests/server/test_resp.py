@@ -20,7 +20,7 @@ from impl.redis import parser as resp_parser
 from impl.redis import transactions
 from impl.redis.actions import Admin, Local, Read, Write
 from impl.redis.client_registry import ClientRegistry
-from impl.redis.fairness import MAX_IN_FLIGHT, LogTurns, LoopTurns
+from impl.redis.fairness import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.redis.memory import UNCOUNTED, ClientMemory
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
@@ -220,7 +220,7 @@ def test_the_client_that_uses_the_most_memory_is_closed() -> None:
 
 
 def test_large_writes_take_turns() -> None:
-    turns, begun = LogTurns(), list[str]()
+    turns, begun = LargeWriteQueue(), list[str]()
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
         turns.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
     assert begun == ["a"], "it is larger than all room, and alone"
@@ -232,7 +232,7 @@ def test_large_writes_take_turns() -> None:
 
 def test_long_work_is_done_one_piece_in_a_turn_of_the_loop() -> None:
     async def test() -> list[str]:
-        turns, done = LoopTurns(), list[str]()
+        turns, done = LoopQueue(), list[str]()
 
         def work(name: str, pieces: int) -> None:
             done.append(name)

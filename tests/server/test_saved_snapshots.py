@@ -23,18 +23,18 @@ from hypothesis import strategies as st
 
 from impl.__main__ import main
 from impl.backup.restore import read_state, replayed, restore, stopped
-from impl.backup.saved_snapshots import About, head, new_file, verify
+from impl.backup.saved_snapshots import SnapshotMetadata, head, new_file, verify
 from impl.backup.snapshot_download import PIECE_BYTES, Exports, describe
 from impl.clock.local import LoopClock
 from impl.config.address import Address
 from impl.health.status import Status
 from impl.machine import Failure, StateMachine
-from impl.membership.address_book import Place, WithAddresses
+from impl.membership.address_book import MemberAddresses, WithAddresses
 from impl.node.compaction import Compaction, CompactionLimits
 from impl.node.writes import command_of
 from impl.server.raft_commands import Administration
 from impl.storage.files import StorageDamaged, StorageError
-from impl.storage.snapshots import Chunked
+from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import open_storage
 from impl.storage.threads import SnapshotThread
 from impl.store.store import KeyValueStore
@@ -56,7 +56,7 @@ def setting(key: bytes, value: bytes) -> bytes:
 
 def state_of(values: dict[bytes, bytes]) -> WithAddresses:
     machine = WithAddresses(KeyValueStore())
-    machine.book[ServerId(9)] = Place(Address("former.example", 1))
+    machine.book[ServerId(9)] = MemberAddresses(Address("former.example", 1))
     machine.apply(1, [setting(key, value) for key, value in values.items()])
     return machine
 
@@ -68,7 +68,7 @@ def values_in(machine: WithAddresses) -> dict[bytes, object]:
     return {bytes(key): machine.query(0, ("get", key)) for key in answer[1]}  # type: ignore[arg-type]
 
 
-def save(path: Path, machine: WithAddresses, index: int = 7) -> About:
+def save(path: Path, machine: WithAddresses, index: int = 7) -> SnapshotMetadata:
     covers = Snapshot(
         last_included_index=Index(index),
         last_included_term=Term(3),
@@ -76,7 +76,7 @@ def save(path: Path, machine: WithAddresses, index: int = 7) -> About:
         data=b"",
     )
     with TemporaryFile() as contents, new_file(path) as file:
-        written = Chunked(path, contents)
+        written = ChunkWriter(path, contents)
         for chunk in machine.snapshot():
             written.write(chunk)
         keys = machine.key_count
@@ -91,7 +91,7 @@ def save(path: Path, machine: WithAddresses, index: int = 7) -> About:
 
 def forge(path: Path, contents: bytes, keys: int = 0) -> None:
     """A file whose digests are right and whose contents are whatever is given."""
-    about = About(
+    about = SnapshotMetadata(
         cluster="old",
         member=1,
         index=1,
@@ -238,7 +238,7 @@ def test_what_is_restored_is_what_was_saved(values: dict[bytes, bytes]) -> None:
             assert (owner.cluster_id, owner.server_id) == ("new", member)
             assert (covers.last_included_index, covers.last_included_term) == (7, 3)
             assert covers.configuration == Configuration(old=frozenset(MEMBERS))
-            assert restored.book == {m: Place(address) for m, address in MEMBERS.items()}
+            assert restored.book == {m: MemberAddresses(address) for m, address in MEMBERS.items()}
             assert values_in(restored) == values
 
 
@@ -430,7 +430,7 @@ def test_an_export_can_be_read_in_pieces_while_newer_ones_are_taken(tmp_path: Pa
     node = FakeNode(b"x" * PIECE_BYTES, b"rest")
     exports = exports_of(node, tmp_path)
 
-    async def fetch() -> tuple[About, bytes]:
+    async def fetch() -> tuple[SnapshotMetadata, bytes]:
         about = await exports.take()
         node.chunks = (b"another",)
         await exports.take()
@@ -520,7 +520,7 @@ def test_a_just_started_node_does_not_export_a_partial_state(tmp_path: Path) -> 
     administration = Administration(
         member=SimpleNamespace(node=node, peers=None),
         machine=state_of({}),
-        own=lambda: Place(MEMBERS[ONE]),
+        own=lambda: MemberAddresses(MEMBERS[ONE]),
         status=cast(Callable[[], Status], None),
         exports=exports,
     )

@@ -20,7 +20,7 @@ from impl.node.requests import Answer, Done
 from impl.redis import scripts
 from impl.redis.actions import Script
 from impl.redis.commands.server import KNOWN
-from impl.redis.scripts import ATTEMPTS, Ask, Computed, Job, Process, WorkerPool
+from impl.redis.scripts import ATTEMPTS, Ask, Job, Process, ScriptResult, WorkerPool
 from tests.support.redis_commands import (
     DATA_COMMANDS,
     Connection,
@@ -261,10 +261,10 @@ def test_short_scripts_do_not_wait_for_long_ones() -> None:
         def __init__(self, name: str) -> None:
             self.name = name
 
-        async def compute(self, job: Job, ask: Ask) -> Computed:
+        async def compute(self, job: Job, ask: Ask) -> ScriptResult:
             asked.append((self.name, job.source))
             self.took_s = float(job.arguments[0])
-            return Computed(b"", [], [], [])
+            return ScriptResult(b"", [], [], [])
 
     async def run() -> None:
         lanes = WorkerPool(Fake("quick"), Fake("slow"))

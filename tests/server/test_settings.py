@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from impl.config.address import Address, ConfigError
-from impl.config.settings import Configured, configure, read_password
+from impl.config.settings import ResolvedSettings, configure, read_password
 from impl.member import check_first_members, first_members
 from impl.server.server import listening
-from impl.storage.journal import Stored
+from impl.storage.journal import PersistentState
 from spec.state import Configuration, ServerId, Term
 
 NEEDED = {"member": "1", "data_dir": "/d", "members": "1=127.0.0.1:7001,2=127.0.0.1:7002"}
@@ -22,7 +22,7 @@ def configured(
     flags: dict[str, str] | None = None,
     environment: dict[str, str] | None = None,
     file: Path | None = None,
-) -> Configured:
+) -> ResolvedSettings:
     return configure({**NEEDED, **(flags or {})}, environment or {}, file)
 
 
@@ -263,16 +263,16 @@ def test_loopback_addresses_are_recognised() -> None:
 def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
     """A directory that a failed start has left behind would make a cluster of its own."""
     settings = configured().settings
-    begun = Stored(configuration=Configuration(old=frozenset({ServerId(1)})))
+    begun = PersistentState(configuration=Configuration(old=frozenset({ServerId(1)})))
     with pytest.raises(ConfigError, match=r"created with the initial members \[1\], not \[1, 2\]"):
         check_first_members(settings, begun)
-    check_first_members(settings, Stored(configuration=first_members(settings)))
+    check_first_members(settings, PersistentState(configuration=first_members(settings)))
     begun.current_term = Term(1)  # from now on the log knows better
     check_first_members(settings, begun)
     joining = configured({"join": "true"}).settings
-    check_first_members(joining, Stored(configuration=first_members(joining)))
+    check_first_members(joining, PersistentState(configuration=first_members(joining)))
     with pytest.raises(ConfigError, match=", not none"):
-        check_first_members(joining, Stored(configuration=first_members(settings)))
+        check_first_members(joining, PersistentState(configuration=first_members(settings)))
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.storage.files import DirectoryInUse, DiskFull, StorageDamaged, StorageError
-from impl.storage.journal import Stored
+from impl.storage.journal import PersistentState
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.testing.filesystem import BASE_VFS
 from spec.disk import Image, stored
@@ -41,7 +41,7 @@ def opened(directory: Path, *, wal_bytes: int = 1 << 14) -> SqliteStorage:
     )
 
 
-def loaded(directory: Path) -> Stored:
+def loaded(directory: Path) -> PersistentState:
     """What a new process finds."""
     storage = opened(directory)
     try:
@@ -132,10 +132,10 @@ def with_files(storage: SqliteStorage, batch: Sequence[Persist]) -> list[Persist
     ]
 
 
-def expected_after(*effects: Persist) -> Stored:
+def expected_after(*effects: Persist) -> PersistentState:
     """What a disk has after these writes, by the rules of ``spec.disk``."""
     image = reduce(stored, effects, Image(current_term=Term(0), voted_for=None, log=Log()))
-    return Stored(
+    return PersistentState(
         current_term=image.current_term,
         voted_for=image.voted_for,
         configuration=FIRST,
@@ -166,7 +166,7 @@ def test_a_new_process_loads_what_was_written(written: list[list[Persist]]) -> N
 def test_a_server_starts_from_its_stored_state() -> None:
     kept = snapshot(3, b"").snapshot
     entry = Entry(term=Term(5), payload=NoOp())
-    stored = Stored(
+    stored = PersistentState(
         current_term=Term(7),
         voted_for=ServerId(2),
         configuration=FIRST,
@@ -217,7 +217,7 @@ def test_a_snapshot_that_was_taken_is_read_in_its_chunks(directory: Path) -> Non
 # --- Damage -------------------------------------------------------------------------------------
 
 
-def filled(directory: Path) -> Stored:
+def filled(directory: Path) -> PersistentState:
     """A directory as a killed process leaves it, with all that a directory can have."""
     storage = opened(directory)
     storage.load()
@@ -240,7 +240,7 @@ def filled(directory: Path) -> Stored:
     return expected
 
 
-def loaded_copy(directory: Path) -> Stored:
+def loaded_copy(directory: Path) -> PersistentState:
     """What a process would find, which is not let near the files."""
     copy = directory.with_name("copy")
     shutil.rmtree(copy, ignore_errors=True)
@@ -257,7 +257,7 @@ def loaded_copy(directory: Path) -> Stored:
     return stored
 
 
-def assert_refused_or_recovered(directory: Path, file: Path, expected: Stored) -> bool:
+def assert_refused_or_recovered(directory: Path, file: Path, expected: PersistentState) -> bool:
     """After ``file`` was damaged: is it refused, by name? Otherwise all must be there."""
     try:
         assert loaded_copy(directory) == expected, f"silent loss after damage of {file.name}"
@@ -375,7 +375,7 @@ def loaded_term(directory: Path) -> int:
 def test_an_interrupted_creation_starts_over(directory: Path) -> None:
     (directory / "store.new").mkdir(parents=True)
     (directory / "store.new" / "watermark").write_bytes(b"half")
-    assert loaded(directory) == Stored(configuration=FIRST)
+    assert loaded(directory) == PersistentState(configuration=FIRST)
 
 
 @pytest.mark.parametrize("other", [("red", 2), ("blue", 3)], ids=["cluster", "server"])

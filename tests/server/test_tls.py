@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.cli.connection import Access
+from impl.cli.connection import ClusterAccess
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files, Validity, names_member
@@ -133,7 +133,7 @@ async def refused(server: ssl.SSLContext, client: ssl.SSLContext) -> str:
         asyncio.Protocol, "127.0.0.1", 0, ssl=server
     )
     port = listener.sockets[0].getsockname()[1]
-    access = Access(endpoints=(), tls=client)
+    access = ClusterAccess(endpoints=(), tls=client)
     with pytest.raises(Unreachable) as raised:
         await access.failover(Address("127.0.0.1", port)).ask("PING")
     listener.close()

@@ -27,7 +27,7 @@ from impl.redis.change_stream import Watchers
 from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, raise_file_limit
 from impl.store.store import KeyValueStore
 from impl.testing.disk import Disk
-from impl.testing.loop import HERE, Machine
+from impl.testing.loop import CURRENT_MACHINE, Machine
 from impl.testing.network import NetworkLoop
 from impl.transport.handshake import Offer, RejectReason, offer_in
 from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
@@ -401,7 +401,7 @@ def test_clients_are_limited_by_the_available_file_descriptors(
 
 def test_a_client_that_gives_no_password_is_disconnected() -> None:
     async def serve() -> list[bytes]:
-        HERE.set(Machine("n1", loop, Disk(Random(1))))
+        CURRENT_MACHINE.set(Machine("n1", loop, Disk(Random(1))))
         clock = SimpleNamespace(now=loop.time)
         idle = SimpleNamespace(queued_bytes=0, read=None, write=None, clock=clock)
         listener = ClientListener(
@@ -415,7 +415,7 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
             password="sesame",
         )
         await listener.start(Address("127.0.0.1", 1), None)
-        HERE.set(None)
+        CURRENT_MACHINE.set(None)
         return await asyncio.gather(answers(b""), answers(b"AUTH sesame\r\n"))
 
     async def answers(greeting: bytes) -> bytes:

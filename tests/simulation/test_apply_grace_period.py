@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from impl.node import apply_grace_period as grace
-from impl.node.applying import Applying
+from impl.node.applying import Applier
 from impl.node.limits import Limits
 from spec.log import last_index
 from spec.state import Server, ServerId
@@ -32,7 +32,7 @@ def test_a_leader_that_applies_a_large_entry_remains_leader(
     is_patient: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not is_patient:
-        monkeypatch.setattr(grace.Grace, "left_s", lambda *_: 0.0)
+        monkeypatch.setattr(grace.ApplyGracePeriod, "left_s", lambda *_: 0.0)
     cluster, leader = with_a_large_entry()
     cluster[leader].machine.pause()
     cluster.run(APPLIED_S)  # it does nothing else
@@ -50,7 +50,7 @@ def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
 
 def test_a_leader_waits_for_followers_that_apply_what_it_has_applied() -> None:
     now = [0.0]
-    waiting = grace.Grace(SimpleNamespace(now=lambda: now[0]))
+    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: now[0]))
     cluster = ScriptedCluster()
     server = cluster.nodes[cluster.leader].server
     assert waiting.left_s(server, 0) == 0.0
@@ -78,15 +78,15 @@ def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch
         cluster.write(cluster.leader, b"SET", b"k", bytes(30_000))
         cluster.run(0.01)
     applied: list[int] = []
-    go_on = Applying.run
+    go_on = Applier.run
 
-    def observed(applying: Applying, server: Server) -> None:
+    def observed(applying: Applier, server: Server) -> None:
         before = applying.index
         go_on(applying, server)
         if before >= applied_before:
             applied.append(applying.index - before)
 
-    monkeypatch.setattr(Applying, "run", observed)
+    monkeypatch.setattr(Applier, "run", observed)
     cluster.start(late)
     cluster.run(0.5)
     assert max(applied) <= 2, "a large entry, and perhaps the blank one before it"

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 
 from impl.backup.saved_snapshots import verify
-from impl.cli.connection import Access, NotReached, OutcomeUnknown, ask_any
+from impl.cli.connection import ClusterAccess, NotReached, OutcomeUnknown, ask_any
 from impl.cli.snapshots import _fetch
 from impl.config.address import Address
 from impl.testing import Operator, ServerNode
 
 
-def access_to(*nodes: ServerNode) -> Access:
-    return Access(endpoints=tuple(Address("127.0.0.1", node.clients) for node in nodes))
+def access_to(*nodes: ServerNode) -> ClusterAccess:
+    return ClusterAccess(endpoints=tuple(Address("127.0.0.1", node.clients) for node in nodes))
 
 
 @pytest.mark.parametrize("fault", ["dead", "partitioned"])

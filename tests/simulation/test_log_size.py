@@ -10,7 +10,7 @@ import pytest
 
 from impl.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
 from impl.node.limits import Limits
-from impl.node.snapshot_receiver import PAUSE_S, Fetching
+from impl.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
 from impl.store import database
@@ -258,7 +258,7 @@ def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(
         file.finish()
         done(True)
 
-    fetching = Fetching(
+    fetching = SnapshotFetcher(
         receive=receiver.receive,
         finish=finish,
         clock=SimpleNamespace(now=lambda: 0.0),

@@ -10,7 +10,7 @@ import pytest
 
 from impl.backup.restore import restore
 from impl.backup.saved_snapshots import verify
-from impl.cli.connection import Access
+from impl.cli.connection import ClusterAccess
 from impl.cli.snapshots import _fetch
 from impl.config.address import Address, parse_members
 from impl.testing import Operator, ServerNode, agree
@@ -61,7 +61,9 @@ def test_restored_cluster_starts_although_bootstrapping_is_forbidden(live, tmp_p
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         with open(tmp_path / "saved", "wb") as file:
-            await _fetch(Access(endpoints=(Address("127.0.0.1", nodes[0].clients),)), file, False)
+            await _fetch(
+                ClusterAccess(endpoints=(Address("127.0.0.1", nodes[0].clients),)), file, False
+            )
         members = dict(parse_members(nodes[0].flags["members"]))
         for node in nodes:
             node.kill()

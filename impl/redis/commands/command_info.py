@@ -99,23 +99,25 @@ def keys(known: Known, args: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
         raise Refused(Failure("ERR", "Invalid number of arguments specified for command"))
     first, last, step = command.keys
     if first:
-        found = args[first : last + 1 or None : step]
+        key_args = args[first : last + 1 or None : step]
     elif "numkeys" in command.usage:
         count = max(0, integer(args[2]) or 0)
-        found = args[3 : 3 + count] if len(args) >= 3 + count else []
+        key_args = args[3 : 3 + count] if len(args) >= 3 + count else []
     else:  # XREAD
         positions = [position for position, word in enumerate(args) if word.upper() == b"STREAMS"]
         rest = args[positions[0] + 1 :] if positions else []
-        found = rest[: len(rest) // 2]
-    return [(key, command.access[min(n, len(command.access) - 1)]) for n, key in enumerate(found)]
+        key_args = rest[: len(rest) // 2]
+    return [
+        (key, command.access[min(n, len(command.access) - 1)]) for n, key in enumerate(key_args)
+    ]
 
 
 def _categories(command: Command[Any]) -> list[str]:
     """Return a command's ACL categories: those implied by its flags, and its explicit ones."""
     flags = {*command.flags}
-    found = flags | {*command.groups} | {_IMPLIED[flag] for flag in flags & _IMPLIED.keys()}
-    found.add("fast" if "fast" in flags else "slow")
-    return [category for category in _CATEGORIES if category in found]
+    categories = flags | {*command.groups} | {_IMPLIED[flag] for flag in flags & _IMPLIED.keys()}
+    categories.add("fast" if "fast" in flags else "slow")
+    return [category for category in _CATEGORIES if category in categories]
 
 
 @cache
@@ -129,14 +131,14 @@ def _row(command: Command[Any]) -> list[object]:
 
 def _documented(command: Command[Any]) -> dict[bytes, object]:
     group = next(iter(command.groups), "server")
-    found: dict[bytes, object] = {
+    docs: dict[bytes, object] = {
         b"summary": command.summary.encode(),
         b"since": b"1.0.0",
         b"group": _GROUPS.get(group, group).encode(),
     }
     if command.subcommands:
         inner = command.subcommands.values()
-        return found | {b"subcommands": {c.name.encode(): _documented(c) for c in inner}}
+        return docs | {b"subcommands": {c.name.encode(): _documented(c) for c in inner}}
     if command.parts:
-        found[b"arguments"] = [part.described() for part in command.parts]
-    return found
+        docs[b"arguments"] = [part.described() for part in command.parts]
+    return docs

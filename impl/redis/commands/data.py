@@ -77,10 +77,10 @@ class Command(Generic[T]):
 
     def given(self, args: list[bytes]) -> syntax.Options:
         """Parse the options among the arguments. Raise ``Refused``."""
-        found = self.options.read(args)
-        if found is None:
+        options = self.options.read(args)
+        if options is None:
             raise Refused(SYNTAX)
-        return found
+        return options
 
 
 def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
@@ -89,7 +89,7 @@ def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
     A string gives the flags, categories and key access of the commands that follow it. A subcommand
     follows its parent; a parent that is not listed is created automatically.
     """
-    found: dict[str, Command[T]] = {}
+    commands: dict[str, Command[T]] = {}
     flags, groups, access = list[str](), list[str](), list[list[str]]()
     for line in lines:
         if isinstance(line, str):
@@ -103,10 +103,10 @@ def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
         if is_inner:
             about = f"Commands that begin with {parent.upper()}"
             whole = Command(parent, "subcommand [argument...]", line[1], about, [], [], [])
-            found.setdefault(parent, whole).subcommands[inner] = command
+            commands.setdefault(parent, whole).subcommands[inner] = command
         else:
-            found[name] = command
-    return found
+            commands[name] = command
+    return commands
 
 
 def within(database: int, operation: T) -> T | Operation:
@@ -121,25 +121,25 @@ def unchanged(database: int, key: bytes, revision: int) -> tuple[object, ...]:
 
 def number(word: bytes) -> int:
     """Parse a 64-bit integer. Raise ``Refused``."""
-    found = integer(word)
-    if found is None:
+    value = integer(word)
+    if value is None:
         raise Refused(NOT_AN_INTEGER)
-    return found
+    return value
 
 
 def _time(word: bytes, kind: str, unit: int, name: str) -> int:
     """Parse a time (kind "at") or a duration ("in"), given in ``unit`` milliseconds."""
-    found = number(word) * unit
-    if not -_MAX_TIME_MS - 1 <= found <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
+    time_ms = number(word) * unit
+    if not -_MAX_TIME_MS - 1 <= time_ms <= _MAX_TIME_MS - (_MAX_NOW_MS if kind == "in" else 0):
         raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
-    return found
+    return time_ms
 
 
 def _positive_time(word: bytes, kind: str, unit: int, name: str) -> int:
-    found = _time(word, kind, unit, name)
-    if found <= 0:
+    time_ms = _time(word, kind, unit, name)
+    if time_ms <= 0:
         raise Refused(Failure("ERR", f"invalid expire time in '{name}' command"))
-    return found
+    return time_ms
 
 
 _EXPIRIES = {

@@ -199,8 +199,8 @@ def _sentinel_reply(session: Session, args: list[bytes]) -> object:
 
 
 def _find_leader(session: Session, args: list[bytes]) -> Action:
-    found = session.deferred_reply(lambda: _sentinel_reply(session, args))
-    return Local(lambda: NO_ARRAY if (reply := found.render()) == NIL else reply)
+    action = session.deferred_reply(lambda: _sentinel_reply(session, args))
+    return Local(lambda: NO_ARRAY if (reply := action.render()) == NIL else reply)
 
 
 def _info(session: Session, args: list[bytes]) -> Action:
@@ -253,8 +253,8 @@ def _encoding(value: bytes) -> bytes:
 
 def _list_keys(session: Session, args: list[bytes]) -> object:
     """Handle COMMAND GETKEYS and GETKEYSANDFLAGS."""
-    found = command_info.keys(KNOWN, args[2:])
-    return found if args[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in found]
+    keys = command_info.keys(KNOWN, args[2:])
+    return keys if args[1].upper() == b"GETKEYSANDFLAGS" else [key for key, _ in keys]
 
 
 _COMMANDS: Mapping[str, Command[Handler]] = table(

@@ -80,7 +80,7 @@ class Part:
     def described(self) -> dict[bytes, object]:
         """Return this part's description for COMMAND DOCS."""
         flags = {"optional": self.is_optional, "multiple": self.repeats}
-        found: dict[bytes, object] = {
+        docs: dict[bytes, object] = {
             b"name": (self.name or self.token.lower() or self.type).encode(),
             b"type": self.type.encode(),
             b"display_text": self.name.encode(),
@@ -88,7 +88,7 @@ class Part:
             b"flags": [flag for flag, is_set in flags.items() if is_set],
             b"arguments": [part.described() for part in self.parts],
         }
-        return {name: value for name, value in found.items() if value}
+        return {name: value for name, value in docs.items() if value}
 
 
 def parse(text: str) -> tuple[Part, ...]:
@@ -142,7 +142,7 @@ class OptionReader:
 
     def read(self, words: list[bytes]) -> Options | None:
         """Return the options in order, or ``None`` if one is unknown, incomplete or in conflict."""
-        found: Options = {}
+        options: Options = {}
         chosen: dict[int, bytes] = {}
         at = self._begin
         while at < len(words):
@@ -156,9 +156,9 @@ class OptionReader:
                 or chosen.setdefault(alternatives, option) != option
             ):
                 return None
-            found[option] = found.get(option, []) + words[at + 1 : end]
+            options[option] = options.get(option, []) + words[at + 1 : end]
             at = end
-        return found
+        return options
 
 
 def key_positions(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
