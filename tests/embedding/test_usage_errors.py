@@ -70,7 +70,7 @@ def test_a_command_cannot_be_async():
     ("options", "text"),
     [
         ({"listen_http": "127.0.0.1:2"}, "listen_http is a setting of the server"),
-        ({"request_timout": 2}, "is request_timeout meant"),
+        ({"request_timout": 2}, "did you mean request_timeout"),
         ({"member": 2}, "member 2 is not among members"),
         ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
         ({"members": {1: "127.0.0.1:1", 2: "127.0.0.1:1"}}, "n1 and n2 have the same address"),

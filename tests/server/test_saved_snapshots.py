@@ -587,7 +587,7 @@ def lines_of(*words: str) -> Iterator[tuple[int, str]]:
         (
             ["restore", "{saved}", "1={dir}/d", "--members", "1=h:1", "--cluster", "old"],
             2,
-            "former",
+            "backed-up cluster",
         ),
         (["restore", "{saved}", "1={dir}/d", "--members", "1=h:1", "--cluster", "a b"], 2, "name"),
         (["restore", "{saved}", "2={dir}/d", "--members", "1=h:1"], 2, "n2 is not among"),

@@ -130,7 +130,7 @@ WELCOME = HANDSHAKE.frame(HELLO)
         (
             HANDSHAKE.frame(replace(HELLO, receiver=TWO)),
             RejectReason.MEMBER,
-            "looks for n2, this is n1",
+            "expected n2, but this is n1",
         ),
         (
             HANDSHAKE.frame(replace(HELLO, sender=ServerId(3))),
