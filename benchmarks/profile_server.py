@@ -41,7 +41,7 @@ KEYS, VALUE = 10_000, b"x" * 128
 REST, TOGETHER = "the rest of the node", "together"
 STAGES: list[tuple[str, object, Sequence[str]]] = [
     ("bytes to commands", Session, ["feed"]),
-    ("connection, and replies to bytes", Client, ["data_received", "go_on"]),
+    ("connection, and replies to bytes", Client, ["data_received", "proceed"]),
     ("rules of Raft", impl.node.node, ["step"]),
     ("messages to bytes and back", Wire, ["frame", "value"]),
     ("record for the disk", journal, ["_pack", "_encode", "_chain"]),

@@ -132,9 +132,10 @@ class DivergenceDetector:
         stored = self._stored
         if stored and stored.index == own.index and (parts := self._binding(_differ(own, stored))):
             self._on_diverged(
-                f"replaying the log up to entry {own.index} changed its {_list(parts)} since the "
-                "last run: a command or a default has changed, or is not deterministic; run the "
-                f"previous code, or delete {self._path} to accept the new state"
+                f"replaying the log up to entry {own.index} does not reproduce the {_list(parts)} "
+                "from before the restart: a command or a default has changed, or is not "
+                f"deterministic; run the previous code, or delete {self._path} to accept the new "
+                "state"
             )
             return
         self._own = dict([*self._own.items(), (own.index, (own, {}))][-KEPT:])

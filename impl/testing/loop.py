@@ -69,7 +69,7 @@ class Machine:
         self.loop.ready(held)
 
 
-CURRENT_MACHINE: ContextVar[Machine | None] = ContextVar("HERE", default=None)
+CURRENT_MACHINE: ContextVar[Machine | None] = ContextVar("CURRENT_MACHINE", default=None)
 """The machine of the running callback; ``None`` for clients and tests, which have no faults."""
 
 

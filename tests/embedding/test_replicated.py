@@ -216,7 +216,9 @@ def test_a_changed_command_cannot_rewrite_the_past(compacts):
         if compacts:
             assert simulation.call(Shop.add, "tea") == 7
         else:
-            with pytest.raises(AssertionError, match=r"replaying the log .* other field stock"):
+            with pytest.raises(
+                AssertionError, match=r"replaying the log .* not reproduce the field stock"
+            ):
                 simulation.wait(5)
 
 

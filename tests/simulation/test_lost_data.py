@@ -373,7 +373,7 @@ def test_a_duplicate_member_id_is_reported_and_does_not_disrupt_the_cluster(live
         await asyncio.sleep(7)
         assert leader.server.node.leads
         assert leader.server.node.server.current_term == term
-        both = f"they are {leader}: 127.0.0.1:{8000 + leader.member} and"
+        both = f"run as {leader}: 127.0.0.1:{8000 + leader.member} and"
         assert f"{both} 127.0.0.1:8501" in other.problems()["twin"].text
         assert f"{both} this one" in twin.problems()["twin"].text
         assert not twin.problems()["twin"].is_ready
