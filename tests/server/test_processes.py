@@ -126,7 +126,7 @@ def test_clients_that_hold_too_much_are_closed_and_others_served(nodes: Nodes) -
 def test_a_command_beyond_the_limits_gets_an_error(nodes: Nodes) -> None:
     with client(nodes.leader()) as connection:
         for size in (9 << 20, 20 << 20):
-            with pytest.raises(redis.ResponseError, match=r"too long: at most \d+"):
+            with pytest.raises(redis.ResponseError, match=r"too long: (at most|max-value is) \d+"):
                 connection.set("a", bytes(size))
         assert connection.mset({f"m{number}": 1 for number in range(70_000)})
         assert connection.mget("m0", "m69999") == [b"1", b"1"]
