@@ -37,13 +37,16 @@ def observe(directory: Path) -> dict[str, Any]:
         assert nodes.run("set", "greeting", "hello").returncode == 0
         leader = nodes.leader()
         eventually(lambda: leader.get("/readyz")[0] == 200, "the leader is ready")
-        eventually(lambda: "slave1" in info_fields(leader), "both followers are connected")
+        info = eventually(
+            lambda: fields if "slave1" in (fields := info_fields(leader)) else None,
+            "both followers are connected",
+        )
         found = {
             "routes": {route: leader.get(route)[0] for route in ROUTES},
             "/overview": field_paths(json.loads(leader.get("/overview")[1])),
             "redis commands": commands(leader),
             "redis subcommands": [call for call in SUBCOMMANDS if succeeds(leader, call)],
-            "redis INFO": info_fields(leader),
+            "redis INFO": info,
             "redis CONFIG": sorted(ask(leader, "CONFIG GET *")[::2]),
             "raftctl columns": {command: columns(nodes, command) for command in TABLES},
             "raftctl exit codes": exit_codes(nodes),
