@@ -94,7 +94,6 @@ UNREACHED = {
         next_configuration: return Configuration(old=target)
     """,
     "only in some joint configurations are two of an example's three servers no quorum": """
-        answer_confirmed: return reads, ()
         answer_reads: return server, ()
     """,
     "it is never called for a leader": """
