@@ -1,4 +1,4 @@
-"""Every command and program that a page shows is run, and prints what the page promises."""
+"""Every command and program that a page shows is run, and prints the documented output."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from impl.__main__ import main as impl
-from tests.support.doc_runner import ROOT, Command, blocks, commands, fits, shell
+from tests.support.doc_runner import ROOT, Command, blocks, commands, matches, shell
 from tests.support.processes import eventually, free_port
 
 pytestmark = pytest.mark.slow
@@ -26,7 +26,7 @@ COPIED, LINKED = ("spec",), ("model_check", "impl", "examples")
 
 
 def pages_with(language: str) -> pytest.MarkDecorator:
-    """Each page that has such a block."""
+    """Parametrize a test by the pages that have commands in this language."""
     found = [p for p in PAGES if any(commands(p, language)) and p.name not in TESTED_ELSEWHERE]
     assert found
     return pytest.mark.parametrize("page", found, ids=lambda page: page.stem)
@@ -34,7 +34,7 @@ def pages_with(language: str) -> pytest.MarkDecorator:
 
 @pytest.fixture
 def repository(tmp_path: Path) -> Path:
-    """A directory in which a reader may try things."""
+    """Return a scratch checkout whose rules a page may edit."""
     for name in COPIED:
         shutil.copytree(ROOT / name, tmp_path / name)
     for name in LINKED:
@@ -43,7 +43,7 @@ def repository(tmp_path: Path) -> Path:
 
 
 @pages_with("console")
-def test_commands_print_what_the_page_says(page: Path, repository: Path) -> None:
+def test_commands_print_what_the_page_shows(page: Path, repository: Path) -> None:
     for block in blocks(page, "python"):
         if name := re.match(r"# (\w+\.py)\n", block):  # the reader saves it
             (repository / name[1]).write_text(block)
@@ -54,7 +54,7 @@ def test_commands_print_what_the_page_says(page: Path, repository: Path) -> None
 
 @pytest.mark.long
 @pages_with("console long")
-def test_long_commands_print_what_the_page_says(page: Path, repository: Path) -> None:
+def test_long_commands_print_what_the_page_shows(page: Path, repository: Path) -> None:
     with shell(repository) as reader:
         for command in commands(page, "console long"):
             reader.check(command)
@@ -70,13 +70,13 @@ def test_every_documented_command_is_run(page: Path) -> None:
         assert program != "make" or words[0] in targets
 
 
-def test_make_check_explores_what_the_pages_say() -> None:
+def test_make_check_uses_the_documented_bounds() -> None:
     done = subprocess.run(["make", "-n", "check"], cwd=ROOT, capture_output=True, text=True)
     assert "-m model_check --servers 3 --terms 3\n" in done.stdout
 
 
 @pytest.mark.xdist_group("processes")
-def test_the_store_of_the_readme_answers(tmp_path: Path) -> None:
+def test_the_store_commands_of_the_readme_work(tmp_path: Path) -> None:
     (block,) = (b for b in blocks(ROOT / "README.md", "") if "raftctl" in b)
     start, ask = (shlex.split(line, comments=True)[1:] for line in block.splitlines())
     cluster = subprocess.Popen(
@@ -86,20 +86,20 @@ def test_the_store_of_the_readme_answers(tmp_path: Path) -> None:
         stdout=subprocess.DEVNULL,
     )
     try:
-        done = eventually(lambda: said(CliRunner().invoke(impl, ask)), "the store answers")
+        done = eventually(lambda: output_of(CliRunner().invoke(impl, ask)), "the store answers")
         assert done == "OK\n"
     finally:
         cluster.terminate()
         cluster.wait()
 
 
-def said(done: Result) -> str:
-    """What a command prints that succeeds."""
+def output_of(done: Result) -> str:
+    """Return the output of a command, or nothing if it failed."""
     return "" if done.exit_code else done.stdout
 
 
 @pytest.mark.xdist_group("processes")
-def test_three_replicated_counters_count_together(tmp_path: Path) -> None:
+def test_the_replicated_counter_example_returns_each_number_once(tmp_path: Path) -> None:
     example = (ROOT / "examples" / "replicated_counter.py").read_text()
     port, members = free_port(), []
     for member, text in enumerate([example] * 3, start=1):
@@ -125,7 +125,7 @@ def test_three_replicated_counters_count_together(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("promised", "printed", "holds"),
+    ("expected", "printed", "holds"),
     [
         (["a ... c"], ["a b c"], True),
         (["a", "...", "c"], ["a", "b", "b", "c"], True),
@@ -134,10 +134,14 @@ def test_three_replicated_counters_count_together(tmp_path: Path) -> None:
         (["a"], ["a", "b"], False),
         ([], ["a"], False),
         (["a+"], ["aa"], False),
+        (["a  b"], ["a     b"], True),
+        (["a b"], ["a  b"], False),
     ],
 )
-def test_an_ellipsis_matches_varying_output(promised: list, printed: list, holds: bool) -> None:
-    assert fits(promised, printed) == holds
+def test_ellipses_and_padding_match_varying_output(
+    expected: list, printed: list, holds: bool
+) -> None:
+    assert matches(expected, printed) == holds
 
 
 def test_a_command_can_continue_on_the_next_line(tmp_path: Path) -> None:

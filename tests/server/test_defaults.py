@@ -23,7 +23,7 @@ FILE = Path(__file__).parent / "data" / "defaults.txt"
 
 
 def text(value: object) -> str:
-    """A value as one reads it best: sizes as they are written in the source."""
+    """Format a value, with sizes as they are written in the source."""
     for bits in (20, 10):
         if isinstance(value, int) and value >= 1 << bits and value % (1 << bits) == 0:
             return f"{value >> bits} << {bits}"
@@ -31,7 +31,7 @@ def text(value: object) -> str:
 
 
 def defaults_of(module: ModuleType) -> Iterator[str]:
-    """What says how much, how often or how long: constants, and defaults of fields."""
+    """Yield a module's numeric constants, and the numeric defaults of its classes."""
     source = inspect.getsource(module)
     for name, value in vars(module).items():
         if value is Settings:
@@ -50,8 +50,8 @@ def defaults_of(module: ModuleType) -> Iterator[str]:
                     yield f"{name}({parameter.name}) = {text(parameter.default)}"
 
 
-def found() -> str:
-    """The whole file: the settings first, then module by module."""
+def current_defaults() -> str:
+    """Return the expected file: the settings first, then module by module."""
     lines = ["[settings]"]
     for f in fields(Settings):
         given = show(f.default) if isinstance(f.default, float) else text(f.default)
@@ -65,5 +65,5 @@ def found() -> str:
 
 def test_defaults_match_the_recorded_file(pytestconfig: pytest.Config) -> None:
     if pytestconfig.getoption("--rewrite-figures"):
-        FILE.write_text(found(), encoding="utf-8")
-    assert found() == FILE.read_text(encoding="utf-8")
+        FILE.write_text(current_defaults(), encoding="utf-8")
+    assert current_defaults() == FILE.read_text(encoding="utf-8")

@@ -1,4 +1,4 @@
-"""The operations guide is true: its commands are run, and print what it says."""
+"""The commands of the operations guide run in order, and print the documented output."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ PORT = re.compile(r"\b79(?=[0-2][\d$])")
 """The page's nodes listen on 7901 to 7924."""
 
 
-def free_hundred() -> str:
-    """What such ports may begin with instead, so that nobody else listens there."""
+def free_port_prefix() -> str:
+    """Return the leading digits of a free port range, to replace the page's 79."""
     while True:
         found = secrets.choice(range(PORTS.start // 100, PORTS.stop // 100))
         if all(map(is_free, range(100 * found, 100 * found + 30))):
@@ -29,8 +29,16 @@ def free_hundred() -> str:
 
 
 @pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
-def test_every_command_prints_what_the_guide_says(tmp_path: Path) -> None:
-    moved = partial(PORT.sub, free_hundred())
+def test_every_command_prints_the_documented_output(tmp_path: Path) -> None:
+    moved = partial(PORT.sub, free_port_prefix())
     with shell(tmp_path) as reader:
         for command in commands(ROOT / "docs" / "operations.md"):
             reader.check(Command(moved(command.text), tuple(map(moved, command.output))))
+
+
+def test_the_documented_line_enables_bash_completion(tmp_path: Path) -> None:
+    (enable,) = (c for c in commands(ROOT / "docs" / "operations.md") if "_COMPLETE" in c.text)
+    complete = "COMP_WORDS=(raftctl member re) COMP_CWORD=2; _raftctl_completion raftctl"
+    with shell(tmp_path) as reader:
+        reader.check(enable)
+        reader.check(Command(f"{complete}; echo ${{COMPREPLY[*]}}", ("remove replace",)))

@@ -21,6 +21,7 @@ from spec.progress import GOALS
 from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
 from tests.checker.test_mutants import KILLED_ALONE
+from tests.support.doc_runner import check_generated
 
 DOCS = Path(__file__).parents[2] / "docs"
 RULES = {
@@ -156,16 +157,6 @@ def marked_functions() -> dict[str, str]:
     return found
 
 
-def keep_current(page: str, generated: str, config: pytest.Config) -> None:
-    text = (DOCS / page).read_text(encoding="utf-8")
-    before, rest = text.split("<!-- begin: generated -->\n")
-    after = rest.split("<!-- end: generated -->\n")[1]
-    wanted = f"{before}<!-- begin: generated -->\n{generated}\n<!-- end: generated -->\n{after}"
-    if config.getoption("--rewrite-figures"):
-        (DOCS / page).write_text(wanted, encoding="utf-8")
-    assert (DOCS / page).read_text(encoding="utf-8") == wanted, __doc__
-
-
 def test_every_rule_of_figure_2_is_marked_and_guarded() -> None:
     assert marked_functions().keys() == RULES.keys()
     names = {each.name for each in (*PROPERTIES, *GOALS)}
@@ -197,7 +188,7 @@ def test_the_page_of_rules_is_current(pytestconfig, tmp_path) -> None:
         rows.append(f"| {marker} | {rule} | `{functions[marker]}` | {guarded} | {cell} |")
         sections.append(section)
     parts = ["\n".join(rows), "## The shortest counterexample for each rule", *sections]
-    keep_current("raft.md", "\n\n".join(parts), pytestconfig)
+    check_generated(DOCS / "raft.md", "\n\n".join(parts), pytestconfig)
 
 
 def code_of(predicate) -> str:
@@ -234,4 +225,4 @@ def test_the_page_of_properties_is_current(pytestconfig) -> None:
         rows += [row(p.name, p.statement, p.paper, p.thesis) for p in members]
         rows += [row(g.name, g.sentence, g.paper, g.thesis) for g in GOALS if tier is Tier.PROGRESS]
         parts.append("\n".join(rows))
-    keep_current("invariants.md", "\n\n".join(parts), pytestconfig)
+    check_generated(DOCS / "invariants.md", "\n\n".join(parts), pytestconfig)

@@ -1,7 +1,8 @@
-"""Run the commands of a page as a reader would, and compare what they print.
+"""Run the commands of a page as a reader would, and compare their output with the page.
 
-They stand in fenced blocks of the language ``console``, after ``$ `` and, where they go on, ``> ``.
-In promised output ``...`` stands for anything in a line, and alone in a line for any lines.
+Commands are in fenced ``console`` blocks, after ``$ ``; continuation lines begin with ``> ``. In
+expected output, ``...`` matches any text within a line, or any lines if it is alone on its line.
+Two or more spaces between words match any padding, since column widths depend on the values.
 """
 
 from __future__ import annotations
@@ -16,29 +17,32 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).parent.parent.parent
-MARK = "--- done ---"
-ONLY_READS = tuple(f"python -m impl {name} " for name in ("status", "get", "member list"))
-PATIENCE_S = 120.0
+END_OF_OUTPUT = "--- done ---"
+READ_ONLY = ("raftctl status", "raftctl get ")
+"""Commands that are retried, because nodes may still be starting or electing a leader."""
+RETRY_S = 120.0
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """One command of a page, and the output that is promised."""
+    """One command of a page, and its expected output."""
 
     text: str
     output: tuple[str, ...]
 
 
 def blocks(page: Path, language: str) -> list[str]:
-    """The fenced blocks of a page that are in this language."""
+    """Return the fenced blocks of a page that are in this language."""
     text = page.read_text(encoding="utf-8")
     found = re.findall(r"^```([^\n]*)\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
     return [block for written_in, block in found if written_in == language]
 
 
 def commands(page: Path, language: str = "console") -> Iterator[Command]:
-    """The commands in the blocks of this language."""
+    """Yield the commands in the blocks of this language."""
     for block in blocks(page, language):
         for chunk in re.split(r"^\$ ", block, flags=re.MULTILINE)[1:]:
             lines = chunk.splitlines()
@@ -47,19 +51,31 @@ def commands(page: Path, language: str = "console") -> Iterator[Command]:
             yield Command(text, tuple(lines[1 + len(more) :]))
 
 
-def fits(promised: Sequence[str], printed: Sequence[str]) -> bool:
-    """Is the output as promised?"""
-    patterns = [
-        r"(?:.*\n)*?" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-        for line in promised
-    ]
+def matches(expected: Sequence[str], printed: Sequence[str]) -> bool:
+    """Return whether the printed lines match the expected ones."""
+    patterns = [r"(?:.*\n)*?" if line == "..." else _pattern(line) + r"\n" for line in expected]
     text = "".join(f"{line}\n" for line in printed)
     return re.fullmatch("".join(patterns), text) is not None
 
 
+def _pattern(line: str) -> str:
+    cells = re.split(r"(?<=\S)  +", line)
+    return "  +".join(".*".join(map(re.escape, cell.split("..."))) for cell in cells)
+
+
+def check_generated(page: Path, generated: str, config: pytest.Config) -> None:
+    """Assert that the generated part of a page is current, or rewrite it if that was requested."""
+    begin, end = "<!-- begin: generated -->\n", "<!-- end: generated -->\n"
+    before, rest = page.read_text(encoding="utf-8").split(begin)
+    wanted = f"{before}{begin}{generated}\n{end}{rest.split(end)[1]}"
+    if config.getoption("--rewrite-figures"):
+        page.write_text(wanted, encoding="utf-8")
+    assert page.read_text(encoding="utf-8") == wanted, "run this test with --rewrite-figures"
+
+
 @contextmanager
 def shell(directory: Path) -> Iterator[Shell]:
-    """A shell in this directory, in which ``python`` and ``raftctl`` are those of this project."""
+    """Start a shell in this directory, with this checkout's ``python`` and ``raftctl``."""
     programs = directory / "bin"
     programs.mkdir()
     script = "import sys; from impl.__main__ import main; sys.argv[0] = 'raftctl'; main()"
@@ -91,24 +107,24 @@ def shell(directory: Path) -> Iterator[Shell]:
 
 @dataclass(frozen=True, slots=True)
 class Shell:
-    """Commands are typed into it one after the other."""
+    """A Bash process that runs commands one at a time."""
 
     process: subprocess.Popen[str]
 
     def check(self, command: Command) -> None:
-        """Run one, and compare what it prints. Nodes may need a while until all of them answer."""
-        printed, until = self.run(command), time.monotonic() + PATIENCE_S
-        while not fits(command.output, printed):
-            can_wait = command.text.startswith(ONLY_READS) and time.monotonic() < until
+        """Run a command, and assert that it prints the expected output."""
+        printed, until = self.run(command), time.monotonic() + RETRY_S
+        while not matches(command.output, printed):
+            can_wait = command.text.startswith(READ_ONLY) and time.monotonic() < until
             assert can_wait, "\n".join([command.text, *printed])
             time.sleep(0.2)
             printed = self.run(command)
 
     def run(self, command: Command) -> list[str]:
-        """The lines that a command prints."""
+        """Run a command, and return the lines that it prints."""
         typed, shown = self.process.stdin, self.process.stdout
         assert typed is not None
         assert shown is not None
-        typed.write(f"{command.text}\necho '{MARK}'\n")
+        typed.write(f"{command.text}\necho '{END_OF_OUTPUT}'\n")
         typed.flush()
-        return [line.rstrip("\n") for line in iter(shown.readline, f"{MARK}\n")]
+        return [line.rstrip("\n") for line in iter(shown.readline, f"{END_OF_OUTPUT}\n")]
