@@ -1,1 +1,1 @@
-"""The store, its node and its command line."""
+"""Tests of the key-value server and its command line."""

@@ -12,7 +12,7 @@ from tests.support.processes import PATIENCE_S, SLOW, Nodes, eventually
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
-    """Snapshots are frequent."""
+    """Start three nodes that take snapshots frequently."""
     nodes = Nodes(
         tmp_path_factory.mktemp("cluster"),
         3,
@@ -29,10 +29,10 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
 
 @pytest.fixture
 def nodes(cluster: Nodes) -> Nodes:
-    """All of them running, with a leader, and without data."""
+    """Return the shared cluster with all nodes running, a leader, and no keys."""
 
     def all_run() -> bool:
-        """One may end at its start, because another test has its port for a moment."""
+        """Restart nodes that have exited, perhaps because another test held their port."""
         for node in cluster.values():
             if node.process is None or node.process.poll() is not None:
                 node.start(cluster.members)

@@ -24,31 +24,29 @@ from spec.state import ServerId
 
 
 class Appender:
-    """A machine that remembers all commands."""
+    """A state machine that stores all commands."""
 
     def __init__(self) -> None:
         self.seen: list[bytes] = []
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
-        """Remember; the result is how many there were then."""
+        """Store the commands; each result is the number stored so far."""
         first = len(self.seen) + 1
         self.seen += commands
         return list(range(first, first + len(commands)))
 
     def query(self, time_ms: int, query: object) -> Result:
-        """How many there were."""
+        """Return the number of stored commands."""
         return len(self.seen)
 
     def next_due(self) -> int | None:
-        """Never."""
         return None
 
     def snapshot(self) -> Iterator[bytes]:
-        """One chunk a command."""
+        """Return one chunk per command."""
         return iter([b"%d:" % len(command) + command for command in self.seen])
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Read them back."""
         data, self.seen = b"".join(chunks), []
         while data:
             size, _, rest = data.partition(b":")
@@ -131,14 +129,17 @@ def test_the_address_file_round_trips_and_corruption_is_reported(tmp_path: Path)
 
 
 def test_announcing_a_client_address_does_not_change_learner_status() -> None:
-    """A learner says where clients reach it before it has heard that it is one."""
+    """A learner announces its client address before it knows that it is a learner."""
     book = WithAddresses(Appender())
     four, peers, clients = ServerId(4), Address("h", 1), Address("h", 2)
     for place, learner in (
         (MemberAddresses(peers, learner=True), True),  # the administrator
-        (MemberAddresses(peers, clients), True),  # itself
+        (MemberAddresses(peers, clients), True),  # the member itself
         (MemberAddresses(peers), False),  # the administrator, to promote it
-        (MemberAddresses(peers, clients, learner=True), False),  # itself, with what it has known
+        (
+            MemberAddresses(peers, clients, learner=True),
+            False,
+        ),  # the member, with stale information
     ):
         book.apply(0, [address_command(four, place)])
         assert book.book[four].learner is learner

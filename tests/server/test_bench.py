@@ -13,7 +13,10 @@ from impl.config.address import Address
 
 
 async def interrupted(without_leader):
-    """Interrupt it during its first write; so often no leader is known. What has happened."""
+    """Cancel ``bench`` during its first write, and return the events in order.
+
+    The first ``without_leader`` requests for the leader's address find none.
+    """
     happened, writes = [], asyncio.Event()
 
     async def serve(reader, writer):

@@ -33,24 +33,21 @@ FAULTS = ["none", "lost before", "lost after", "not done", "unknown before", "un
 
 
 class Node(asyncio.Protocol):
-    """One client's connection to a fake node, which carries out what it is not made to spoil."""
+    """A fake node's side of a client connection; it executes commands and injects faults."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._connection = Connection(cluster.server, password=cluster.password)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """A client came."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
         self._cluster.open.add(transport)
 
     def connection_lost(self, error: Exception | None) -> None:
-        """It went."""
         self._cluster.open.discard(self._transport)
 
     def data_received(self, data: bytes) -> None:
-        """Commands came."""
         for action in self._connection.session.feed(data):
             fault = "none"
             if isinstance(action, Write | Read):
@@ -86,7 +83,7 @@ class Node(asyncio.Protocol):
 
 
 class Cluster:
-    """A cluster to its clients: several addresses, one state machine, faults in turn."""
+    """A fake cluster: several addresses, one state machine, and a queue of faults to inject."""
 
     def __init__(self, faults: list[str], password: str | None) -> None:
         self.server = Server()
@@ -98,7 +95,7 @@ class Cluster:
         self.leader = b"$-1\r\n"
 
     def carry_out(self, action: object, transport: asyncio.Transport) -> bytes:
-        """The reply; nothing yet for one who waits."""
+        """Return the reply to an action, or no bytes if the client blocks."""
         match action:
             case Admin():
                 return self.leader
@@ -133,7 +130,7 @@ async def cluster(
 
 
 def run(test: Callable[[], Awaitable[T]]) -> T:
-    """Run a test on a loop of its own."""
+    """Run an async test on a new event loop, with a timeout."""
 
     async def main() -> T:
         return await asyncio.wait_for(test(), 30)
@@ -184,7 +181,7 @@ def test_an_unknown_outcome_raises_its_own_error(fault: str) -> None:
 
 @pytest.mark.parametrize("fault", ["full", "silent"])
 def test_a_leader_that_cannot_write_is_worked_around(fault: str) -> None:
-    """It goes on leading, and any other node forwards to it: so the client stays there."""
+    """The leader keeps its role and the other node forwards to it, so the client stays away."""
 
     async def test() -> None:
         async with cluster(nodes=1) as follower, cluster(*[fault] * 100, nodes=1) as leader:
@@ -194,7 +191,7 @@ def test_a_leader_that_cannot_write_is_worked_around(fault: str) -> None:
             async with Client(addresses, timeout_s=20, attempt_s=0.3) as client:
                 for number in range(1, 6):
                     assert await client.increment("n") == number
-            assert len(leader.faults) > 95, "it was not asked again and again"
+            assert len(leader.faults) > 95, "the client did not keep retrying the leader"
 
     run(test)
 

@@ -28,18 +28,18 @@ FAULTS = {
     "refuses": b"-TRYAGAIN NOLEADER no quorum\r\n",
     "has ended all sessions": b"",
 }
-"""What befalls a write at the node that it comes to, and the last reply."""
+"""The faults that a write can hit at a node, each with the node's last reply."""
 
 
 class TimelessLoop(asyncio.SelectorEventLoop):
-    """When there is nothing to do, it is later at once."""
+    """An event loop that jumps to the next timer instead of sleeping."""
 
     def __init__(self) -> None:
         selector = SelectSelector()
         select, self._passed = selector.select, 0.0
 
         def at_once(timeout: float | None = None) -> Any:
-            assert timeout is not None, "nothing will ever happen"
+            assert timeout is not None, "the loop would block forever"
             self._passed += timeout
             return select(0)
 
@@ -47,25 +47,25 @@ class TimelessLoop(asyncio.SelectorEventLoop):
         super().__init__(selector)
 
     def time(self) -> float:
-        """Seconds since the loop was made."""
+        """Return the virtual seconds since the loop was created."""
         return self._passed
 
 
 class Nodes:
-    """Nodes to which a client connects, with one state; each write meets the next fault."""
+    """Fake nodes that share one state; each write hits the next fault."""
 
     def __init__(self, faults: list[str], then: str) -> None:
         self.server = Server()
         self.faults = faults
         self.then = then
         self.late: list[Callable[[], object]] = []
-        """Writes that came and that nobody has answered: each may still be carried out."""
+        """Writes that arrived but got no reply: each may still be applied."""
         self.messages = count()
         self.is_in_doubt = False
-        """Has the client sent a write that was not refused?"""
+        """Whether the client has sent a write that was not rejected."""
 
     async def open(self, address: str, tls: object = None) -> client_side.Connection:
-        """In place of ``impl.connection.Connection.open``."""
+        """Replace ``impl.connection.Connection.open``."""
         if (self.faults or [self.then])[0] == "is down":
             del self.faults[:1]
             raise ConnectionRefusedError("connection refused")
@@ -75,14 +75,14 @@ class Nodes:
         return made
 
     def count(self) -> object:
-        """How often the write was carried out, when all that was on its way has arrived."""
+        """Apply the delayed writes, and return the value of the counter."""
         for carry_out in self.late:
             carry_out()
         return self.server.connect().call(b"GET", b"n")
 
 
 class Way:
-    """A connection's transport; at its end is a node."""
+    """An in-memory transport from the client to a fake node."""
 
     def __init__(self, nodes: Nodes, client: client_side.Connection) -> None:
         self._nodes = nodes
@@ -90,13 +90,13 @@ class Way:
         self._node = Connection(nodes.server)
 
     def abort(self) -> None:
-        """The client is told later, as by a socket."""
+        """Notify the client asynchronously, as a socket does."""
         asyncio.get_running_loop().call_soon(self._client.connection_lost, None)
 
     def write(self, data: bytes) -> None:
-        """Commands arrive; the replies come later."""
+        """Execute the commands and schedule their replies."""
         nodes = self._nodes
-        assert next(nodes.messages) < 1000, "it goes on and on"
+        assert next(nodes.messages) < 1000, "the client retries forever"
         *before, last = self._node.session.feed(data)
         reply = b"".join(map(nodes.server.carry_out, before))
         fault = "none"

@@ -1,4 +1,4 @@
-"""Client libraries on real nodes: redis-py in both versions of RESP, and ours while nodes die."""
+"""Client libraries against real nodes: redis-py in RESP2 and RESP3, and ours during crashes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def test_redis_py_in_both_protocols_on_any_node(nodes: Nodes) -> None:
         client = connected(node.clients, protocol)
         assert client.set("a", 1)
         assert client.set("a", 5, nx=True) is None
-        with client.pipeline(transaction=False) as pipeline:  # in order, whatever it takes
+        with client.pipeline(transaction=False) as pipeline:  # commands keep their order
             replies = pipeline.set("k", 1).get("k").set("k", 2).get("k").execute()
         assert replies == [True, b"1", True, b"2"]
         with client.pipeline(transaction=True) as pipeline:
@@ -45,13 +45,13 @@ def test_redis_py_in_both_protocols_on_any_node(nodes: Nodes) -> None:
         assert client.set("short", "x", px=100_000)
         assert 0 < client.pttl("short") <= 100_000
         assert client.pexpire("short", 10)
-        eventually(lambda client=client: client.get("short") is None, "its time is over")
+        eventually(lambda client=client: client.get("short") is None, "the key has expired")
         assert set(client.scan_iter()) == {b"a", b"k"}
         assert client.client_info()["addr"].startswith("127.0.0.1:")
 
 
 def add_one(pipeline: Any, key: str) -> None:
-    """A transaction of redis-py: WATCH and GET were sent, MULTI and EXEC follow."""
+    """Increment a key in a redis-py transaction, whose WATCH has already been sent."""
     value = int(pipeline.get(key))
     pipeline.multi()
     pipeline.set(key, value + 1)
@@ -137,8 +137,8 @@ def test_a_running_script_does_not_block_the_node(nodes: Nodes) -> None:
             client.get("a")
             answered += 1
     assert str(endless.exception()).startswith("the script was stopped after 2 s")
-    assert answered > 5, "the node went on"
-    assert count(["a"], [1]) == 8, "and so do scripts"
+    assert answered > 5, "the node kept serving"
+    assert count(["a"], [1]) == 8, "scripts work again"
 
 
 def test_the_script_process_exits_with_its_node(nodes: Nodes) -> None:
@@ -165,14 +165,14 @@ def test_redis_py_follows_the_leader_by_asking_any_node(nodes: Nodes) -> None:
             for node, port in zip(sentinel.sentinels, ports, strict=True)
         )
 
-    eventually(all_have_heard_of_all, "every node knows where clients reach the others")
+    eventually(all_have_heard_of_all, "every node knows all client addresses")
     assert sentinel.discover_master("raft") == ("127.0.0.1", leader.clients)
     with pytest.raises(MasterNotFoundError):
         sentinel.discover_master("another")
     assert master.set("a", 1)
-    told = connected(nodes.follower().clients, 2).pubsub()
-    told.subscribe("+switch-master")
-    assert told.get_message(timeout=60)["type"] == "subscribe"
+    subscriber = connected(nodes.follower().clients, 2).pubsub()
+    subscriber.subscribe("+switch-master")
+    assert subscriber.get_message(timeout=60)["type"] == "subscribe"
     leader.kill()
     eventually(lambda: master.set("a", 2), "the client has found the next leader")
     port = nodes.leader().clients
@@ -180,17 +180,17 @@ def test_redis_py_follows_the_leader_by_asking_any_node(nodes: Nodes) -> None:
     assert sentinel.slave_for("mymaster", socket_timeout=PATIENCE_S).get("a") == b"2"
     before = [b"127.0.0.1", b"%d" % leader.clients]
     while before[1] != b"%d" % port:  # there may have been another leader meanwhile
-        name, *places = told.get_message(timeout=60)["data"].split()
+        name, *places = subscriber.get_message(timeout=60)["data"].split()
         if name == b"mymaster":
             assert places[:2] == before
             before = places[2:]
 
 
 class Multiplexer:
-    """Follows the leader as StackExchange.Redis does.
+    """A client that follows the leader as StackExchange.Redis does.
 
-    It believes a sentinel only if INFO says that it is one. It has a connection to every node,
-    notes the role of each when it connects, and looks again only when a connection was closed.
+    It trusts a sentinel only if INFO identifies it as one. It has a connection to every node,
+    records the role of each when it connects, and checks again only when a connection is closed.
     """
 
     def __init__(self, sentinels: list[int]) -> None:
@@ -207,12 +207,12 @@ class Multiplexer:
 
     @staticmethod
     def ask(one: socket.socket, command: str) -> Any:
-        """The reply to a command."""
+        """Send a command and return its reply."""
         return ask(one, hiredis.Reader(), tuple(command.encode().split()))
 
     @classmethod
     def look_at(cls, port: int) -> tuple[socket.socket, bool]:
-        """A connection to a node, and whether that leads."""
+        """Connect to a node; return the socket and whether the node reports the master role."""
         one = socket.create_connection(("127.0.0.1", port))
         for command in ("CLIENT SETNAME me", "CONFIG GET timeout", "SENTINEL MASTERS"):
             assert not isinstance(cls.ask(one, command), hiredis.ReplyError)
@@ -222,7 +222,7 @@ class Multiplexer:
         return one, leads
 
     def set(self, value: int) -> int:
-        """Write at the node that it takes for the leader; its port."""
+        """Write to the presumed leader, and return its port."""
         for port, (one, _) in list(self.nodes.items()):
             with suppress(BlockingIOError):
                 if not one.recv(1, socket.MSG_DONTWAIT):
@@ -244,14 +244,18 @@ def test_a_client_with_a_connection_to_each_node_hears_of_another_leader(nodes: 
     with redis.Redis(port=leader.clients, single_connection_client=True) as another:
         number = another.client_id()
         alone, is_master = Multiplexer.look_at(next_one.clients)
-        assert is_master, "else a program that knows one address could not write"
+        assert is_master, "otherwise a client that knows only this address could not write"
         alone.close()
         client = eventually(lambda: Multiplexer(ports), "the nodes know all addresses")
         with closing(client):
             assert client.set(1) == leader.clients
             assert nodes.run("transfer", str(next_one.member)).returncode == 0
-            eventually(lambda: client.set(2) == next_one.clients, "it has looked again")
-        assert another.client_id() == number, "who does not ask for the leader stays connected"
+            eventually(
+                lambda: client.set(2) == next_one.clients, "the client has found the new leader"
+            )
+        assert another.client_id() == number, (
+            "clients that do not ask for the leader stay connected"
+        )
 
 
 def test_a_client_gets_only_the_notifications_it_asked_for(nodes: Nodes) -> None:
@@ -265,7 +269,7 @@ def test_a_client_gets_only_the_notifications_it_asked_for(nodes: Nodes) -> None
             return [ask(one, reader, ()) for _ in range(count)]
 
         one.sendall(encoded(b"SENTINEL", b"GET-MASTER-ADDR-BY-NAME", b"nobody"))
-        assert one.recv(99) == b"*-1\r\n", "no list, and not no text"
+        assert one.recv(99) == b"*-1\r\n", "a null array, not a null string"
         assert replies("CLIENT REPLY SKIP", "SET a 1", "GET a") == [b"1"]
         assert replies("WAIT 1 0", "OBJECT ENCODING a", "MEMORY USAGE no", count=3) == [
             1,
@@ -278,7 +282,7 @@ def test_a_client_gets_only_the_notifications_it_asked_for(nodes: Nodes) -> None
         with redis.Redis(port=node.clients) as operator:
             assert operator.get("a") == b"2"
             assert operator.client_pause(1, all=False)
-            eventually(lambda: operator.info()["blocked_clients"] == 1, "the pause goes on")
+            eventually(lambda: operator.info()["blocked_clients"] == 1, "the write is still paused")
             assert operator.client_unpause()
         assert replies() == [b"OK"]
         assert replies("HELLO 3", "GET a", count=2)[1] == b"3", "the node has applied it"
@@ -296,13 +300,13 @@ return number
 
 
 def test_scripts_on_all_nodes_count_each_number_once_while_the_leader_dies(nodes: Nodes) -> None:
-    """Programs that are told of failures, and our client, which sends again and is told of none."""
+    """Uses redis-py, which sees failures, and our client, which retries and sees none."""
     ended = threading.Event()
     ports = [node.clients for node in nodes.values() for _ in range(2)]
     counted: list[list[int]] = [[] for _ in (*ports, "ours")]
 
     def count(port: int, numbers: list[int]) -> int:
-        """Note what this client counts; how often it was told nothing, or of a failure."""
+        """Collect the numbers that this client gets; return how many calls failed."""
         client = redis.Redis(port=port, retry=Retry(NoBackoff(), 0), socket_timeout=PATIENCE_S)
         script = client.register_script(COUNT)
         failed = 0
@@ -325,7 +329,7 @@ def test_scripts_on_all_nodes_count_each_number_once_while_the_leader_dies(nodes
         before = [len(numbers) for numbers in counted]
         eventually(
             lambda: all(len(n) > b + 5 for n, b in zip(counted, before, strict=True)),
-            "everybody has had a turn",
+            "every client has made progress",
         )
 
     with ThreadPoolExecutor(len(counted)) as pool:

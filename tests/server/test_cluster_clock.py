@@ -1,4 +1,4 @@
-"""The cluster's clock runs by elapsed time, whatever the wall clocks of its nodes say."""
+"""The cluster clock follows elapsed time, regardless of the nodes' wall clocks."""
 
 from __future__ import annotations
 
@@ -21,18 +21,18 @@ DECADE_MS = 10 * 365 * 24 * HOUR_MS
 
 @dataclass
 class Clocks:
-    """A node's clocks: one that runs, and one that can be set."""
+    """A node's monotonic clock and its adjustable wall clock."""
 
     world: World
     started_at: float
     clock_offset_ms: int = 0
 
     def now(self) -> float:
-        """Seconds since the node started."""
+        """Return the seconds since the node started."""
         return self.world.now - self.started_at
 
     def wall_ms(self) -> int:
-        """As it was set."""
+        """Return the wall clock time, including its offset."""
         return START_MS + int(1000 * self.world.now) + self.clock_offset_ms
 
 
@@ -44,7 +44,7 @@ class World:
     clocks: dict[int, Clocks] = field(default_factory=dict)
     nodes: dict[int, ClusterClock] = field(default_factory=dict)
     former: set[int] = field(default_factory=set)
-    """Nodes of the version that does not know the question; the first of them leads."""
+    """Nodes of an older version that cannot answer clock requests; the lowest ID leads."""
 
     @property
     def members(self) -> Configuration:
@@ -52,7 +52,7 @@ class World:
         return Configuration(old=frozenset(map(ServerId, self.clocks)))
 
     def start(self, number: int, clock_offset_ms: int = 0) -> None:
-        """Start a node, perhaps again."""
+        """Start or restart a node."""
         clocks = self.clocks[number] = Clocks(self, self.now - 1.5 * number, clock_offset_ms)
 
         def send(to: ServerId, message: Any) -> bool:
@@ -62,7 +62,7 @@ class World:
         self.nodes[number] = ClusterClock(cast(LoopClock, clocks), ServerId(number), send)
 
     def deliver(self, source: ServerId, to: ServerId, message: Any) -> None:
-        """Bring a message to a node, as a connection does."""
+        """Deliver a message to a node, as a connection does."""
         node = self.nodes.get(to)
         if node is None:
             return
@@ -78,19 +78,19 @@ class World:
             self.nodes[source].on_answer(to, refusal)
 
     def pass_time(self, seconds: float) -> None:
-        """Let time pass; the nodes do what they do now and then."""
+        """Advance time, ticking every node twice a second."""
         for _ in range(int(seconds / 0.5)):
             self.now += 0.5
             for number in set(self.nodes) - self.former:
                 self.nodes[number].tick(self.members)
 
     def error_ms(self, number: int) -> int:
-        """How far the cluster's clock, as a node knows it, is from the right time."""
+        """Return the error of the cluster clock as one node sees it."""
         return self.nodes[number].now_ms() - START_MS - int(1000 * self.now)
 
 
 def cluster(*clock_offset_ms: int) -> World:
-    """A cluster that has begun; node 1 leads."""
+    """Return a running cluster with these clock offsets, led by node 1."""
     world = World()
     for number, each in enumerate(clock_offset_ms, 1):
         world.start(number, each)
@@ -228,7 +228,7 @@ def test_nodes_of_the_former_version_need_not_answer() -> None:
 
 
 def test_a_node_learns_the_time_from_an_older_version_that_becomes_leader_later() -> None:
-    """Without the time it would answer no read."""
+    """Without the time, the node could not answer reads."""
     world = World(former={0, 2, 3})  # nobody leads
     for number in (1, 2, 3):
         world.start(number)

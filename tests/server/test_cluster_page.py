@@ -14,7 +14,7 @@ from impl.cli.local_page import LocalPage
 @pytest.fixture
 def page():
     done = []
-    # Nobody listens on port 1, which stands for a node that has stopped.
+    # Nothing listens on port 1, which simulates a stopped node.
     with closing(LocalPage({1: 1, 2: 1}, {"stop": done.append})) as page:
         page.done = done
         yield page

@@ -29,7 +29,7 @@ NOBODY = NotDone("no quorum: reached 1 of 3")
 
 
 class Node:
-    """Carries everything out a little later, as long as there is a leader."""
+    """A fake node that executes requests asynchronously, or rejects them if there is no leader."""
 
     def __init__(self):
         self.server = Server()
@@ -52,7 +52,7 @@ class Node:
 
 
 class Transport(asyncio.Transport):
-    """What a client is sent; it does not read for a while after ``pauses`` replies."""
+    """Records the bytes sent to a client, which briefly stops reading after each of ``pauses``."""
 
     def __init__(self, pauses=()):
         super().__init__()
@@ -81,25 +81,25 @@ class Transport(asyncio.Transport):
         return 0
 
     def pause_reading(self):
-        """The test goes on sending."""
+        """Do nothing: the test keeps sending."""
 
     resume_reading = pause_reading
 
 
 def connect(node, transport, **limits):
-    """A client of a node."""
+    """Connect a client to a new listener of the node."""
     return join(listener_of(node, **limits), transport)
 
 
 def join(listener, transport):
-    """One more client."""
+    """Connect another client to a listener."""
     client = transport.client = Client(listener)
     client.connection_made(transport)
     return client
 
 
 def listener_of(node, **limits):
-    """What accepts clients of a node."""
+    """Return a client listener for the node."""
     return ClientListener(
         node=node,
         limits=ClientLimits(**limits),
@@ -112,7 +112,7 @@ def listener_of(node, **limits):
 
 
 async def until_all_is_answered(client):
-    """Every command has its reply."""
+    """Wait until every command has its reply."""
     async with asyncio.timeout(10):
         while client._running or client._backlog or client._unread:
             await asyncio.sleep(0)
@@ -244,7 +244,7 @@ def test_a_client_that_quits_gets_all_replies_first():
 
 
 async def lose(client, transport):
-    """The connection breaks; what is still to be done is."""
+    """Break the connection, and wait until the pending commands are executed."""
     transport.close()
     client.connection_lost(None)
     await until_all_is_answered(client)
@@ -335,7 +335,7 @@ def test_a_node_that_stops_answers_all_at_once():
         client.data_received(500 * (encoded(b"INCR", b"a") + encoded(b"GET", b"a")))
         node.refusal = stopping
         client.fail(stopping)
-        for _ in range(1000):  # on a busy machine the replies take several turns
+        for _ in range(1000):  # on a busy machine the replies take several loop iterations
             await asyncio.sleep(0)
 
     asyncio.run(send())
@@ -343,7 +343,7 @@ def test_a_node_that_stops_answers_all_at_once():
 
 
 def held(listener):
-    """What a listener has in its accounts and queues."""
+    """Return the state of a listener's memory accounting and queues."""
     parts = (listener.memory, listener.large_writes, listener.loop_queue)
     waiting = [vars(gathering).copy() for gathering in (listener.writes, listener.reads)]
     for each in waiting:
@@ -352,7 +352,7 @@ def held(listener):
 
 
 def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
-    """Each is reached all the time, by clients of which some are refused, and some go away."""
+    """All limits are hit constantly, while some clients are rejected and others disconnect."""
     for module in (connection, gathering):
         monkeypatch.setattr(module, "LARGE", 300)
     for module in (connection, memory):

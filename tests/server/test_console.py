@@ -21,7 +21,7 @@ PONG = b"+PONG\r\n"
 
 @contextmanager
 def something(*answers: bytes, heard: list[bytes] | None = None) -> Iterator[str]:
-    """It answers each request with the next of these, then hangs up; its address."""
+    """Yield the address of a server that sends these replies in order, then hangs up."""
     requests = [] if heard is None else heard
     listener = socket.create_server(("127.0.0.1", 0))
 
@@ -59,7 +59,7 @@ CHANGES = [["set", "k", "v"], ["del", "k"], ["transfer", "1"], ["member", "remov
 def test_pid_1_of_a_container_can_be_terminated(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Where a process has no handler for a signal, the first one does not get it."""
+    """PID 1 ignores any signal for which it has no handler."""
     monkeypatch.setattr(os, "getpid", lambda: 1)
     before = signal.signal(signal.SIGTERM, signal.SIG_DFL)
     try:
@@ -101,7 +101,7 @@ def test_an_unanswered_read_is_retried_on_another_node() -> None:
 
 
 def test_a_watch_starts_from_a_fixed_position() -> None:
-    """With ``$`` in each request, what changes between two of them would be left out."""
+    """With ``$`` in each request, changes between two requests would be missed."""
     heard: list[bytes] = []
     with something(PONG, b":5\r\n", b"", heard=heard) as endpoint:
         assert run("watch", "k", "--endpoints", endpoint)[0] == 1

@@ -1,4 +1,4 @@
-"""Single health checks. The simulator tests the whole list, and everything that reads it."""
+"""Unit tests of individual health checks. The simulation tests cover them in combination."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ def test_the_checker_decides_known_histories(
 
 
 def has_an_order(left: Sequence[Operation], value: Value = None) -> bool:
-    """The definition, word by word."""
+    """Decide linearizability by brute force, straight from the definition."""
     horizon = min((o.returned for o in left), default=NEVER)
     if horizon == NEVER:
         return True
@@ -47,7 +47,7 @@ def has_an_order(left: Sequence[Operation], value: Value = None) -> bool:
 
 
 def history(random: Random) -> list[Operation]:
-    """A few operations whose results are right, or which have those of each other."""
+    """Return a short random history, in which two results may have been swapped."""
     kinds = random.choice([["GET", "INCR"], ["GET", "SET", "APPEND", "NX", "IFEQ", "DELEX"]])
     value, operations = None, []
     for place in range(random.randint(2, 7)):

@@ -1,4 +1,4 @@
-"""A connection to a peer, at the moment it ends."""
+"""Peer links: writes to a closing connection, and the choice of addresses."""
 
 from __future__ import annotations
 
@@ -12,22 +12,20 @@ from spec.state import ServerId
 
 
 class Transport:
-    """One that ends at some time, and then refuses what is written, as uvloop's does."""
+    """A transport that raises on writes after it has closed, as uvloop's does."""
 
     def __init__(self) -> None:
         self.has_ended = False
         self.written: list[bytes] = []
 
     def is_closing(self) -> bool:
-        """Has it ended? The protocol may not have heard of it."""
+        """Return whether it has closed, which the protocol may not know yet."""
         return self.has_ended
 
     def get_write_buffer_size(self) -> int:
-        """Nothing waits."""
         return 0
 
     def write(self, data: bytes) -> None:
-        """Send."""
         if self.has_ended:
             raise RuntimeError("the handler is closed")
         self.written.append(data)

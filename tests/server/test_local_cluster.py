@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 def up(directory: Path, *options: str) -> subprocess.Popen[str]:
-    """The command; stop it at the end."""
+    """Start ``cluster up`` as a subprocess, which the caller must stop."""
     return subprocess.Popen(
         [sys.executable, "-m", "impl", "cluster", "up", "--data-dir", str(directory), *options],
         cwd=ROOT,
@@ -33,19 +33,19 @@ def up(directory: Path, *options: str) -> subprocess.Popen[str]:
 
 
 def said(directory: Path, *options: str) -> str:
-    """What the command says before it ends with exit code 1."""
+    """Run ``cluster up``, expect exit code 1, and return its last error line."""
     done = CliRunner().invoke(main, ["cluster", "up", "--data-dir", str(directory), *options])
     assert done.exit_code == 1
     return done.stderr.splitlines()[-1]
 
 
 def client_of(line: str) -> redis.Redis:
-    """A client of the node that a line is about."""
+    """Return a client of the node that an output line describes."""
     return redis.Redis(port=int(line.rsplit(":", 1)[1]), socket_timeout=10)
 
 
 def test_a_cluster_restarts_with_its_data(tmp_path: Path) -> None:
-    """But not with a node that was removed."""
+    """A node that was removed is not started again."""
     for names in (["n1", "n2", "n3"], ["n1", "n3"]):
         process = up(tmp_path, "--port", str(free_port()))
         try:

@@ -103,8 +103,8 @@ def test_a_flood_is_suppressed_and_counted() -> None:
 
     passed = [passes(2) for _ in range(100)]
     assert sum(record is not None for record in passed) == BURST
-    assert passes(3) is not None  # another peer is another story
-    assert all(passes(2, logging.ERROR) for _ in range(100))  # errors are never held back
+    assert passes(3) is not None  # each peer has its own limit
+    assert all(passes(2, logging.ERROR) for _ in range(100))  # errors are never suppressed
     now[0] = WINDOW_S
     again = passes(2)
     assert again is not None

@@ -54,12 +54,11 @@ SLOW = Problem(kind="clock", text="the clock is an hour ahead")
 
 @dataclass(slots=True)
 class FakeNode:
-    """A node that says what it is told."""
+    """A node that reports a given status."""
 
     now: Status
 
     def status(self) -> Status:
-        """What it was told."""
         return self.now
 
 

@@ -64,7 +64,7 @@ def test_slow_name_with_a_dead_first_address(monkeypatch: pytest.MonkeyPatch) ->
         await asyncio.sleep(0.6)
         assert len(queries) == 1
         answers.set()
-        for _ in range(2):  # the second time, only the last answer is known
+        for _ in range(2):  # the second round relies on the cached DNS answer
             two = peers_of(2, Address("127.0.0.1", second), {1: Address("127.0.0.1", first)})
             await two.start()
             await until(lambda: one.links[2].is_open)

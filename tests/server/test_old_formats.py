@@ -35,7 +35,7 @@ def stored(tmp_path: Path) -> Path:
 
 
 def assert_is_whole(machine: WithAddresses) -> None:
-    """Databases, expiry, transactions and sessions are as they were."""
+    """Assert that databases, expiry times, transactions and sessions were preserved."""
 
     def ask(*query: object, database: int = 0) -> Result:
         return machine.query(0, ("in", database, query))
@@ -76,7 +76,7 @@ def node(stored: Path) -> Iterator[Node]:
 
 @pytest.mark.parametrize("is_restored", [False, True], ids=["directory", "saved"])
 def test_a_node_runs_on_the_old_data(stored: Path, node: Node, is_restored: bool) -> None:
-    """Sessions too: a request that was done is not done again."""
+    """Sessions survive too: a completed request is not executed again."""
     node.settings["cluster"] = "old"
     if is_restored:
         shutil.rmtree(node.directory)

@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 @pytest.fixture
 def own_nodes(tmp_path: Path) -> Iterator[Nodes]:
-    """For a test that changes who the members are."""
+    """Start a private cluster, for a test that changes the membership."""
     cluster = Nodes(tmp_path, 3, **SLOW)
     try:
         cluster.start()
@@ -36,7 +36,7 @@ def own_nodes(tmp_path: Path) -> Iterator[Nodes]:
 
 
 class Load:
-    """A client that counts up one key until it is stopped, and knows what was acknowledged."""
+    """A client that increments one key until it is stopped, and counts the outcomes."""
 
     def __init__(self, port: int) -> None:
         self.acknowledged = 0
@@ -57,7 +57,7 @@ class Load:
                 self._stop.wait(0.05)
 
     def end(self) -> None:
-        """Stop it."""
+        """Stop the client."""
         self._stop.set()
         self._thread.join()
 
@@ -70,7 +70,7 @@ def rows(nodes: Nodes, *words: str) -> list[dict[str, Any]]:
 
 
 def refusal(port: int, *words: str) -> str:
-    """Why a node does not answer an operator."""
+    """Return the error that a node gives to a RAFT command, or "" if it succeeds."""
     try:
         redis.Redis(port=port).execute_command("RAFT", *words)
     except redis.ResponseError as error:
@@ -103,7 +103,7 @@ def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
         least = load.acknowledged
         saved = nodes.directory / "saved"
         assert nodes.run("snapshot", "save", str(saved)).returncode == 0
-        most = load.acknowledged + load.unknown + 1  # one is on its way
+        most = load.acknowledged + load.unknown + 1  # one write may be in flight
         found = read_state(verify(saved)).query(0, ("get", b"load"))
         assert isinstance(found, bytes)
         assert 0 < least <= int(found) <= most
@@ -116,13 +116,13 @@ def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
         for words in (["MEMBER", "LIST"], ["SNAPSHOT", "TAKE", "SERIAL"]):
             eventually(
                 lambda words=words: "removed" in refusal(leader.clients, *words),  # type: ignore[misc]
-                "it lacks what came after, and sends the operator to the others",
+                "the removed node refers the operator to the other members",
             )
         leader.signal(signal.SIGTERM)
         assert leader.wait() == 0
         endpoint = f"127.0.0.1:{nodes[rest[0]].clients}"
         shown = {row["node"] for row in rows(nodes, "status", "--endpoints", endpoint)}
-        assert shown == set(rest), "nobody misses a removed node that was stopped"
+        assert shown == set(rest), "a removed node that was stopped is not listed"
 
         dead = next(m for m in rest if m not in (follower.member, nodes.leader().member))
         nodes[dead].kill()
@@ -196,7 +196,7 @@ def test_scripts_can_set_get_and_delete(nodes: Nodes) -> None:
     assert all(measured[kind]["requests"] for kind in ("read", "write")), measured
     assert all(row["p50_ms"] <= row["p99_ms"] <= row["max_ms"] for row in measured.values())
     with redis.Redis(port=nodes[1].clients) as client:
-        assert client.dbsize() == 1  # nothing is left of it
+        assert client.dbsize() == 1  # bench removed its keys
         client.set("bench:7", "precious")
         refused = nodes.run("bench", "--seconds", "0.1")
         assert (refused.returncode, "use another --prefix" in refused.stderr) == (1, True)
@@ -252,7 +252,7 @@ def test_tls_by_member_and_password_for_clients(tmp_path: Path) -> None:
 
 
 def _a_client_cannot_speak_to_a_peer_port(cluster: Nodes, certificates: Path) -> None:
-    """Its certificate is of the same authority, but names no member."""
+    """Assert that a certificate from the same CA is rejected if it names no member."""
     from impl.transport.wire import HANDSHAKE, VERSION, Hello
     from spec.state import ServerId
 
@@ -283,7 +283,7 @@ def test_leadership_is_transferred_on_demand_and_at_shutdown(nodes: Nodes) -> No
     term, before_the_end = heir.status()["term"], len(heir.log)
     heir.signal(signal.SIGTERM)
     assert heir.wait() == 0
-    assert "leadership transfer failed" not in heir.log[before_the_end:]  # no complaint
+    assert "leadership transfer failed" not in heir.log[before_the_end:]
     assert nodes.leader() is not heir
     assert leader.status()["term"] > term
     assert leader.metric("raft_leader_changes_total") >= before + 2
@@ -317,14 +317,14 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
             f'log-level = "info"\nheartbeat = "20ms"\nmax-clients = 7\npassword-file = "{password}"'
         )
         node.signal(signal.SIGHUP)
-        eventually(lambda: "log-level is info, it was warning" in node.log, "it is told")
+        eventually(lambda: "log-level is info, it was warning" in node.log, "the change is logged")
         needs_restart = "needed to apply the changes to max-clients"  # a flag still wins
-        eventually(lambda: needs_restart in node.log, "it is told what needs a restart")
+        eventually(lambda: needs_restart in node.log, "the needed restart is logged")
         assert [lets_in(word) for word in ("old", "new")] == [False, True]
         settings.write_text('log-level = "loud"\n')
         node.signal(signal.SIGHUP)
         eventually(
-            lambda: "'loud' is unknown" in node.log, "a mistake is told, and changes nothing"
+            lambda: "'loud' is unknown" in node.log, "the invalid setting is logged and ignored"
         )
         assert node.metric("raft_problem", kind="settings") == 1
         assert _is_ready(node)

@@ -1,4 +1,4 @@
-"""What differs on macOS and Windows, imitated; and a Python that is too old."""
+"""Platform differences, simulated: macOS, Windows, and a Python that is too old."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ from tests.server.test_storage import (
 
 @pytest.fixture
 def place() -> Iterator[Path]:
-    """A directory for directories."""
+    """Yield a temporary directory, in memory if possible."""
     with TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as name:
         yield Path(name)
 
@@ -44,7 +44,7 @@ def write(disk: SqliteStorage, batch: list[Persist]) -> None:
 
 
 def live(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
-    """Writes and two snapshots; ``done`` gets what was acknowledged."""
+    """Write entries and two snapshots, appending the acknowledged effects to ``done``."""
     disk.load()
     for number in (1, 2):
         for index in range(5 * number - 4, 5 * number + 1):
@@ -57,7 +57,7 @@ def live(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
 
 
 def taken(disk: SqliteStorage, state: bytes) -> bytes:
-    """Write a snapshot file, or leave nothing of it behind."""
+    """Write a snapshot file, and remove it if that fails."""
     writer = disk.begin_snapshot()
     try:
         writer.write(state)
@@ -68,7 +68,7 @@ def taken(disk: SqliteStorage, state: bytes) -> bytes:
 
 
 def readable(directory: Path) -> PersistentState:
-    """What a new process finds, its snapshot included."""
+    """Return the state that a new process loads, after checking its snapshot."""
     found = loaded(directory)
     if found.snapshot is not None:
         disk = opened(directory)
@@ -80,7 +80,7 @@ def readable(directory: Path) -> PersistentState:
 
 
 def survives_power_cuts(place: Path) -> int:
-    """Cut the power whenever something has become durable; how often that was."""
+    """Check recovery from a power cut after every fsync; return the number of cuts."""
     root = place / "disk"
     root.mkdir()
     cuts = 0
@@ -123,9 +123,9 @@ def test_a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(place: Pa
 
 
 def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
-    """Is there a synchronisation with this number? It fails, and the node is started again.
+    """Fail the n-th fsync and check recovery; return whether there was an n-th fsync.
 
-    What the new process writes rests on what it has read.
+    The restarted process writes on top of what it has read, so that must be durable too.
     """
     root = place / f"disk-{fails_at}"
     root.mkdir()
@@ -152,7 +152,7 @@ def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
 
 
 def removes_first(self: SqliteStorage, batch: list[Persist]) -> None:
-    """Remove the old snapshot, then say in the journal that there is a new one."""
+    """Remove the old snapshot before journalling the new one (a mutant)."""
     for effect in batch:
         if isinstance(effect, PersistSnapshot) and self._snapshot is not None:
             self._snapshots.remove(self._snapshot)
@@ -163,7 +163,7 @@ def removes_first(self: SqliteStorage, batch: list[Persist]) -> None:
 
 
 def watermark_first(self: journal.Journal, sequence: int, record: bytes) -> None:
-    """Acknowledge, durably, what is written afterwards."""
+    """Make the watermark durable before the record that it covers (a mutant)."""
     self._watermark.put(sequence, record[:16])
     self._watermark.sync()
     commit(self, sequence, record)
@@ -173,7 +173,7 @@ commit = journal.Journal._commit
 
 
 def nothing(*_: Any) -> None:
-    """Leave a step out."""
+    """Skip a step (a mutant)."""
 
 
 MUTANTS = [
@@ -195,7 +195,7 @@ def test_an_omitted_or_premature_step_is_detected(
 
 
 def survives_a_full_disk(place: Path, fails_at: int) -> bool:
-    """Is there a step with this number? There is no room for it; the node begins anew after it."""
+    """Fill the disk at the n-th operation and check recovery; return whether it was reached."""
     directory = place / f"node-{fails_at}"
     done: list[Persist] = []
     power = FileSystem(place)
@@ -240,7 +240,7 @@ def test_a_snapshot_whose_fsync_failed_is_received_again(place: Path) -> None:
 
 
 def test_a_snapshot_that_is_there_already_gets_a_durable_name(place: Path) -> None:
-    """The disk had no room to synchronise its name, nor to take it back."""
+    """A full disk prevented both the fsync of the directory and the removal of the file."""
     node = SnapshotFiles(place / "node", cluster_id="blue")
     power = FileSystem(place / "node")
     try:

@@ -24,18 +24,18 @@ REDIS_BENCHMARK = shutil.which("redis-benchmark")
 
 
 def client(node: Node, patience_s: float = PATIENCE_S) -> redis.Redis:
-    """A client of one node."""
+    """Return a client of one node."""
     return redis.Redis(port=node.clients, socket_timeout=patience_s)
 
 
 def write(node: Node, key: str, value: str) -> None:
-    """A write that must succeed in the end; the same value may be written twice."""
+    """Retry a write until it succeeds; the value may be written twice."""
     with client(node) as connection:
         eventually(lambda: connection.set(key, value), f"SET {key} at n{node.member}")
 
 
 def read(node: Node, key: str) -> bytes | None:
-    """A read that must be answered in the end."""
+    """Retry a read until it is answered."""
     found: list[bytes | None] = []
     with client(node) as connection:
 
@@ -200,7 +200,7 @@ def test_a_client_that_asks_for_much_shares_the_node_with_others(
             served += 1
             with suppress(BlockingIOError):
                 end = (end + greedy.recv(1 << 24))[-100:]
-        assert served > 5, "it does not wait until the greedy one has everything"
+        assert served > 5, "the other client is served before the pipeline finishes"
 
 
 def resident_bytes(node: Node) -> int:
@@ -236,5 +236,5 @@ def test_a_full_disk_on_the_leader_does_not_stop_the_cluster(nodes: Nodes) -> No
             assert connection.get("a") == b"%d" % number
         assert former.get("/readyz")[0] == 503
         limit_files(former, resource.RLIM_INFINITY)
-        eventually(lambda: former.get("/readyz")[0] == 200, "there is room again")
+        eventually(lambda: former.get("/readyz")[0] == 200, "the disk has space again")
         assert connection.get("a") == b"4"

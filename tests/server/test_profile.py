@@ -1,4 +1,4 @@
-"""``make profile-server`` names every stage of a command, and finds time at each."""
+"""``make profile-server`` lists every stage of a command with a non-zero time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records of real nodes replay without a false alarm when members join or lose their disks."""
+"""Recordings of real nodes pass trace validation when members join or lose their disks."""
 
 from __future__ import annotations
 

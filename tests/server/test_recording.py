@@ -1,4 +1,4 @@
-"""Trace validation: a node's record replays, and behaviour that breaks the rules is detected."""
+"""Trace validation: a node's recording replays, and behaviour that breaks the rules is detected."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from tests.support.cluster import S1, S2, S3, Cluster
 
 
 def lose_a_leader(cluster, commands=3):
-    """Three servers elect a leader, commit commands and lose the leader."""
+    """Elect a leader, commit some commands, then restart it and elect another."""
     cluster.elect(S1, S2, S3)
     for number in range(commands):
         cluster.request(S1, f"secret {number}")
@@ -49,7 +49,7 @@ def live(
     with_values=False,
     pause_s=0,
 ):
-    """Three servers live through a story; each keeps a record."""
+    """Run a scenario on three recording servers, and return the number of events."""
     recorders = {
         i: Recorder(directory / f"n{i}", cluster="c", max_bytes=max_bytes, with_values=with_values)
         for i in (S1, S2, S3)
@@ -82,13 +82,13 @@ def test_two_nodes_do_not_write_into_one_record(tmp_path):
 
 
 def test_a_record_of_a_former_version_is_replayed():
-    """It was made by c53e6ad, and begins while the node leads."""
+    """It was made by c53e6ad, and begins while the node is the leader."""
     found = replay([Path(__file__).parent / "data" / "record-c53e6ad"])
     assert (found.events, found.unexplained) == (125, "")
 
 
 def unpacked(release, directory):
-    """Unpack what three real nodes recorded under reads, writes, snapshots and a leader's crash."""
+    """Unpack a recording of three real nodes under reads, writes, snapshots and a leader crash."""
     with tarfile.open(Path(__file__).parent / "data" / f"record-{release}.tar.gz") as archive:
         archive.extractall(directory, filter="data")
     return directory
@@ -166,7 +166,7 @@ def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
 
 
 def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
-    """Only the first file after a start says so: whatever came before another one is recorded."""
+    """Only the first file after a start is marked as such; any other must have a predecessor."""
     monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
     live(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
     files = [file for _, file in files_in(tmp_path / "n1")]
@@ -232,7 +232,7 @@ def commits_at_once(options, server, event):
     ],
 )
 def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broken, batch):
-    """Every node and the replay follow the same wrong rules, so only the claims can tell."""
+    """The nodes and the replay share the same faulty rules, so only the properties can fail."""
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
     live(tmp_path, rules=rules)
     monkeypatch.setattr("model_check.replay.merge.step", rules)
@@ -243,7 +243,7 @@ def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broke
 
 
 def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypatch):
-    """Until then steps repeat each other, and most are not judged again."""
+    """The earlier steps are repetitive, so most of them are not checked again."""
 
     def breaks(options, server, event):
         return (commits_at_once if last_index(server.log) == 50 else step)(options, server, event)
@@ -252,7 +252,7 @@ def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypat
     monkeypatch.setattr("model_check.replay.merge.step", breaks)
     monkeypatch.setattr("model_check.replay.model.step", breaks)
     found = replay([tmp_path])
-    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 1000)  # nothing is left out
+    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 1000)  # disables deduplication
     slowly = replay([tmp_path])
     assert (found.events, found.violation) == (slowly.events, slowly.violation)
     assert found.violation.property.name == "state_machine_can_follow"
@@ -267,7 +267,7 @@ def test_the_last_moments_before_a_crash_may_be_missing(tmp_path):
 
 
 def rewrite(directory, change):
-    """Let a function make the records of a node from those that it has."""
+    """Replace a node's records with the result of ``change``."""
     ((_, file),) = files_in(directory)
     file.write_bytes(b"".join(map(RECORD.frame, change([*records_in(file)]))))
 
@@ -285,7 +285,7 @@ def test_an_unrecorded_incarnation_may_have_sent_messages(tmp_path):
 
 
 def begun_after(beginning, events):
-    """How a file begins that follows these events."""
+    """Return the header of a file that follows these events."""
     server = beginning.server
     for happened in events:
         server, _ = step(SERVER, server, happened.event)
@@ -295,7 +295,10 @@ def begun_after(beginning, events):
 
 
 def lives(lost, clock_s=0):
-    """Each restart begins a file. Before the last one, events are lost and the clock is set."""
+    """Return a change that starts a new file at each restart.
+
+    The last restart loses the ``lost`` events before it, and shifts the clock by ``clock_s``.
+    """
 
     def change(records):
         first, *events, ended = records
@@ -321,7 +324,7 @@ def test_a_leader_may_return_from_a_crash_with_any_clock(tmp_path, lost, clock_s
 @pytest.mark.parametrize("clock_s", [-3600, 3600])
 @pytest.mark.parametrize("lost", [3, 12, 15])
 def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s):
-    """Then each may have sent what no record has: the order of their steps is still found."""
+    """Each node may have sent unrecorded messages, yet the order of the steps is still found."""
 
     def blackout(cluster):
         lose_a_leader(cluster)
@@ -371,7 +374,7 @@ def commit_by_two(cluster):
 
 
 def test_a_refusal_may_arrive_without_its_term(tmp_path):
-    """So it is sent to former versions, and until a peer has said which version it is."""
+    """That form is sent to older versions, and to a peer whose version is not yet known."""
 
     def refuse(cluster):
         commit_by_two(cluster)
@@ -388,7 +391,7 @@ def test_a_refusal_may_arrive_without_its_term(tmp_path):
 
 
 def test_an_unrecorded_acknowledgement_raises_no_false_alarm(tmp_path):
-    """It has acknowledged the entry in its last moments, which are not recorded."""
+    """The node acknowledged the entry just before it crashed, and that event was not recorded."""
     live(tmp_path, commit_by_two)
     rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
     found = replay([tmp_path])
@@ -396,7 +399,7 @@ def test_an_unrecorded_acknowledgement_raises_no_false_alarm(tmp_path):
 
 
 def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
-    """It takes a part of what is written, then nothing, then all."""
+    """The disk accepts part of a write, then nothing, then everything."""
     room = [300, 5, 0, 2_000]
 
     class Disk(io.FileIO):
@@ -413,7 +416,7 @@ def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
 
 
 def fetch_from_a_former_leader(cluster):
-    """S3 fetches the snapshot of S1. When it is there, S2 leads, with an older one."""
+    """Let S3 fetch the snapshot of S1, while S2 becomes leader with an older snapshot."""
     cluster.elect(S1, S2)
     for command in "abc":
         cluster.request(S1, command)
@@ -451,7 +454,7 @@ def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
 
 
 def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
-    """It started so often since that the others remember more."""
+    """The node restarted so often that the other recordings reach further back."""
     live(tmp_path)
     ((_, file),) = files_in(tmp_path / "n1")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
@@ -487,7 +490,7 @@ def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
 
 
 def test_the_last_steps_omit_trailing_heartbeats(tmp_path, capsys):
-    """Not with heartbeats; and a message that changes nothing has arrived all the same."""
+    """A message that changes no state is still shown as delivered."""
 
     def idle(cluster):
         lose_a_leader(cluster)

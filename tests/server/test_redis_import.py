@@ -34,7 +34,7 @@ def test_the_import_of_strings_can_be_repeated(nodes: Nodes, tmp_path: Path) -> 
     ):
 
         def run(*words: str, code: int = 0) -> dict[int, tuple[int, ...]]:
-            """What was done, by databases: copied, unchanged, deleted, left out."""
+            """Import, and return the keys copied, unchanged, deleted and skipped per database."""
             done = nodes.run("import", source, *words, "-w", "json")
             assert done.returncode == code, done.stderr
             assert "such as 'queue'" in done.stderr or not code

@@ -24,7 +24,7 @@ NUMBERS = (1, 2, 3)
 
 
 async def retried(replica: Replica, command: bytes) -> object:
-    """Write, as soon as there is a leader."""
+    """Retry a write until there is a leader."""
     while True:
         try:
             return await replica.write(command)
@@ -110,7 +110,7 @@ def test_a_request_without_a_quorum_is_reported_as_not_applied(tmp_path: Path) -
 
 
 class Strict(Counter):
-    """It has its moods."""
+    """A counter that raises or returns invalid results for certain commands."""
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
         if b"full" in commands:

@@ -38,7 +38,7 @@ WORDS = st.lists(
 
 
 def pieces(data: bytes, cuts: list[int]) -> list[bytes]:
-    """``data`` cut at some places."""
+    """Split ``data`` at the given offsets."""
     places = sorted({0, len(data), *(cut % (len(data) + 1) for cut in cuts)})
     return [data[start:end] for start, end in pairwise(places)]
 
@@ -139,7 +139,7 @@ def test_a_command_that_is_too_large_is_read_and_dropped(cuts: list[int], has_ma
         patch.setattr(resp_parser, "MAX_COMMAND_BYTES", 100)
         client = Server().connect()
         client.call("MSET", "a", "1", "b", "2")
-        # What comes in one piece is small: the limit is for what is collected.
+        # The limit applies to the accumulated command, even if each piece is small.
         replies = b"".join(client.send(piece) for piece in pieces(data, [50, *cuts]))
     error = b"-ERR the command is too long: at most 100 bytes\r\n"
     assert replies == b"$1\r\n1\r\n" + error + b"$1\r\n2\r\n"
@@ -223,7 +223,7 @@ def test_large_writes_take_turns() -> None:
     turns, begun = LargeWriteQueue(), list[str]()
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
         turns.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
-    assert begun == ["a"], "it is larger than all room, and alone"
+    assert begun == ["a"], "a write that exceeds the budget runs alone"
     turns.end(3 * MAX_IN_FLIGHT // 2)
     assert begun == ["a", "b", "c"]
     turns.end(MAX_IN_FLIGHT // 2)
@@ -486,7 +486,7 @@ def test_each_database_has_its_own_keys(server: Server, client: Connection) -> N
     assert client.call("SELECT", "9") == b"OK"
     assert [client.call("GET", "a"), client.call("DBSIZE")] == [None, 0]
     client.call("MSET", "a", "9", "b", "9")
-    assert server.connect().call("GET", "a") == b"0", "others are where they were"
+    assert server.connect().call("GET", "a") == b"0", "other connections keep their database"
     assert client.call("HELLO", "2")
     assert " db=9 " in str(client.call("CLIENT", "INFO"))
     assert client.call("CONFIG", "GET", "databases") == [b"databases", b"16"]
@@ -666,7 +666,7 @@ LONG, LONGER = "x" * 60, "x" * 70
 def test_no_value_grows_beyond_max_value(
     server: Server, words: list[str], length: int, before: str, is_transaction: bool
 ) -> None:
-    """All commands are one entry: the state before it does not tell how long a value is."""
+    """All commands share one entry, so the prior state does not determine a value's length."""
     if is_transaction and words[0].startswith("SESSION"):
         pytest.skip("not in a transaction")
     client = server.connect()
@@ -712,7 +712,7 @@ def test_a_script_respects_max_value() -> None:
 
 @pytest.fixture
 def four(server: Server) -> tuple[list[Connection], list[int]]:
-    """Clients who see each other, the second of which is subscribed, and the ends of some."""
+    """Return four clients, the second one subscribed, and a list that records disconnects."""
     connections, ended = [server.connect() for _ in range(4)], list[int]()
     clients = [
         SimpleNamespace(

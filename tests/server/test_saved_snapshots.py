@@ -46,7 +46,7 @@ from spec.state import Command, Configuration, Entry, Index, Log, ServerId, Snap
 ONE, TWO = ServerId(1), ServerId(2)
 MEMBERS = {ONE: Address("127.0.0.1", 7001), TWO: Address("127.0.0.1", 7002)}
 MEMORY = "/dev/shm" if Path("/dev/shm").is_dir() else None
-"""Where a sync takes no time."""
+"""A RAM-backed directory, where fsync is free."""
 STATES = st.dictionaries(st.binary(max_size=9), st.binary(max_size=99), max_size=40)
 
 
@@ -90,7 +90,7 @@ def save(path: Path, machine: WithAddresses, index: int = 7) -> SnapshotMetadata
 
 
 def forge(path: Path, contents: bytes, keys: int = 0) -> None:
-    """A file whose digests are right and whose contents are whatever is given."""
+    """Write a snapshot file with valid checksums around arbitrary contents."""
     about = SnapshotMetadata(
         cluster="old",
         member=1,
@@ -128,23 +128,23 @@ def test_all_databases_are_saved(tmp_path: Path) -> None:
     assert read_state(verify(path)).query(0, ("in", 5, ("get", b"a"))) == b"5"
 
 
-# --- Damage -------------------------------------------------------------------------------------
+# --- Corruption ---------------------------------------------------------------------------------
 
 
 def test_every_flipped_byte_is_refused_in_one_line(saved: Path) -> None:
     content = bytearray(saved.read_bytes())
-    said = set()
+    messages = set()
     for place in range(len(content)):
         content[place] ^= 1 << place % 8
         saved.write_bytes(content)
         with pytest.raises(StorageDamaged, match=str(saved)) as refusal:
             verify(saved)
         assert "\n" not in str(refusal.value)
-        said.add(str(refusal.value).removeprefix(str(saved))[:12])
+        messages.add(str(refusal.value).removeprefix(str(saved))[:12])
         content[place] ^= 1 << place % 8
     saved.write_bytes(content)
     verify(saved)
-    assert {" is not a sa", " has format ", ": its header", ": the conten"} <= said
+    assert {" is not a sa", " has format ", ": its header", ": the conten"} <= messages
 
 
 def test_a_truncated_file_or_trailing_bytes_are_rejected(saved: Path) -> None:
@@ -243,7 +243,7 @@ def test_what_is_restored_is_what_was_saved(values: dict[bytes, bytes]) -> None:
 
 
 def restored_state(saved: Path, directory: Path, cluster: str = "new") -> WithAddresses:
-    """The state that a new cluster begins with."""
+    """Restore a snapshot and return the initial state of the new cluster."""
     restore(verify(saved), cluster=cluster, members=MEMBERS, directories={ONE: directory})
     with stopped(directory) as (owner, storage):
         return replayed(storage, owner)[1]
@@ -291,7 +291,7 @@ def test_a_watcher_of_another_restore_must_read_again(saved: Path, tmp_path: Pat
 
 @pytest.mark.parametrize("is_link", [False, True])
 def test_a_restore_keeps_the_directory_itself(saved: Path, tmp_path: Path, is_link: bool) -> None:
-    """It may be a mount point, or systemd's link, and belong to the user of the service."""
+    """It may be a mount point or systemd's symlink, and may belong to the service user."""
     volume = place = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
     if os.geteuid() == 0:
@@ -318,7 +318,7 @@ def test_nothing_is_overwritten_and_nothing_is_left_of_a_failure(
     free = tmp_path / "free"
     with pytest.raises(StorageError, match="full is not empty"):
         restore(verify(saved), cluster="new", members=MEMBERS, directories={ONE: free, TWO: full})
-    below = saved / "below"  # a file is no directory to make one in
+    below = saved / "below"  # its parent is a file
     with pytest.raises(StorageError):
         restore(verify(saved), cluster="new", members=MEMBERS, directories={ONE: free, TWO: below})
     assert sorted(p.name for p in tmp_path.iterdir()) == ["full", "saved"]
@@ -348,7 +348,7 @@ def test_a_stopped_node_is_saved_with_all_that_is_in_its_log(
     assert (found.about.index, found.about.term, found.about.members) == (2, 2, [1])
     assert values_in(read_state(found)) == {b"k": b"2"}
 
-    for each in directory.rglob("*"):  # as on a disk that is mounted to rescue what it has
+    for each in directory.rglob("*"):  # as on a disk mounted read-only for recovery
         each.chmod(0o500)
     directory.chmod(0o500)
     before = {each: each.stat().st_mtime_ns for each in directory.rglob("*")}
@@ -384,11 +384,11 @@ def test_saving_a_stopped_node_keeps_a_locks_ttl_whichever_clock_was_wrong(
     assert 599_000 <= cast(int, restored.query(now_ms, ("pttl", b"lock"))) <= 600_000
 
 
-# --- From a node that runs ----------------------------------------------------------------------
+# --- From a running node ------------------------------------------------------------------------
 
 
 class FakeNode:
-    """A node whose state is some chunks; another image is drawn until it was asked twice."""
+    """A node whose state is a list of chunks, and which is busy at the first export request."""
 
     def __init__(self, *chunks: bytes, index: int = 7) -> None:
         self.chunks = chunks
@@ -396,7 +396,7 @@ class FakeNode:
         self.asked = self.ended = 0
 
     def begin_export(self) -> tuple[Snapshot, Iterator[bytes]] | None:
-        """Not at first."""
+        """Return None the first time, and the snapshot afterwards."""
         self.asked += 1
         if self.asked < 2:
             return None
@@ -411,7 +411,6 @@ class FakeNode:
     clock = SimpleNamespace(now=time.monotonic)
 
     def end_export(self) -> None:
-        """Counted."""
         self.ended += 1
 
 
@@ -440,7 +439,7 @@ def test_an_export_can_be_read_in_pieces_while_newer_ones_are_taken(tmp_path: Pa
         exports.read((await exports.take()).sha256, 0)
         assert exports.read(about.sha256, 0) is not None
         node.chunks = (b"a third",)
-        await exports.take()  # more than are kept open: the one that was not read is closed
+        await exports.take()  # exceeds the limit of open exports, which closes the unread one
         assert exports.read(about.sha256, 0) is not None
         exports.close()
         assert exports.read(about.sha256, 0) is None
@@ -476,7 +475,7 @@ def test_a_failed_export_does_not_block_the_next_one(
 
 
 def test_only_one_image_is_taken_at_a_time() -> None:
-    """The map keeps what only one image has not reached yet: a second one would tear the first."""
+    """The copy-on-write map supports one reader at a time: a second would corrupt the first."""
     saving: list[Callable[[bytes | None], None]] = []
     compaction = Compaction(
         files=cast(SnapshotThread, SimpleNamespace(save=lambda chunks, done: saving.append(done))),
@@ -506,7 +505,7 @@ def test_only_one_image_is_taken_at_a_time() -> None:
 
 
 def test_a_just_started_node_does_not_export_a_partial_state(tmp_path: Path) -> None:
-    """Which entries after its snapshot are committed, only a leader can tell it."""
+    """It learns only from a leader which entries after its snapshot are committed."""
     entry = Entry(term=Term(2), payload=command_of(1, [setting(b"k", b"")]))
     server = recover(
         server_id=ONE,

@@ -1,7 +1,7 @@
-"""A cluster driven by hand: servers, a network that never forgets, and every claim checked.
+"""A manually scheduled cluster whose network keeps every message; every property is checked.
 
-The evaluator of claims reads their signatures and knows nothing of any single claim. It is kept
-simple and shares no code with ``model_check``, so that each can show a mistake of the other.
+The property evaluator reads only signatures and knows no individual property. It is kept simple and
+shares no code with ``model_check``, so that each can expose a bug in the other.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ from spec.state import (
 )
 
 Rules = Callable[[Options, Server, Event], tuple[Server, Effects]]
-"""``spec.raft.step``, or a sabotage of it."""
+"""``spec.raft.step``, or a mutant of it."""
 
 S1, S2, S3, S4, S5, S6, S7 = (ServerId(i) for i in range(1, 8))
 
@@ -74,28 +74,28 @@ class PropertyViolated(AssertionError):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Packet:
-    """A message on its way."""
+    """A message in flight."""
 
     source: ServerId
     to: ServerId
     message: Message
 
     def arrives(self) -> Receive:
-        """The event at the receiver."""
+        """Return the event at the receiver."""
         return Receive(source=self.source, message=self.message)
 
 
 class Cluster:
     """Servers S1 ... Sn, every message ever sent, and every fact of their history.
 
-    Dictionaries without values serve as sets that keep their order. ``in_flight`` only says which
-    packets were never delivered nor given up; any packet of ``network`` may arrive at any time.
+    Dictionaries without values serve as ordered sets. ``in_flight`` only records which packets were
+    neither delivered nor dropped; any packet of ``network`` may arrive at any time.
     """
 
     def __init__(
         self, size: int = 3, options: Options = PAPER, step: Rules = step, outside: int = 0
     ) -> None:
-        """``size`` members, and servers ``outside`` that wait to be added (§6)."""
+        """Create ``size`` members, and ``outside`` servers that wait to be added (§6)."""
         ids = [ServerId(i) for i in range(1, size + 1)]
         self.options = options
         self.properties = [prop for prop in PROPERTIES + WITNESSES if prop.in_force(options)]
@@ -107,21 +107,21 @@ class Cluster:
         self.in_flight: dict[Packet, None] = {}
         self.history: dict[Fact, None] = {}
         self.applied: Counter[str] = Counter()
-        """How often each claim was true where it applied."""
+        """How often each property held non-vacuously."""
 
     def copy(self) -> Self:
-        """The same moment again, with another future; both count in the same ``applied``."""
+        """Return an independent copy of this state, which shares only the ``applied`` counter."""
         twin = copy.copy(self)
         for name in ("servers", "network", "in_flight", "history"):
             setattr(twin, name, dict(getattr(self, name)))
         return twin
 
-    # What happens, and what must then be true
+    # Steps and property checks
 
     def take_step(self, server_id: ServerId, event: Event) -> Effects:
-        """Let ``event`` happen; the claims about steps are checked, those about states are not.
+        """Apply ``event`` and check the step properties, but not the state invariants.
 
-        The disk of these servers is never late: a write of the log is durable in the next step.
+        These servers have no disk latency: a log write is durable in the next step.
         """
         before = self.servers[server_id]
         after, effects = self.step(self.options, before, event)
@@ -141,7 +141,7 @@ class Cluster:
         return effects
 
     def post(self, server_id: ServerId, effects: Iterable[Effect]) -> None:
-        """Give the messages among the effects to the network."""
+        """Add the messages among the effects to the network."""
         for effect in effects:
             if isinstance(effect, Send):
                 packet = Packet(source=server_id, to=effect.to, message=effect.message)
@@ -149,7 +149,7 @@ class Cluster:
                 self.network[packet] = self.in_flight[packet] = None
 
     def stream(self, server_id: ServerId) -> None:
-        """A driver with room for all that a leader has to send."""
+        """Replicate all unsent entries of a leader, like a driver without flow control."""
         server = self.servers[server_id]
         if isinstance(server.role, Leader):
             for to, first in server.role.next_index.items():
@@ -157,21 +157,21 @@ class Cluster:
                     self.take_step(server_id, Replicate(to=to, first_index=first, count=99))
 
     def check(self, shape: Shape) -> None:
-        """Hold all claims of this shape against the present and the history."""
+        """Check all properties of this shape against the current state and the history."""
         for prop in self.properties:
             if SHAPES[prop.name] is shape:
                 for case in cases(KINDS[prop.name], self.servers.values(), self.history):
                     self.judge(prop, *case)
 
     def judge(self, prop: SpecProperty, *case: Any) -> None:
-        """Count a claim where it applies and is true; a property must never be false."""
+        """Evaluate a property on one case: count it if it holds, and raise if it is violated."""
         verdict = prop.predicate(*case)
         if verdict is False and prop.needs is None:
             raise PropertyViolated(f"{prop.title}: {case}")
         self.applied[prop.name] += bool(verdict)
 
     def happen(self, server_id: ServerId, event: Event) -> Effects:
-        """Let ``event`` happen and check everything."""
+        """Apply ``event`` and check all properties."""
         known = len(self.history)
         effects = self.take_step(server_id, event)
         self.check(Shape.PRESENT)
@@ -180,47 +180,47 @@ class Cluster:
             self.check(Shape.HISTORY)
         return effects
 
-    # Schedules in few words
+    # Shorthands for schedules
 
     def time_out(self, server_id: ServerId) -> Effects:
-        """The election timeout of a server elapses."""
+        """Fire the election timeout of a server."""
         return self.happen(server_id, ElectionTimeout())
 
     def heartbeat(self, server_id: ServerId) -> Effects:
-        """The heartbeat timeout of a server elapses."""
+        """Fire the heartbeat timeout of a server."""
         return self.happen(server_id, HeartbeatTimeout())
 
     def retry(self, server_id: ServerId) -> Effects:
-        """A server's requests were not answered in time."""
+        """Fire the retry timeout of a server."""
         return self.happen(server_id, RetryTimeout())
 
     def request(self, server_id: ServerId, *commands: str) -> Effects:
-        """A client asks for commands."""
+        """Submit client commands to a server."""
         return self.happen(server_id, client_request(*commands))
 
     def change(self, server_id: ServerId, *members: ServerId) -> Effects:
-        """An administrator asks for another membership."""
+        """Request a membership change."""
         return self.happen(server_id, ChangeMembership(members=frozenset(members)))
 
     def learn(self, server_id: ServerId, *learners: ServerId) -> Effects:
-        """An administrator asks a server to bring others up to date."""
+        """Request a change of the set of learners."""
         return self.happen(server_id, ChangeLearners(learners=frozenset(learners)))
 
     def transfer(self, server_id: ServerId, to: ServerId) -> Effects:
-        """An administrator asks for another leader."""
+        """Request a leadership transfer."""
         return self.happen(server_id, TransferLeadership(to=to))
 
     def snapshot(self, server_id: ServerId, upto: int) -> Effects:
-        """The owner of a server's state machine has a snapshot of it, up to an index."""
+        """Report a state machine snapshot up to index ``upto`` to a server."""
         data = remembered(self.servers[server_id].log, Index(upto))
         return self.happen(server_id, TakeSnapshot(last_included_index=Index(upto), data=data))
 
     def restart(self, server_id: ServerId) -> Effects:
-        """A server crashes and starts again."""
+        """Crash and restart a server."""
         return self.happen(server_id, Restart())
 
     def latest(self, kind: type[Message], source: ServerId, to: ServerId) -> Packet:
-        """The last packet of this kind sent from ``source`` to ``to``, delivered or not."""
+        """Return the last packet of this kind from ``source`` to ``to``, delivered or not."""
         return next(
             p
             for p in reversed(self.network)
@@ -228,20 +228,20 @@ class Cluster:
         )
 
     def deliver(self, kind: type[Message], source: ServerId, to: ServerId) -> Effects:
-        """The latest packet of this kind arrives, perhaps again."""
+        """Deliver the latest packet of this kind, even if it was delivered before."""
         return self.happen(to, self.latest(kind, source, to).arrives())
 
     def exchange(self, one: ServerId, *others: ServerId) -> list[tuple[ServerId, Effects]]:
-        """Deliver what is in flight between one server and the others, and all that follows."""
+        """Deliver packets between one server and the others until none is in flight."""
         happened = []
         while packet := next((p for p in self.in_flight if joins(p, one, others)), None):
             happened.append((packet.to, self.happen(packet.to, packet.arrives())))
         return happened
 
     def elect(self, candidate: ServerId, *voters: ServerId) -> None:
-        """A server times out, and asks and gets the votes of some others.
+        """Elect ``candidate`` with the votes of ``voters``.
 
-        With pre-votes they hear no leader: their election timeouts elapse before.
+        With pre-vote, the voters time out first, so that they no longer recognise a leader.
         """
         if self.options.pre_vote:
             for voter in voters:
@@ -260,37 +260,37 @@ class Cluster:
         assert self.leads(candidate), f"S{candidate} is not elected by {voters}"
 
     def lose(self) -> None:
-        """Give up every packet in flight."""
+        """Drop every packet in flight."""
         self.in_flight.clear()
 
-    # Looking at servers
+    # Queries
 
     def leads(self, server_id: ServerId) -> bool:
-        """Does the server believe to be leader?"""
+        """Return whether the server is in the leader role."""
         return isinstance(self.servers[server_id].role, Leader)
 
     def log_terms(self, server_id: ServerId) -> list[int]:
-        """The terms of a server's entries."""
+        """Return the terms of a server's entries."""
         return log_terms(self.servers[server_id])
 
 
 def joins(packet: Packet, one: ServerId, others: tuple[ServerId, ...]) -> bool:
-    """Is the packet on its way between one server and the others?"""
+    """Return whether the packet travels between one server and any of the others."""
     return (packet.source == one and packet.to in others) or (
         packet.to == one and packet.source in others
     )
 
 
-# --- Values in few words ------------------------------------------------------------------------
+# --- Constructors -------------------------------------------------------------------------------
 
 
 def client_request(*commands: str) -> ClientRequest:
-    """A client's request."""
+    """Return a client request with these commands."""
     return ClientRequest(commands=tuple(Command(data=c.encode()) for c in commands))
 
 
 def entries(*terms: int, first_index: int = 1) -> tuple[Entry, ...]:
-    """Entries of these terms, the same ones wherever term and index are the same."""
+    """Return entries of these terms; equal term and index give an equal entry."""
     return tuple(
         Entry(term=Term(term), payload=Command(data=f"{index}.{term}".encode()))
         for index, term in enumerate(terms, start=first_index)
@@ -298,7 +298,7 @@ def entries(*terms: int, first_index: int = 1) -> tuple[Entry, ...]:
 
 
 def log_terms(server: Server) -> list[int]:
-    """The terms of a server's entries."""
+    """Return the terms of a server's entries."""
     return [entry.term for entry in server.log.entries]
 
 
@@ -310,7 +310,7 @@ def follower(
     server_id: ServerId = S2,
     size: int = 3,
 ) -> Server:
-    """A server that has just started from this persistent state."""
+    """Return a server that has just started from this persistent state."""
     return recover(
         server_id=server_id,
         configuration=Configuration(old=frozenset(ServerId(i) for i in range(1, size + 1))),
@@ -328,7 +328,7 @@ def append_entries(
     leader_commit: int = 0,
     leader: ServerId = S1,
 ) -> AppendEntries:
-    """AppendEntries after the entry ``prev``, an (index, term), with entries of ``terms``."""
+    """Return AppendEntries with entries of ``terms`` after ``prev``, an (index, term)."""
     prev_log_index, prev_log_term = prev
     return AppendEntries(
         term=Term(term),
@@ -341,7 +341,7 @@ def append_entries(
 
 
 def request_vote(*, term: int, candidate: ServerId, last: tuple[int, int] = (0, 0)) -> RequestVote:
-    """RequestVote of a candidate whose last entry is ``last``, an (index, term)."""
+    """Return RequestVote of a candidate whose last entry is ``last``, an (index, term)."""
     last_log_index, last_log_term = last
     return RequestVote(
         term=Term(term),
@@ -352,16 +352,16 @@ def request_vote(*, term: int, candidate: ServerId, last: tuple[int, int] = (0, 
 
 
 def receive(server: Server, source: ServerId, message: Message) -> tuple[Server, Effects]:
-    """One message arrives at a server that runs by Figure 2."""
+    """Deliver one message to a server that follows Figure 2."""
     return step(PAPER, server, Receive(source=source, message=message))
 
 
 def leader_role(role: Role) -> Leader:
-    """The role, which must be that of a leader."""
+    """Return the role, asserting that it is the leader's."""
     assert isinstance(role, Leader)
     return role
 
 
 def commits(effects: Iterable[Effect]) -> list[Index]:
-    """The commit indices that a step announces."""
+    """Return the commit indices that a step announces."""
     return [effect.commit_index for effect in effects if isinstance(effect, CommittedUpTo)]

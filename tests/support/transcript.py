@@ -1,6 +1,6 @@
-"""A small language for schedules: the figures of the paper as transcripts that can be played.
+"""A small language for schedules, in which the paper's figures are executable transcripts.
 
-A transcript consists of blocks. A block is some commands, a line ``----``, and what came of them:
+A transcript consists of blocks. A block is some commands, a line ``----``, and their result:
 who was elected, what was committed, and every server's role, term, vote, commit index and log.
 A blank line ends a block; ``#`` begins a comment.
 
@@ -12,10 +12,10 @@ A blank line ends a block; ``#`` begins a comment.
     S1: snapshot to 3           its state machine wrote a snapshot up to this index (§7)
     S1: election timeout        or ``heartbeat``, ``retry``, ``restart``, ``client x y``
     deliver RequestVote S1 -> S2    the latest one that was sent, perhaps once more
-    exchange S1 <-> S2 S3       all that is in flight between S1 and the others, and what follows
+    exchange S1 <-> S2 S3       deliver between S1 and the others until nothing is in flight
     elect S1 by S2 S3           election timeout, requests for votes, votes
-    lose                        whatever is in flight never arrives
-    remember c / back to c      another future of the same moment
+    lose                        drop all messages in flight
+    remember c / back to c      save the state, or return to it
 """
 
 from __future__ import annotations
@@ -71,18 +71,18 @@ TIMERS: dict[str, Event] = {
 
 
 class BadCommand(ValueError):
-    """No command of the language looks like this."""
+    """A line is not a command of the transcript language."""
 
 
 class Recorder(Cluster):
-    """A cluster that writes down what is worth reading."""
+    """A cluster that logs notable effects."""
 
     def __init__(self, size: int, options: Options, outside: int = 0) -> None:
         super().__init__(size, options, outside=outside)
         self.notes: list[str] = []
 
     def take_step(self, server_id: ServerId, event: Event) -> Effects:
-        """As in any cluster, noting what came of it."""
+        """Take a step and log its notable effects."""
         before = self.servers[server_id]
         effects = super().take_step(server_id, event)
         self.notes += [f"S{server_id} {n}" for e in effects if (n := note(before, e))]
@@ -90,7 +90,7 @@ class Recorder(Cluster):
 
 
 def note(before: Server, effect: object) -> str | None:
-    """What is worth reading about an effect."""
+    """Describe an effect, or return None if it is not notable."""
     match effect:
         case BecameLeader(term=term):
             return f"leads term {term}"
@@ -121,7 +121,7 @@ def note(before: Server, effect: object) -> str | None:
 
 
 def played(text: str) -> tuple[str, list[Cluster]]:
-    """The transcript with what really came of it, and every cluster that it used."""
+    """Run a transcript; return it with the actual results, and every cluster that it used."""
     cluster = Recorder(0, PAPER)
     moments: dict[str, Recorder] = {}
     clusters: list[Cluster] = []
@@ -150,7 +150,7 @@ def played(text: str) -> tuple[str, list[Cluster]]:
 
 
 def obey(cluster: Cluster, command: str) -> None:
-    """Carry out one command about servers and messages."""
+    """Execute one command that concerns servers or messages."""
     ids = [ServerId(int(number)) for number in re.findall(r"\bS(\d)\b", command)]
     match command.replace(":", "").split():
         case [_, "client", *commands]:
@@ -180,7 +180,7 @@ def obey(cluster: Cluster, command: str) -> None:
 
 
 def shown(server: Server) -> str:
-    """One line for a server; its log from index 1 on, each entry as its term and its command."""
+    """Format a server as one line, with the term and command of each log entry."""
     vote = f"S{server.voted_for}" if server.voted_for else "-"
     line = (
         f"S{server.server_id} {type(server.role).__name__.lower():9} term {server.current_term}"
@@ -190,7 +190,7 @@ def shown(server: Server) -> str:
 
 
 def shown_log(log: Log) -> str:
-    """``1x 2y``: an entry of term 1 with command x, then one of term 2 with command y.
+    """Format a log: ``1x 2y`` is command x in term 1, then command y in term 2.
 
     ``..3`` stands for a snapshot that covers the first three.
     """
@@ -199,7 +199,7 @@ def shown_log(log: Log) -> str:
 
 
 def shown_payload(payload: Payload) -> str:
-    """A command, ``*`` for a no-op, ``[123]`` or ``[123/345]`` for a configuration."""
+    """Format a command as its text, a no-op as ``*``, a configuration as ``[123/345]``."""
     match payload:
         case Command(data=data):
             return data.decode()
