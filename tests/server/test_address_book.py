@@ -64,19 +64,19 @@ commands = st.lists(st.binary(max_size=3).filter(lambda c: c[:1] != b"\0") | not
 
 
 @given(commands, st.integers(1, 5))
-def test_the_book_and_the_machine_do_not_disturb_each_other(
+def test_address_commands_and_machine_commands_do_not_interfere(
     given_commands: list[bytes | tuple[ServerId, MemberAddresses]], cut: int
 ) -> None:
-    told: list[int] = []
+    notified: list[int] = []
     both = WithAddresses(Appender())
-    both.learned = lambda book: told.append(len(book))
+    both.learned = lambda book: notified.append(len(book))
     plain = Appender()
     alone: list[Result] = []
     for command in given_commands:
         alone += plain.apply(0, [command]) if isinstance(command, bytes) else ["OK"]
     batch = [c if isinstance(c, bytes) else address_command(*c) for c in given_commands]
     assert both.apply(0, batch) == alone
-    assert len(told) == sum(isinstance(c, tuple) for c in given_commands)
+    assert len(notified) == sum(isinstance(c, tuple) for c in given_commands)
     last = {c[0]: c[1].peers for c in given_commands if isinstance(c, tuple)}
     assert {member: place.peers for member, place in both.book.items()} == last
 
@@ -88,7 +88,7 @@ def test_the_book_and_the_machine_do_not_disturb_each_other(
     assert again.query(0, None) == len(plain.seen)
 
 
-def test_a_new_peer_address_forgets_the_old_client_address() -> None:
+def test_changing_a_peer_address_clears_the_client_address() -> None:
     one, two = Address("127.0.0.1", 1), Address("127.0.0.1", 2)
     machine = WithAddresses(Appender())
     member = ServerId(3)

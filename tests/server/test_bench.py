@@ -12,12 +12,12 @@ from impl.cli.connection import ClusterAccess
 from impl.config.address import Address
 
 
-async def interrupted(without_leader):
+async def interrupt_bench(without_leader):
     """Cancel ``bench`` during its first write, and return the events in order.
 
     The first ``without_leader`` requests for the leader's address find none.
     """
-    happened, writes = [], asyncio.Event()
+    events, writes = [], asyncio.Event()
 
     async def serve(reader, writer):
         parser = hiredis.Reader()
@@ -29,13 +29,13 @@ async def interrupted(without_leader):
 
     async def answer(words):
         if words[0] == b"RAFT":
-            happened.append("asked")
-            is_known = len(happened) > without_leader
+            events.append("asked")
+            is_known = len(events) > without_leader
             return b"+%b\r\n" % str(address).encode() if is_known else b"$-1\r\n"
         if words[0] == b"SET":
             writes.set()
             await asyncio.sleep(0.1)
-            happened.append("written")
+            events.append("written")
         return b"+OK\r\n"
 
     async with await asyncio.start_server(serve, "127.0.0.1") as server:
@@ -49,12 +49,12 @@ async def interrupted(without_leader):
         task.cancel()
         with suppress(asyncio.CancelledError):
             await task
-        return [*happened, "ended"]
+        return [*events, "ended"]
 
 
-def test_no_write_is_in_flight_when_the_keys_are_removed():
-    assert asyncio.run(interrupted(without_leader=0)) == ["asked", "written", "ended"]
+def test_interrupted_bench_finishes_its_write_before_it_ends():
+    assert asyncio.run(interrupt_bench(without_leader=0)) == ["asked", "written", "ended"]
 
 
 def test_bench_waits_for_the_end_of_an_election():
-    assert asyncio.run(interrupted(without_leader=2))[:3] == ["asked"] * 3
+    assert asyncio.run(interrupt_bench(without_leader=2))[:3] == ["asked"] * 3

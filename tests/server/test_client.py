@@ -67,7 +67,7 @@ class Node(asyncio.Protocol):
                 case "expired":
                     self._fail(action, EXPIRED)
                 case _:
-                    reply = self._cluster.carry_out(action, self._transport)
+                    reply = self._cluster.execute(action, self._transport)
                     match fault:
                         case "lost after":
                             self._transport.abort()
@@ -94,7 +94,7 @@ class Cluster:
         self.addresses: list[str] = []
         self.leader = b"$-1\r\n"
 
-    def carry_out(self, action: object, transport: asyncio.Transport) -> bytes:
+    def execute(self, action: object, transport: asyncio.Transport) -> bytes:
         """Return the reply to an action, or no bytes if the client blocks."""
         match action:
             case Admin():
@@ -103,11 +103,11 @@ class Cluster:
                 if reply := action.take(self.server.store.query(0, action.query)):
                     return reply
                 self.watchers.add(
-                    action.xread, lambda: transport.write(self.carry_out(action, transport))
+                    action.xread, lambda: transport.write(self.execute(action, transport))
                 )
                 return b""
             case Write() | Read() | Local():
-                return self.server.carry_out(action)
+                return self.server.execute(action)
         raise AssertionError(action)
 
 
@@ -140,7 +140,7 @@ def run(test: Callable[[], Awaitable[T]]) -> T:
 
 @settings(max_examples=40)
 @given(st.lists(st.sampled_from(FAULTS), max_size=12), st.integers(1, 4))
-def test_every_write_is_carried_out_once(faults: list[str], tasks: int) -> None:
+def test_every_write_is_applied_exactly_once_despite_faults(faults: list[str], tasks: int) -> None:
     async def test() -> None:
         async with cluster(*faults) as made, Client(made.addresses, timeout_s=20) as client:
             results = await asyncio.gather(*(client.increment("n") for _ in range(tasks)))
@@ -168,7 +168,7 @@ def test_transactions_do_not_lose_updates(faults: list[str], tasks: int) -> None
 
 
 @pytest.mark.parametrize("fault", ["lost after", "unknown before", "silent"])
-def test_an_unknown_outcome_raises_its_own_error(fault: str) -> None:
+def test_unanswered_write_raises_outcome_unknown(fault: str) -> None:
     async def test() -> None:
         async with cluster("none", *[fault] * 100) as made:
             client = Client(made.addresses, timeout_s=0.3, attempt_s=0.1)
@@ -180,8 +180,8 @@ def test_an_unknown_outcome_raises_its_own_error(fault: str) -> None:
 
 
 @pytest.mark.parametrize("fault", ["full", "silent"])
-def test_a_leader_that_cannot_write_is_worked_around(fault: str) -> None:
-    """The leader keeps its role and the other node forwards to it, so the client stays away."""
+def test_client_switches_nodes_when_the_leader_cannot_write(fault: str) -> None:
+    """The leader keeps its role, so the client must stay with a follower that forwards to it."""
 
     async def test() -> None:
         async with cluster(nodes=1) as follower, cluster(*[fault] * 100, nodes=1) as leader:
@@ -250,7 +250,7 @@ def test_a_session_that_ends_during_a_request_leaves_the_outcome_unknown() -> No
     run(test)
 
 
-def test_a_wrong_command_fails_at_once() -> None:
+def test_command_error_is_raised_without_retrying() -> None:
     async def test() -> None:
         async with cluster() as made, Client(made.addresses) as client:
             await client.set("a", "x")
@@ -313,7 +313,7 @@ def test_the_client_sends_its_password() -> None:
     run(test)
 
 
-def test_the_leader_is_asked_directly() -> None:
+def test_client_sends_requests_directly_to_the_leader() -> None:
     async def test() -> None:
         async with cluster(nodes=1) as made, cluster(nodes=1) as leader:
             address = leader.addresses[0].encode()
@@ -330,7 +330,9 @@ def test_the_leader_is_asked_directly() -> None:
 
 @settings(max_examples=20)
 @given(st.lists(st.sampled_from(FAULTS), max_size=10), st.integers(0, 4))
-def test_watching_misses_nothing_and_repeats_nothing(faults: list[str], before: int) -> None:
+def test_watch_delivers_every_change_exactly_once_despite_faults(
+    faults: list[str], before: int
+) -> None:
     async def test() -> None:
         async with cluster() as made, Client(made.addresses, timeout_s=20) as client:
             for number in range(before):

@@ -17,7 +17,7 @@ from impl import connection as client_side
 from impl.client import Client, OutcomeUnknown, Transaction, Unavailable
 from impl.redis.actions import Admin
 from tests.support.redis_commands import Connection, Server
-from tests.support.replicas import have_little_room
+from tests.support.replicas import shrink_store_limits
 
 FAULTS = {
     "is down": b"",
@@ -31,7 +31,7 @@ FAULTS = {
 """The faults that a write can hit at a node, each with the node's last reply."""
 
 
-class TimelessLoop(asyncio.SelectorEventLoop):
+class VirtualTimeLoop(asyncio.SelectorEventLoop):
     """An event loop that jumps to the next timer instead of sleeping."""
 
     def __init__(self) -> None:
@@ -71,17 +71,17 @@ class Nodes:
             raise ConnectionRefusedError("connection refused")
         made = client_side.Connection()
         made.address = address
-        made.connection_made(Way(self, made))  # type: ignore[arg-type]
+        made.connection_made(FakeTransport(self, made))  # type: ignore[arg-type]
         return made
 
     def count(self) -> object:
         """Apply the delayed writes, and return the value of the counter."""
-        for carry_out in self.late:
-            carry_out()
+        for execute in self.late:
+            execute()
         return self.server.connect().call(b"GET", b"n")
 
 
-class Way:
+class FakeTransport:
     """An in-memory transport from the client to a fake node."""
 
     def __init__(self, nodes: Nodes, client: client_side.Connection) -> None:
@@ -98,7 +98,7 @@ class Way:
         nodes = self._nodes
         assert next(nodes.messages) < 1000, "the client retries forever"
         *before, last = self._node.session.feed(data)
-        reply = b"".join(map(nodes.server.carry_out, before))
+        reply = b"".join(map(nodes.server.execute, before))
         fault = "none"
         if b"CALL" in data:
             fault = nodes.faults.pop(0) if nodes.faults else nodes.then
@@ -107,9 +107,9 @@ class Way:
             nodes.server.store._sessions._sessions.clear()
             fault = "none"
         if fault.startswith("gets it"):
-            nodes.late.append(lambda: nodes.server.carry_out(last))
+            nodes.late.append(lambda: nodes.server.execute(last))
         elif fault == "none" or fault.startswith("does it"):
-            done = b"$-1\r\n" if isinstance(last, Admin) else nodes.server.carry_out(last)
+            done = b"$-1\r\n" if isinstance(last, Admin) else nodes.server.execute(last)
             reply += done if fault == "none" else b""
         if fault == "is down" or fault.endswith("dies"):
             self.abort()
@@ -134,36 +134,36 @@ async def increment_in_a_transaction(client: Client) -> object:
 def test_reported_outcomes_match_what_the_nodes_applied(
     monkeypatch: pytest.MonkeyPatch, write: Callable[[Client], Awaitable[object]], in_a_row: int
 ) -> None:
-    have_little_room(monkeypatch)
-    said: set[str] = set()
+    shrink_store_limits(monkeypatch)
+    outcomes: set[str] = set()
 
-    async def live(nodes: Nodes) -> None:
+    async def scenario(nodes: Nodes) -> None:
         async with Client(["a:1", "b:1"], timeout_s=3, attempt_s=0.5) as client:
             faults, nodes.faults, then, nodes.then = nodes.faults, [], nodes.then, "none"
             await client.set("begun", 1)
             nodes.faults, nodes.then = faults, then
             try:
-                result, told = await write(client), "done"
+                result, outcome = await write(client), "done"
             except (OutcomeUnknown, Unavailable) as error:
-                result, told = None, type(error).__name__
-        said.add(told)
+                result, outcome = None, type(error).__name__
+        outcomes.add(outcome)
         possible = {
             "done": [b"1"],
             "Unavailable": [None],
             "OutcomeUnknown": [None, b"1"] if nodes.is_in_doubt else [],
         }
-        assert nodes.count() in possible[told], told
+        assert nodes.count() in possible[outcome], outcome
         assert result in (None, 1)
 
     histories = [h for n in range(in_a_row + 1) for h in product(FAULTS, repeat=n)]
     for history, then in product(histories, ["none", "is down"]):
         nodes = Nodes(list(history), then)
         monkeypatch.setattr(client_side.Connection, "open", nodes.open)
-        loop = TimelessLoop()
+        loop = VirtualTimeLoop()
         try:
-            loop.run_until_complete(live(nodes))
+            loop.run_until_complete(scenario(nodes))
         except AssertionError as error:
             raise AssertionError(f"{error}, after {history}, then {then}") from error
         finally:
             loop.close()
-    assert said == {"done", "Unavailable", "OutcomeUnknown"}
+    assert outcomes == {"done", "Unavailable", "OutcomeUnknown"}

@@ -29,7 +29,7 @@ def connected(port: int, protocol: int) -> Any:
     return redis.Redis(port=port, protocol=protocol, socket_timeout=PATIENCE_S)
 
 
-def test_redis_py_in_both_protocols_on_any_node(nodes: Nodes) -> None:
+def test_redis_py_works_on_any_node_with_resp2_and_resp3(nodes: Nodes) -> None:
     for node, protocol in ((nodes.leader(), 2), (nodes.follower(), 3)):
         client = connected(node.clients, protocol)
         assert client.set("a", 1)
@@ -151,13 +151,13 @@ def test_the_script_process_exits_with_its_node(nodes: Nodes) -> None:
     eventually(lambda: not Path(f"/proc/{child}").exists(), "the process has ended")
 
 
-def test_redis_py_follows_the_leader_by_asking_any_node(nodes: Nodes) -> None:
+def test_redis_py_sentinel_client_follows_a_failover(nodes: Nodes) -> None:
     ports = [node.clients for node in nodes.values()]
     sentinel = Sentinel([("127.0.0.1", port) for port in ports], socket_timeout=PATIENCE_S)
     master = sentinel.master_for("mymaster", socket_timeout=PATIENCE_S)
     leader = nodes.leader()
 
-    def all_have_heard_of_all() -> bool:
+    def all_know_the_topology() -> bool:
         return all(
             node.sentinel_masters()["mymaster"]["port"] == leader.clients
             and len(node.sentinel_slaves("mymaster")) == 2
@@ -165,7 +165,7 @@ def test_redis_py_follows_the_leader_by_asking_any_node(nodes: Nodes) -> None:
             for node, port in zip(sentinel.sentinels, ports, strict=True)
         )
 
-    eventually(all_have_heard_of_all, "every node knows all client addresses")
+    eventually(all_know_the_topology, "every node knows all client addresses")
     assert sentinel.discover_master("raft") == ("127.0.0.1", leader.clients)
     with pytest.raises(MasterNotFoundError):
         sentinel.discover_master("another")
@@ -202,7 +202,7 @@ class Multiplexer:
         leader = self.ask(self.sentinels[0], "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster")
         others = self.ask(self.sentinels[0], "SENTINEL REPLICAS mymaster")
         ports = [int(leader[1]), *(int(other[other.index(b"port") + 1]) for other in others)]
-        self.nodes = {port: self.look_at(port) for port in ports}
+        self.nodes = {port: self.probe(port) for port in ports}
         assert self.ask(self.nodes[ports[0]][0], "ROLE")[0] == b"master"
 
     @staticmethod
@@ -211,7 +211,7 @@ class Multiplexer:
         return ask(one, hiredis.Reader(), tuple(command.encode().split()))
 
     @classmethod
-    def look_at(cls, port: int) -> tuple[socket.socket, bool]:
+    def probe(cls, port: int) -> tuple[socket.socket, bool]:
         """Connect to a node; return the socket and whether the node reports the master role."""
         one = socket.create_connection(("127.0.0.1", port))
         for command in ("CLIENT SETNAME me", "CONFIG GET timeout", "SENTINEL MASTERS"):
@@ -227,7 +227,7 @@ class Multiplexer:
             with suppress(BlockingIOError):
                 if not one.recv(1, socket.MSG_DONTWAIT):
                     one.close()
-                    self.nodes[port] = self.look_at(port)
+                    self.nodes[port] = self.probe(port)
         (leader,) = (port for port, (_, leads) in self.nodes.items() if leads)
         assert self.ask(self.nodes[leader][0], f"SET a {value}") == b"OK"
         return leader
@@ -238,12 +238,12 @@ class Multiplexer:
             one.close()
 
 
-def test_a_client_with_a_connection_to_each_node_hears_of_another_leader(nodes: Nodes) -> None:
+def test_stackexchange_style_client_notices_a_leader_change(nodes: Nodes) -> None:
     leader, next_one = nodes.leader(), nodes.follower()
     ports = [node.clients for node in nodes.values()]
     with redis.Redis(port=leader.clients, single_connection_client=True) as another:
         number = another.client_id()
-        alone, is_master = Multiplexer.look_at(next_one.clients)
+        alone, is_master = Multiplexer.probe(next_one.clients)
         assert is_master, "otherwise a client that knows only this address could not write"
         alone.close()
         client = eventually(lambda: Multiplexer(ports), "the nodes know all addresses")
@@ -258,7 +258,7 @@ def test_a_client_with_a_connection_to_each_node_hears_of_another_leader(nodes: 
         )
 
 
-def test_a_client_gets_only_the_notifications_it_asked_for(nodes: Nodes) -> None:
+def test_client_reply_pause_and_tracking_commands_work_on_a_follower(nodes: Nodes) -> None:
     node, other = nodes.follower(), connected(nodes.leader().clients, 2)
     reader = hiredis.Reader()
     with socket.create_connection(("127.0.0.1", node.clients), PATIENCE_S) as one:
@@ -299,7 +299,7 @@ return number
 """
 
 
-def test_scripts_on_all_nodes_count_each_number_once_while_the_leader_dies(nodes: Nodes) -> None:
+def test_script_increments_are_applied_once_across_a_leader_crash(nodes: Nodes) -> None:
     """Uses redis-py, which sees failures, and our client, which retries and sees none."""
     ended = threading.Event()
     ports = [node.clients for node in nodes.values() for _ in range(2)]
@@ -325,7 +325,7 @@ def test_scripts_on_all_nodes_count_each_number_once_while_the_leader_dies(nodes
                 numbers.append(cast(int, await client.write("EVAL", COUNT, 1, "n")))
         return 0
 
-    def everybody_goes_on() -> None:
+    def wait_for_progress() -> None:
         before = [len(numbers) for numbers in counted]
         eventually(
             lambda: all(len(n) > b + 5 for n, b in zip(counted, before, strict=True)),
@@ -336,15 +336,15 @@ def test_scripts_on_all_nodes_count_each_number_once_while_the_leader_dies(nodes
         counting = [pool.submit(count, *client) for client in zip(ports, counted[:-1], strict=True)]
         counting.append(pool.submit(asyncio.run, count_by_our_client(counted[-1])))
         try:
-            everybody_goes_on()
+            wait_for_progress()
             leader = nodes.leader()
             leader.kill()
             nodes.leader()
             leader.start(nodes.members)
-            everybody_goes_on()
+            wait_for_progress()
         finally:
             ended.set()
         failed = sum(one.result() for one in counting)
-    told = [number for numbers in counted for number in numbers]
+    acknowledged = [number for numbers in counted for number in numbers]
     total = int(connected(leader.clients, 2).get("n"))
-    assert len(set(told)) == len(told) <= total <= len(told) + failed
+    assert len(set(acknowledged)) == len(acknowledged) <= total <= len(acknowledged) + failed

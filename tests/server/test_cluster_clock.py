@@ -23,27 +23,27 @@ DECADE_MS = 10 * 365 * 24 * HOUR_MS
 class Clocks:
     """A node's monotonic clock and its adjustable wall clock."""
 
-    world: World
+    group: ClockCluster
     started_at: float
     clock_offset_ms: int = 0
 
     def now(self) -> float:
         """Return the seconds since the node started."""
-        return self.world.now - self.started_at
+        return self.group.now - self.started_at
 
     def wall_ms(self) -> int:
         """Return the wall clock time, including its offset."""
-        return START_MS + int(1000 * self.world.now) + self.clock_offset_ms
+        return START_MS + int(1000 * self.group.now) + self.clock_offset_ms
 
 
 @dataclass
-class World:
-    """Some nodes that have nothing but clocks; all messages arrive at once."""
+class ClockCluster:
+    """Nodes that consist only of clocks; messages arrive instantly."""
 
     now: float = 0.0
     clocks: dict[int, Clocks] = field(default_factory=dict)
     nodes: dict[int, ClusterClock] = field(default_factory=dict)
-    former: set[int] = field(default_factory=set)
+    legacy: set[int] = field(default_factory=set)
     """Nodes of an older version that cannot answer clock requests; the lowest ID leads."""
 
     @property
@@ -68,9 +68,9 @@ class World:
             return
         if not isinstance(message, Forward):
             node.on_answer(source, message)
-        elif to not in self.former:
+        elif to not in self.legacy:
             node.answer(source, message.request_id)
-        elif to == min(self.former):
+        elif to == min(self.legacy):
             done = ForwardDone(request_id=message.request_id, index=Index(9), results=())
             self.nodes[source].on_answer(to, done)
         else:
@@ -81,7 +81,7 @@ class World:
         """Advance time, ticking every node twice a second."""
         for _ in range(int(seconds / 0.5)):
             self.now += 0.5
-            for number in set(self.nodes) - self.former:
+            for number in set(self.nodes) - self.legacy:
                 self.nodes[number].tick(self.members)
 
     def error_ms(self, number: int) -> int:
@@ -89,157 +89,157 @@ class World:
         return self.nodes[number].now_ms() - START_MS - int(1000 * self.now)
 
 
-def cluster(*clock_offset_ms: int) -> World:
+def cluster(*clock_offset_ms: int) -> ClockCluster:
     """Return a running cluster with these clock offsets, led by node 1."""
-    world = World()
+    group = ClockCluster()
     for number, each in enumerate(clock_offset_ms, 1):
-        world.start(number, each)
-    world.pass_time(1)
-    assert world.nodes[1].can_stamp(world.members)
-    world.pass_time(12)
-    return world
+        group.start(number, each)
+    group.pass_time(1)
+    assert group.nodes[1].can_stamp(group.members)
+    group.pass_time(12)
+    return group
 
 
 @pytest.mark.parametrize("clock_offset_ms", [HOUR_MS, -HOUR_MS, DECADE_MS, -DECADE_MS])
-def test_one_wrong_clock_changes_nothing(clock_offset_ms: int) -> None:
+def test_one_wrong_wall_clock_does_not_shift_cluster_time(clock_offset_ms: int) -> None:
     for wrong in range(1, 4):
-        world = cluster(*(clock_offset_ms if number == wrong else 0 for number in (1, 2, 3)))
-        world.pass_time(600)
+        group = cluster(*(clock_offset_ms if number == wrong else 0 for number in (1, 2, 3)))
+        group.pass_time(600)
         for number in (1, 2, 3):
-            assert abs(world.error_ms(number)) < 10
-            problem = world.nodes[number].problem
+            assert abs(group.error_ms(number)) < 10
+            problem = group.nodes[number].problem
             assert (problem is not None) == (number == wrong)
 
 
-def test_a_majority_with_a_wrong_clock_waits_for_the_others() -> None:
-    world = World()
-    world.start(1)
-    world.start(2, -HOUR_MS)
-    world.start(3)
-    third = world.nodes.pop(3)
-    world.pass_time(0.5)
-    assert not world.nodes[1].can_stamp(world.members)
-    world.nodes[3] = third
-    world.pass_time(0.5)
-    assert world.nodes[1].can_stamp(world.members)
-    assert abs(world.error_ms(1)) < 10
+def test_leader_waits_for_the_third_clock_if_the_first_two_disagree() -> None:
+    group = ClockCluster()
+    group.start(1)
+    group.start(2, -HOUR_MS)
+    group.start(3)
+    third = group.nodes.pop(3)
+    group.pass_time(0.5)
+    assert not group.nodes[1].can_stamp(group.members)
+    group.nodes[3] = third
+    group.pass_time(0.5)
+    assert group.nodes[1].can_stamp(group.members)
+    assert abs(group.error_ms(1)) < 10
 
 
 @pytest.mark.parametrize("jump_ms", [HOUR_MS, -HOUR_MS, DECADE_MS, -DECADE_MS])
-def test_clocks_that_jump_together_are_approached_slowly(jump_ms: int) -> None:
-    world = cluster(0, 0, 0)
-    for clocks in world.clocks.values():
+def test_cluster_time_slews_gradually_when_all_wall_clocks_jump(jump_ms: int) -> None:
+    group = cluster(0, 0, 0)
+    for clocks in group.clocks.values():
         clocks.clock_offset_ms = jump_ms
-    world.pass_time(600)
+    group.pass_time(600)
     for number in (1, 2, 3):
-        error_ms = world.error_ms(number)
+        error_ms = group.error_ms(number)
         assert 200 < abs(error_ms) < 310
         assert error_ms * jump_ms > 0
-        problem = world.nodes[number].problem
+        problem = group.nodes[number].problem
         assert problem is not None
         assert ("ahead of" in problem.text) == (jump_ms < 0)
         assert ("stop all nodes" in problem.text) == (jump_ms > 0)
 
 
 def test_a_single_member_counts_the_time_in_which_its_machine_was_suspended() -> None:
-    world = cluster(0)
+    group = cluster(0)
     for wrong_hours, ahead_hours in ((8, 8), (0, 8), (8, 8), (9, 9), (100_000, 9)):
-        world.clocks[1].clock_offset_ms = wrong_hours * HOUR_MS
-        world.pass_time(1)
-        assert abs(world.error_ms(1) - ahead_hours * HOUR_MS) < 10
+        group.clocks[1].clock_offset_ms = wrong_hours * HOUR_MS
+        group.pass_time(1)
+        assert abs(group.error_ms(1) - ahead_hours * HOUR_MS) < 10
 
 
 @pytest.mark.parametrize("clock_offset_ms", [0, HOUR_MS, -DECADE_MS])
 def test_a_restarted_node_asks_its_peers_for_the_time(clock_offset_ms: int) -> None:
-    world = cluster(0, 0, 0)
-    world.start(2, clock_offset_ms)
-    world.nodes[2].not_before(START_MS)  # the last entry of its log
-    world.pass_time(0.5)
-    assert world.nodes[2].can_stamp(world.members)
-    assert abs(world.error_ms(2)) < 10
+    group = cluster(0, 0, 0)
+    group.start(2, clock_offset_ms)
+    group.nodes[2].not_before(START_MS)  # the last entry of its log
+    group.pass_time(0.5)
+    assert group.nodes[2].can_stamp(group.members)
+    assert abs(group.error_ms(2)) < 10
 
 
 @pytest.mark.parametrize("clock_offset_ms", [0, HOUR_MS, -HOUR_MS, DECADE_MS])
 def test_cluster_downtime_counts_as_elapsed_time(clock_offset_ms: int) -> None:
-    world = cluster(0, 0, 0)
-    last_ms = world.nodes[1].now_ms()
-    world.nodes.clear()
-    world.now += 3600
-    world.start(1, clock_offset_ms)
-    world.nodes[1].not_before(last_ms)
-    assert not world.nodes[1].can_stamp(world.members), "one clock is not enough"
-    world.start(2)
-    world.start(3)
-    world.pass_time(0.5)
-    assert world.nodes[1].can_stamp(world.members)
-    assert abs(world.error_ms(1)) < 10
+    group = cluster(0, 0, 0)
+    last_ms = group.nodes[1].now_ms()
+    group.nodes.clear()
+    group.now += 3600
+    group.start(1, clock_offset_ms)
+    group.nodes[1].not_before(last_ms)
+    assert not group.nodes[1].can_stamp(group.members), "one clock is not enough"
+    group.start(2)
+    group.start(3)
+    group.pass_time(0.5)
+    assert group.nodes[1].can_stamp(group.members)
+    assert abs(group.error_ms(1)) < 10
 
 
 @pytest.mark.parametrize("clock_offset_ms", [HOUR_MS, -HOUR_MS, -DECADE_MS])
 def test_one_wrong_clock_does_not_make_the_log_appear_ahead(clock_offset_ms: int) -> None:
-    world = cluster(clock_offset_ms, 0, 0)
-    assert abs(world.nodes[1].median_wall_ms(world.members) - world.nodes[2].now_ms()) < 10
-    last_ms = world.nodes[1].now_ms()
-    world.nodes.clear()
-    world.start(1, clock_offset_ms)
-    world.nodes[1].not_before(last_ms)
-    assert world.nodes[1].median_wall_ms(world.members) >= last_ms
+    group = cluster(clock_offset_ms, 0, 0)
+    assert abs(group.nodes[1].median_wall_ms(group.members) - group.nodes[2].now_ms()) < 10
+    last_ms = group.nodes[1].now_ms()
+    group.nodes.clear()
+    group.start(1, clock_offset_ms)
+    group.nodes[1].not_before(last_ms)
+    assert group.nodes[1].median_wall_ms(group.members) >= last_ms
     alone = Configuration(old=frozenset({ServerId(1)}))
-    assert world.nodes[1].median_wall_ms(alone) == last_ms + clock_offset_ms
+    assert group.nodes[1].median_wall_ms(alone) == last_ms + clock_offset_ms
 
 
-def test_time_does_not_go_back_behind_the_log() -> None:
-    world = World()
+def test_cluster_time_never_precedes_the_last_log_timestamp() -> None:
+    group = ClockCluster()
     for number in (1, 2, 3):
-        world.start(number)
+        group.start(number)
     ahead_ms = START_MS + DECADE_MS
-    world.nodes[1].not_before(ahead_ms)
-    world.pass_time(0.5)
-    assert world.nodes[1].can_stamp(world.members)
-    before = world.nodes[1].now_ms()
-    world.pass_time(60)
-    assert 59_950 < world.nodes[1].now_ms() - before <= 60_000
-    problem = world.nodes[3].problem
+    group.nodes[1].not_before(ahead_ms)
+    group.pass_time(0.5)
+    assert group.nodes[1].can_stamp(group.members)
+    before = group.nodes[1].now_ms()
+    group.pass_time(60)
+    assert 59_950 < group.nodes[1].now_ms() - before <= 60_000
+    problem = group.nodes[3].problem
     assert problem is not None
     assert "restore it" in problem.text
 
 
-def test_a_leader_keeps_waiting_only_for_a_majority_of_clocks() -> None:
-    world = World()
+def test_leader_stamps_entries_only_after_hearing_a_majority_of_clocks() -> None:
+    group = ClockCluster()
     for number in (1, 2, 3):
-        world.start(number)
-    second = world.nodes.pop(2)
-    del world.nodes[3]
-    assert not world.nodes[1].can_stamp(world.members)
-    world.pass_time(2 * WAIT_FOR_ALL_S)
-    assert not world.nodes[1].can_stamp(world.members)
-    world.nodes[2] = second
-    world.pass_time(0.5)
-    assert world.nodes[1].can_stamp(world.members)
-    assert abs(world.error_ms(1)) < 10
+        group.start(number)
+    second = group.nodes.pop(2)
+    del group.nodes[3]
+    assert not group.nodes[1].can_stamp(group.members)
+    group.pass_time(2 * WAIT_FOR_ALL_S)
+    assert not group.nodes[1].can_stamp(group.members)
+    group.nodes[2] = second
+    group.pass_time(0.5)
+    assert group.nodes[1].can_stamp(group.members)
+    assert abs(group.error_ms(1)) < 10
 
 
-def test_nodes_of_the_former_version_need_not_answer() -> None:
-    world = World(former={2, 3})
+def test_leader_does_not_wait_for_the_clocks_of_older_versions() -> None:
+    group = ClockCluster(legacy={2, 3})
     for number in (1, 2, 3):
-        world.start(number)
-    world.pass_time(0.5)
-    assert world.nodes[1].can_stamp(world.members)
+        group.start(number)
+    group.pass_time(0.5)
+    assert group.nodes[1].can_stamp(group.members)
 
 
 def test_a_node_learns_the_time_from_an_older_version_that_becomes_leader_later() -> None:
     """Without the time, the node could not answer reads."""
-    world = World(former={0, 2, 3})  # nobody leads
+    group = ClockCluster(legacy={0, 2, 3})  # nobody leads
     for number in (1, 2, 3):
-        world.start(number)
-    world.pass_time(1)
-    assert not world.nodes[1].is_known
-    world.former.remove(0)
-    world.pass_time(0.5)
-    assert world.nodes[1].is_known
+        group.start(number)
+    group.pass_time(1)
+    assert not group.nodes[1].is_known
+    group.legacy.remove(0)
+    group.pass_time(0.5)
+    assert group.nodes[1].is_known
 
 
-def test_the_time_in_which_a_machine_sleeps_counts() -> None:
+def test_monotonic_clock_counts_time_in_suspend() -> None:
     loop = asyncio.new_event_loop()
     clock = LoopClock(loop)
     loop.close()

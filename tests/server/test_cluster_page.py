@@ -27,7 +27,7 @@ def ask(page, method, path, **headers):
         return response.status, response.read().decode()
 
 
-def test_nodes_that_do_not_answer_are_shown(page):
+def test_overview_lists_unreachable_nodes(page):
     status, text = ask(page, "GET", "/overview")
     found = json.loads(text)
     assert status == 200

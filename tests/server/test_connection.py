@@ -25,7 +25,7 @@ from impl.testing.checks import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 
 ABOUT = {"Server": {"node": 1}}
-NOBODY = NotDone("no quorum: reached 1 of 3")
+NO_QUORUM = NotDone("no quorum: reached 1 of 3")
 
 
 class Node:
@@ -42,13 +42,13 @@ class Node:
 
     def write(self, commands, answer):
         self.requests += 1
-        carry_out = self.server.write if self.has_leader else lambda _, answer: answer(NOBODY)
-        self.clock.call_soon(lambda: carry_out(commands, answer))
+        execute = self.server.write if self.has_leader else lambda _, answer: answer(NO_QUORUM)
+        self.clock.call_soon(lambda: execute(commands, answer))
 
     def read(self, queries, answer, awaits_tick=True):
         self.requests += 1
-        carry_out = self.server.read if self.has_leader else lambda _, answer: answer(NOBODY)
-        self.clock.call_soon(lambda: carry_out(queries, answer))
+        execute = self.server.read if self.has_leader else lambda _, answer: answer(NO_QUORUM)
+        self.clock.call_soon(lambda: execute(queries, answer))
 
 
 class Transport(asyncio.Transport):
@@ -138,7 +138,9 @@ BEHIND = [
     st.sets(st.integers(1, 10), max_size=3),
     st.integers(1, 5),
 )
-def test_commands_sent_together_are_answered_as_if_sent_alone(commands, cuts, pauses, at_once):
+def test_pipelined_commands_get_the_same_replies_as_sequential_ones(
+    commands, cuts, pauses, at_once
+):
     data = b"".join(encoded(*words) for words in commands if words)
     alone = Server().connect()
     alone.session.identity.number = 1
@@ -157,7 +159,7 @@ def test_commands_sent_together_are_answered_as_if_sent_alone(commands, cuts, pa
     assert asyncio.run(together()) == expected
 
 
-def test_writes_that_come_together_are_one_request():
+def test_pipelined_writes_are_batched_into_one_request():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -169,7 +171,7 @@ def test_writes_that_come_together_are_one_request():
     assert asyncio.run(send()) == (2, 10 * b"+OK\r\n+PONG\r\n" + b"$1\r\n1\r\n")
 
 
-def test_reads_between_writes_cost_no_round():
+def test_reads_between_pipelined_writes_need_no_extra_requests():
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
@@ -243,7 +245,7 @@ def test_a_client_that_quits_gets_all_replies_first():
     assert asyncio.run(send()) == (b"+OK\r\n+OK\r\n", True)
 
 
-async def lose(client, transport):
+async def disconnect(client, transport):
     """Break the connection, and wait until the pending commands are executed."""
     transport.close()
     client.connection_lost(None)
@@ -257,7 +259,7 @@ def test_received_commands_are_executed_after_the_client_disconnects():
         for data in encoded(b"INCR", b"a"), encoded(b"GET", b"a"), 2000 * encoded(b"INCR", b"a"):
             client.data_received(data)
         client.pause_writing()
-        await lose(client, transport)
+        await disconnect(client, transport)
         return node.server.query(("get", b"a"))
 
     assert asyncio.run(send()) == b"2001"
@@ -280,21 +282,21 @@ def test_reads_of_a_disconnected_client_are_skipped():
         node, transport = Node(), Transport()
         client = connect(node, transport)
         client.data_received(2 * (encoded(b"INCR", b"a") + encoded(b"GET", b"a")))
-        await lose(client, transport)
+        await disconnect(client, transport)
         return node.server.query(("get", b"a")), node.requests
 
     assert asyncio.run(send()) == (b"2", 1)
 
 
 @pytest.mark.parametrize("after_s", [0, 0.01])
-def test_a_disconnected_client_waits_for_no_change(after_s):
+def test_blocking_reads_of_a_disconnected_client_are_cancelled(after_s):
     async def send():
         node, transport = Node(), Transport()
         client = connect(node, transport)
         wait = encoded(b"XREAD", b"BLOCK", b"0", b"STREAMS", b"watch:", b"$")
         client.data_received(encoded(b"INCR", b"a") + wait + encoded(b"INCR", b"a") + wait)
         await asyncio.sleep(after_s)
-        await lose(client, transport)
+        await disconnect(client, transport)
         return node.server.query(("get", b"a")), node.server.store.on_change
 
     assert asyncio.run(send()) == (b"2", None)
@@ -306,13 +308,13 @@ def test_a_large_backlog_of_a_disconnected_client_is_dropped():
         client = connect(node, transport, commands_at_once=1)
         client.data_received(encoded(b"INCR", b"a"))
         client.data_received(encoded(b"INCR", b"a") + encoded(b"SET", b"b", b"x" * UNCOUNTED))
-        await lose(client, transport)
+        await disconnect(client, transport)
         return node.server.query(("get", b"a"))
 
     assert asyncio.run(send()) == b"1"
 
 
-def test_a_client_that_has_finished_sending_gets_its_replies():
+def test_half_closed_client_still_gets_its_replies():
     async def send():
         transport = Transport()
         client = connect(Node(), transport)
@@ -325,7 +327,7 @@ def test_a_client_that_has_finished_sending_gets_its_replies():
     assert asyncio.run(send()) == (b"+OK\r\n:%d\r\n" % UNCOUNTED, True)
 
 
-def test_a_node_that_stops_answers_all_at_once():
+def test_shutdown_fails_all_pending_commands_immediately():
     transport = Transport()
     stopping = NotDone("this node is shutting down", "SHUTDOWN")
 
@@ -342,7 +344,7 @@ def test_a_node_that_stops_answers_all_at_once():
     assert transport.received == 1000 * b"-TRYAGAIN SHUTDOWN this node is shutting down\r\n"
 
 
-def held(listener):
+def accounting_state(listener):
     """Return the state of a listener's memory accounting and queues."""
     parts = (listener.memory, listener.large_writes, listener.loop_queue)
     waiting = [vars(gathering).copy() for gathering in (listener.writes, listener.reads)]
@@ -360,11 +362,11 @@ def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
     monkeypatch.setattr(turns, "MAX_IN_FLIGHT", 1000)
     random = Random(1)
 
-    async def live():
+    async def scenario():
         node = Node()
         limits = {"waiting_bytes": 500, "waiting_commands": 3, "commands_at_once": 3}
         listener, clients = listener_of(node, **limits), []
-        nothing = held(listener)
+        initial = accounting_state(listener)
         for _ in range(300):
             node.has_leader = random.random() < 0.9
             if len(clients) < 4:
@@ -377,9 +379,9 @@ def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
                 assert client.held_bytes == 0
             if random.random() < 0.1:
                 clients.remove(client)
-                await lose(client, client._transport)
+                await disconnect(client, client._transport)
         for client in clients:
             await until_all_is_answered(client)
-        assert held(listener) == nothing
+        assert accounting_state(listener) == initial
 
-    asyncio.run(live())
+    asyncio.run(scenario())

@@ -20,9 +20,9 @@ PONG = b"+PONG\r\n"
 
 
 @contextmanager
-def something(*answers: bytes, heard: list[bytes] | None = None) -> Iterator[str]:
+def fake_endpoint(*answers: bytes, received: list[bytes] | None = None) -> Iterator[str]:
     """Yield the address of a server that sends these replies in order, then hangs up."""
-    requests = [] if heard is None else heard
+    requests = [] if received is None else received
     listener = socket.create_server(("127.0.0.1", 0))
 
     def serve() -> None:
@@ -81,7 +81,7 @@ def test_a_refused_connection_exits_with_3(words: list[str]) -> None:
 def test_an_endpoint_that_is_not_a_node_exits_with_3(
     words: list[str], answers: list[bytes]
 ) -> None:
-    with something(*answers) as endpoint:
+    with fake_endpoint(*answers) as endpoint:
         code, output = run(*words, "--endpoints", endpoint)
     assert (code, "is this a node's client port" in output) == (3, True), output
     assert "does it require TLS (--cacert)?" in output
@@ -90,26 +90,26 @@ def test_an_endpoint_that_is_not_a_node_exits_with_3(
 @pytest.mark.parametrize("words", CHANGES, ids=" ".join)
 @pytest.mark.parametrize("answers", [[PONG], [PONG, HTTP]], ids=["hangs up", "http"])
 def test_an_unanswered_write_has_an_unknown_outcome(words: list[str], answers: list[bytes]) -> None:
-    with something(*answers) as endpoint:
+    with fake_endpoint(*answers) as endpoint:
         code, output = run(*words, "--endpoints", f"127.0.0.1:1,{endpoint}")
     assert (code, "may or may not have taken effect" in output) == (4, True), output
 
 
 def test_an_unanswered_read_is_retried_on_another_node() -> None:
-    with something(PONG) as silent, something(PONG, b"$5\r\nhello\r\n") as other:
+    with fake_endpoint(PONG) as silent, fake_endpoint(PONG, b"$5\r\nhello\r\n") as other:
         assert run("get", "k", "--endpoints", f"{silent},{other}") == (0, "hello\n")
 
 
 def test_a_watch_starts_from_a_fixed_position() -> None:
     """With ``$`` in each request, changes between two requests would be missed."""
-    heard: list[bytes] = []
-    with something(PONG, b":5\r\n", b"", heard=heard) as endpoint:
+    received: list[bytes] = []
+    with fake_endpoint(PONG, b":5\r\n", b"", received=received) as endpoint:
         assert run("watch", "k", "--endpoints", endpoint)[0] == 1
-    assert heard[-1].endswith(b"watch:k\r\n$1\r\n5\r\n")
+    assert received[-1].endswith(b"watch:k\r\n$1\r\n5\r\n")
 
 
 @pytest.mark.parametrize(
-    ("error", "code", "said"),
+    ("error", "code", "message"),
     [
         ("NOLEADER no quorum: reached 1 of 3", 3, "no quorum: reached 1 of 3"),
         ("TRYAGAIN NOLEADER no quorum: reached 1 of 3", 3, "Error: NOLEADER no quorum"),
@@ -120,20 +120,20 @@ def test_a_watch_starts_from_a_fixed_position() -> None:
         ("NOTLEADER 127.0.0.1:1", 3, "127.0.0.1:1: connection refused"),
     ],
 )
-def test_the_nodes_reply_determines_the_exit_code(error: str, code: int, said: str) -> None:
-    with something(PONG, f"-{error}\r\n".encode()) as endpoint:
+def test_the_nodes_reply_determines_the_exit_code(error: str, code: int, message: str) -> None:
+    with fake_endpoint(PONG, f"-{error}\r\n".encode()) as endpoint:
         found, output = run("set", "k", "v", "--endpoints", endpoint)
-    assert (found, said in output) == (code, True), output
+    assert (found, message in output) == (code, True), output
 
 
 def test_noauth_suggests_the_password_option() -> None:
-    with something(b"-NOAUTH Authentication required.\r\n") as endpoint:
+    with fake_endpoint(b"-NOAUTH Authentication required.\r\n") as endpoint:
         code, output = run("get", "k", "--endpoints", endpoint)
     assert (code, "Give --password-file" in output) == (1, True), output
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         (["get", "k", "--endpoints", "here"], "is not an address"),
         (["get", "k", "--cert", "{file}"], "--cert and --key must be given together"),
@@ -155,12 +155,12 @@ def test_noauth_suggests_the_password_option() -> None:
     ids=lambda part: " ".join(part) if isinstance(part, list) else "",
 )
 def test_a_usage_error_exits_with_2_and_names_the_cause(
-    tmp_path: Path, words: list[str], said: str
+    tmp_path: Path, words: list[str], message: str
 ) -> None:
     empty = tmp_path / "empty"
     empty.touch()
     code, output = run(*(word.format(file=empty) for word in words))
-    assert (code, said in output) == (2, True), output
+    assert (code, message in output) == (2, True), output
 
 
 def test_every_command_has_help_with_the_exit_codes() -> None:

@@ -68,7 +68,7 @@ def certificate(days_left: float) -> Iterator[Problem]:
 
 
 @pytest.mark.parametrize(
-    ("found", "kind", "said", "is_ready"),
+    ("found", "kind", "message", "is_ready"),
     [
         (check_data(member(is_full=True)), "disk-full", "free some space", False),
         (check_data(member(busy_s=9)), "disk-hangs", "has not finished a write for 9 s", False),
@@ -87,18 +87,23 @@ def certificate(days_left: float) -> Iterator[Problem]:
     ],
     ids=lambda v: v if isinstance(v, str) else "",
 )
-def test_each_problem_names_its_cause(found, kind: str, said: str, is_ready: bool) -> None:
+def test_each_problem_names_its_cause(found, kind: str, message: str, is_ready: bool) -> None:
     (problem,) = found
     assert (problem.kind, problem.is_ready) == (kind, is_ready)
-    assert said in problem.text
+    assert message in problem.text
 
 
 def test_a_healthy_node_has_no_problem() -> None:
-    well = member(heard={TWO: heard()})
-    assert not [*check_data(well), *check_links(well), *certificate(5), *check_clients(None, 100)]
+    healthy = member(heard={TWO: heard()})
+    assert not [
+        *check_data(healthy),
+        *check_links(healthy),
+        *certificate(5),
+        *check_clients(None, 100),
+    ]
 
 
-def test_only_a_leader_knows_who_was_removed() -> None:
+def test_only_the_leader_classifies_a_peer_as_removed() -> None:
     configuration = Configuration(old=frozenset({ONE}))
     role = Leader(next_index=None, match_index=None, target=frozenset({ONE, TWO}))
     leader = SimpleNamespace(configuration=configuration, role=role)

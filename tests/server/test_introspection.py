@@ -59,7 +59,7 @@ def test_introspection_replies_match_redis(tmp_path: Path) -> None:
 
 
 @needs_redis
-def test_redis_describes_its_commands_the_same_way(tmp_path: Path) -> None:
+def test_command_info_arity_and_key_positions_match_redis(tmp_path: Path) -> None:
     reader, compared = hiredis.Reader(), 0
     with real_redis(tmp_path) as redis:
         for command in catalogue.every(KNOWN.values()):
@@ -86,7 +86,7 @@ def test_redis_describes_its_commands_the_same_way(tmp_path: Path) -> None:
         ("other", None),
     ],
 )
-def test_options_follow_from_the_syntax(words: str, found: object) -> None:
+def test_options_are_parsed_according_to_the_command_syntax(words: str, found: object) -> None:
     parts = parse("key [NX | XX] [EX seconds] [PAIR (one two)] [ID number...]")
     given = ["COMMAND", "key", *words.split()]
     assert OptionReader(parts, 1).read([word.encode() for word in given]) == found

@@ -51,10 +51,10 @@ def test_frames_queued_for_a_closed_connection_are_dropped_silently() -> None:
 
 
 def test_addresses_announced_by_a_peer_do_not_replace_other_addresses() -> None:
-    first, *said = [Address("127.0.0.1", port) for port in range(1, 7)]
+    first, *announced = [Address("127.0.0.1", port) for port in range(1, 7)]
     limits = PeerLimits(reconnect_s=(0, 0))
 
-    async def play() -> set[Address]:
+    async def scenario() -> set[Address]:
         peers = Peers(
             cluster="c",
             member=ServerId(1),
@@ -64,9 +64,9 @@ def test_addresses_announced_by_a_peer_do_not_replace_other_addresses() -> None:
             security=Security(),
         )
         peers.add(ServerId(2), first)
-        for place in said:
+        for place in announced:
             peers.links[ServerId(2)].remember_address(str(place))
-        peers.add(ServerId(2), said[0])  # the log has an older one
+        peers.add(ServerId(2), announced[0])  # the log has an older one
         tried = set()
 
         async def refuse(_factory: object, host: str, port: int, **_: object) -> None:
@@ -78,4 +78,4 @@ def test_addresses_announced_by_a_peer_do_not_replace_other_addresses() -> None:
         await peers.close()
         return tried
 
-    assert asyncio.run(play()) >= {said[0], said[-1]}
+    assert asyncio.run(scenario()) >= {announced[0], announced[-1]}

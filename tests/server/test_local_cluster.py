@@ -32,7 +32,7 @@ def up(directory: Path, *options: str) -> subprocess.Popen[str]:
     )
 
 
-def said(directory: Path, *options: str) -> str:
+def error_of(directory: Path, *options: str) -> str:
     """Run ``cluster up``, expect exit code 1, and return its last error line."""
     done = CliRunner().invoke(main, ["cluster", "up", "--data-dir", str(directory), *options])
     assert done.exit_code == 1
@@ -66,12 +66,12 @@ def test_a_cluster_restarts_with_its_data(tmp_path: Path) -> None:
                     assert reply.read() == b"ok\n"
             if "n2" in names:
                 assert client_of(lines[1]).set("a", 1)
-                assert said(tmp_path) == f"Error: {tmp_path} is used by process {process.pid}"
+                assert error_of(tmp_path) == f"Error: {tmp_path} is used by process {process.pid}"
                 endpoint = lines[0].rsplit("/", 1)[1].strip()
                 remove = ["member", "remove", "2", "--endpoints", endpoint]
                 eventually(lambda: not CliRunner().invoke(main, remove).exit_code, "done")  # noqa: B023
-                told = process.stdout.readline()
-                assert told.startswith("n2 was removed from the cluster: it is stopped")
+                notice = process.stdout.readline()
+                assert notice.startswith("n2 was removed from the cluster: it is stopped")
         finally:
             process.send_signal(signal.SIGINT)
             rest = process.communicate(timeout=PATIENCE_S)
@@ -80,11 +80,11 @@ def test_a_cluster_restarts_with_its_data(tmp_path: Path) -> None:
         assert "in time; look" not in logs, "nobody waits for a successor that has stopped too"
 
 
-def test_a_node_that_does_not_start_names_its_log(tmp_path: Path) -> None:
+def test_startup_failure_message_names_the_nodes_log_file(tmp_path: Path) -> None:
     cluster = LocalCluster.open(tmp_path, size=1, port=free_port())
     cluster.stop()
     (tmp_path / "n1").write_text("no directory")
-    assert said(tmp_path).endswith(f"see {tmp_path / 'n1.log'}")
+    assert error_of(tmp_path).endswith(f"see {tmp_path / 'n1.log'}")
 
 
 def test_startup_errors_are_reported_in_one_line(tmp_path: Path) -> None:
@@ -94,13 +94,13 @@ def test_startup_errors_are_reported_in_one_line(tmp_path: Path) -> None:
     port = cluster.ports[2].peers
     with socket.create_server(("127.0.0.1", port)):
         text = f"Error: another program listens on port {port}, which n2 needs"
-        assert said(two) == text
-    assert "has a cluster of 2 nodes: omit -n" in said(two, "-n", "3")
+        assert error_of(two) == text
+    assert "has a cluster of 2 nodes: omit -n" in error_of(two, "-n", "3")
     damaged.mkdir()
     (damaged / "cluster.json").write_text("{", encoding="utf-8")
-    assert "has a damaged cluster.json" in said(damaged)
+    assert "has a damaged cluster.json" in error_of(damaged)
     file.touch()
-    assert said(file) == f"Error: {file}: File exists"
+    assert error_of(file) == f"Error: {file}: File exists"
 
 
 def test_a_missing_dependency_prints_how_to_install_it() -> None:

@@ -50,20 +50,20 @@ def test_control_characters_do_not_reach_the_terminal() -> None:
     assert Formatter(1, "text").format(record).endswith("data\\x1b[2J\u00e4")
 
 
-def test_the_text_format_is_readable() -> None:
+def test_text_log_format_has_level_node_term_and_index() -> None:
     first, second = lines("text")
     assert first.endswith("info    n2 t3 i17 became leader")
     assert second.endswith("error   n2 odd: ValueError: two lines")
 
 
-def test_the_json_format_is_machine_readable() -> None:
+def test_json_log_format_has_structured_fields() -> None:
     first, second = map(json.loads, lines("json"))
     assert (first["node"], first["term"], first["index"]) == (2, 3, 17)
     assert (first["level"], first["message"]) == ("info", "became leader")
     assert second["message"] == "odd: ValueError: two lines"
 
 
-def test_the_level_changes_while_running() -> None:
+def test_log_level_can_be_changed_at_runtime() -> None:
     stream = io.StringIO()
     start_logging(ServerId(1), "text", "error", stream)
     set_level("debug")
@@ -92,7 +92,7 @@ def test_an_unread_log_does_not_block_the_process(
     os.close(reader), os.close(writer)
 
 
-def test_a_flood_is_suppressed_and_counted() -> None:
+def test_repeated_log_messages_are_rate_limited_and_counted() -> None:
     now = [0.0]
     limit = RateLimit(lambda: now[0])
 

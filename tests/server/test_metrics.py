@@ -81,7 +81,7 @@ def fetch(
 
 
 def test_idle_connections_do_not_lock_out_new_ones() -> None:
-    async def look() -> None:
+    async def scenario() -> None:
         app = application(FakeNode(STATUS), Metrics(), 0.3, ANY_PORT)
         runner, port = await serve_http(app, ANY_PORT)
         with ExitStack() as stack:
@@ -96,7 +96,7 @@ def test_idle_connections_do_not_lock_out_new_ones() -> None:
                 idle[-1].recv(1)
         await runner.cleanup()
 
-    asyncio.run(look())
+    asyncio.run(scenario())
 
 
 def test_a_node_that_is_cut_off_is_alive_but_not_ready() -> None:
@@ -120,7 +120,7 @@ def test_the_reason_for_not_being_ready_is_reported(status: Status, reason: str)
     assert why_not_ready(status, 0.3, serial=False) == reason
 
 
-def test_a_node_whose_disk_failed_serves_no_old_reads_either() -> None:
+def test_node_with_a_failed_disk_is_not_ready_for_stale_reads() -> None:
     assert why_not_ready(replace(STATUS, stopped="the disk failed"), 0.3, serial=True)
 
 
@@ -131,7 +131,7 @@ def test_status_is_json() -> None:
     assert '"lag": 4' in text
 
 
-def test_metrics_are_prometheus_text() -> None:
+def test_metrics_are_exported_in_prometheus_format() -> None:
     metrics = Metrics()
     third = PeerStatus(member=ServerId(3), address="", connected=True, lag=0, round_trip_s=0.5)
     status = replace(STATUS, role="follower", leader=TWO, clients=11, queued=12, clock_ahead_s=0.2)
@@ -189,5 +189,5 @@ def test_metrics_are_prometheus_text() -> None:
 
 
 @pytest.mark.parametrize("headers", [{"Host": "evil.example"}, {"Origin": "http://evil.example"}])
-def test_web_pages_cannot_read_the_http_port(headers: dict[str, str]) -> None:
+def test_cross_origin_requests_to_the_http_port_are_rejected(headers: dict[str, str]) -> None:
     assert fetch(FakeNode(STATUS), "/status", headers)[0] == 403

@@ -33,7 +33,9 @@ async def until(holds) -> None:
             await asyncio.sleep(0.01)
 
 
-def test_slow_name_with_a_dead_first_address(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_peer_connects_despite_slow_dns_and_a_dead_first_address(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     real, answers, queries = socket.getaddrinfo, threading.Event(), []
 
     def getaddrinfo(host, *arguments, **more):

@@ -34,7 +34,7 @@ def stored(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def assert_is_whole(machine: WithAddresses) -> None:
+def assert_is_intact(machine: WithAddresses) -> None:
     """Assert that databases, expiry times, transactions and sessions were preserved."""
 
     def ask(*query: object, database: int = 0) -> Result:
@@ -52,17 +52,17 @@ def assert_is_whole(machine: WithAddresses) -> None:
     assert len(machine.book) == 3
 
 
-def test_a_data_directory_opens_whole(stored: Path) -> None:
+def test_old_data_directory_opens_with_all_its_data(stored: Path) -> None:
     with stopped(stored / "n1") as (owner, storage):
         covers, machine = replayed(storage, owner)
     assert (covers.last_included_index, covers.configuration.old) == (51, {1})
-    assert_is_whole(machine)
+    assert_is_intact(machine)
 
 
-def test_a_saved_snapshot_opens_whole(stored: Path) -> None:
+def test_old_saved_snapshot_opens_with_all_its_data(stored: Path) -> None:
     saved = verify(stored / "saved.snap")
     assert saved.about.members == [1, 2]
-    assert_is_whole(read_state(saved))
+    assert_is_intact(read_state(saved))
 
 
 @pytest.fixture

@@ -78,7 +78,7 @@ def refusal(port: int, *words: str) -> str:
     return ""
 
 
-def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
+def test_membership_changes_under_load_lose_no_acknowledged_write(own_nodes: Nodes) -> None:
     nodes = own_nodes
     follower = nodes.follower()
     load = Load(follower.clients)
@@ -97,8 +97,8 @@ def test_members_come_and_go_under_load(own_nodes: Nodes) -> None:
         assert roles[4] == "learner"
         assert rows(nodes, "member", "promote", "4")[0]["after"] == [1, 2, 3, 4]
         for node in nodes.values():
-            told = redis.Redis(port=node.clients).execute_command("RAFT", "MEMBER", "LIST")
-            assert {row["member"] for row in json.loads(told)} == {1, 2, 3, 4}, node.member
+            reported = redis.Redis(port=node.clients).execute_command("RAFT", "MEMBER", "LIST")
+            assert {row["member"] for row in json.loads(reported)} == {1, 2, 3, 4}, node.member
 
         least = load.acknowledged
         saved = nodes.directory / "saved"
@@ -144,14 +144,14 @@ def test_a_down_member_is_shown_and_an_unsafe_removal_is_rejected(nodes: Nodes) 
     nodes[down].kill()
     other = next(m for m in nodes if m not in (down, leader.member))
     eventually(lambda: any(p["problem"] for p in leader.status()["peers"]), "the leader notices it")
-    unwise = nodes.run("member", "remove", str(other))
-    assert unwise.returncode == 1
-    assert "only 1 of the resulting 2 members are reachable, and 2 are needed" in unwise.stderr
+    unsafe = nodes.run("member", "remove", str(other))
+    assert unsafe.returncode == 1
+    assert "only 1 of the resulting 2 members are reachable, and 2 are needed" in unsafe.stderr
     for member in {*nodes} - {down}:
         eventually(lambda: nodes[member].get("/readyz")[0] == 200, "it is ready")  # noqa: B023
-    told = {row["endpoint"]: row["problem"] for row in rows(nodes, "status")}
-    assert told.pop(f"127.0.0.1:{nodes[down].clients}") == "connection refused"
-    assert [*told.values()] == ["", ""]
+    reported = {row["endpoint"]: row["problem"] for row in rows(nodes, "status")}
+    assert reported.pop(f"127.0.0.1:{nodes[down].clients}") == "connection refused"
+    assert [*reported.values()] == ["", ""]
     assert nodes.run("health").returncode == 1
     alone = "--endpoints", f"127.0.0.1:{leader.clients}"
     assert nodes.run("health", *alone).returncode == 1
@@ -177,7 +177,7 @@ def test_a_node_that_is_cut_off_is_not_ready(nodes: Nodes) -> None:
     assert "raft_has_leader 1.0" in survivor.get("/metrics")[1]
 
 
-def test_scripts_can_set_get_and_delete(nodes: Nodes) -> None:
+def test_cli_data_snapshot_bench_and_log_commands_work_end_to_end(nodes: Nodes) -> None:
     assert nodes.run("set", "k", "v").stdout == "OK\n"
     assert nodes.run("get", "k").stdout == "v\n"
     binary = os.fsdecode(b"k\xff")
@@ -211,11 +211,11 @@ def test_scripts_can_set_get_and_delete(nodes: Nodes) -> None:
     for name in ("raft_commit_seconds_count", "raft_sync_seconds_count"):
         assert sum(node.metric(name) for node in nodes.values()) >= 3, name
     for kind, least in (("write", 3), ("read", 2), ("admin", 2)):
-        told = sum(n.metric("raft_commands_total", kind=kind) for n in nodes.values())
-        assert told >= least, kind
+        reported = sum(n.metric("raft_commands_total", kind=kind) for n in nodes.values())
+        assert reported >= least, kind
 
 
-def test_tls_by_member_and_password_for_clients(tmp_path: Path) -> None:
+def test_cluster_works_with_mutual_tls_and_a_client_password(tmp_path: Path) -> None:
     certificates = tmp_path / "certs"
     secret = tmp_path / "password"
     secret.write_text("hush\n")
@@ -272,19 +272,19 @@ def _a_client_cannot_speak_to_a_peer_port(cluster: Nodes, certificates: Path) ->
 
 
 def test_leadership_is_transferred_on_demand_and_at_shutdown(nodes: Nodes) -> None:
-    leader, heir = nodes.leader(), nodes.follower()
+    leader, successor = nodes.leader(), nodes.follower()
     before = leader.metric("raft_leader_changes_total")
     assert before >= 1
-    done = nodes.run("transfer", str(heir.member))
-    assert (done.returncode, done.stdout) == (0, f"member {heir.member} is the leader\n"), (
+    done = nodes.run("transfer", str(successor.member))
+    assert (done.returncode, done.stdout) == (0, f"member {successor.member} is the leader\n"), (
         done.stderr
     )
-    assert nodes.leader() is heir
-    term, before_the_end = heir.status()["term"], len(heir.log)
-    heir.signal(signal.SIGTERM)
-    assert heir.wait() == 0
-    assert "leadership transfer failed" not in heir.log[before_the_end:]
-    assert nodes.leader() is not heir
+    assert nodes.leader() is successor
+    term, before_the_end = successor.status()["term"], len(successor.log)
+    successor.signal(signal.SIGTERM)
+    assert successor.wait() == 0
+    assert "leadership transfer failed" not in successor.log[before_the_end:]
+    assert nodes.leader() is not successor
     assert leader.status()["term"] > term
     assert leader.metric("raft_leader_changes_total") >= before + 2
 
@@ -299,7 +299,7 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
     settings.write_text(f'log-level = "warning"\npassword-file = "{password}"\n')
     node = cluster[1]
 
-    def lets_in(word: str) -> bool:
+    def accepts_password(word: str) -> bool:
         try:
             return bool(
                 redis.Redis(port=node.clients, password=word, retry=Retry(NoBackoff(), 0)).ping()
@@ -312,7 +312,7 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
         eventually(cluster.leader, "it leads itself")
         assert "became leader" not in node.log
         password.write_text("new")
-        assert [lets_in(word) for word in ("old", "new")] == [True, False]
+        assert [accepts_password(word) for word in ("old", "new")] == [True, False]
         settings.write_text(
             f'log-level = "info"\nheartbeat = "20ms"\nmax-clients = 7\npassword-file = "{password}"'
         )
@@ -320,7 +320,7 @@ def test_sighup_reloads_the_log_level_and_reports_settings_that_need_a_restart(
         eventually(lambda: "log-level is info, it was warning" in node.log, "the change is logged")
         needs_restart = "needed to apply the changes to max-clients"  # a flag still wins
         eventually(lambda: needs_restart in node.log, "the needed restart is logged")
-        assert [lets_in(word) for word in ("old", "new")] == [False, True]
+        assert [accepts_password(word) for word in ("old", "new")] == [False, True]
         settings.write_text('log-level = "loud"\n')
         node.signal(signal.SIGHUP)
         eventually(

@@ -30,7 +30,7 @@ from tests.server.test_storage import (
 
 
 @pytest.fixture
-def place() -> Iterator[Path]:
+def scratch() -> Iterator[Path]:
     """Yield a temporary directory, in memory if possible."""
     with TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as name:
         yield Path(name)
@@ -43,7 +43,7 @@ def write(disk: SqliteStorage, batch: list[Persist]) -> None:
     disk.write(batch)
 
 
-def live(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
+def run_workload(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
     """Write entries and two snapshots, appending the acknowledged effects to ``done``."""
     disk.load()
     for number in (1, 2):
@@ -51,12 +51,12 @@ def live(disk: SqliteStorage, done: list[Persist], do: Do = write) -> None:
             batch = [vote(index), entries(index, entry(index, bytes([index]) * 5000))]
             do(disk, batch)
             done += batch
-        batch = [snapshot(5 * number - 2, taken(disk, b"state %d" % number))]
+        batch = [snapshot(5 * number - 2, write_snapshot(disk, b"state %d" % number))]
         do(disk, batch)
         done += batch
 
 
-def taken(disk: SqliteStorage, state: bytes) -> bytes:
+def write_snapshot(disk: SqliteStorage, state: bytes) -> bytes:
     """Write a snapshot file, and remove it if that fails."""
     writer = disk.begin_snapshot()
     try:
@@ -67,7 +67,7 @@ def taken(disk: SqliteStorage, state: bytes) -> bytes:
         raise
 
 
-def readable(directory: Path) -> PersistentState:
+def load_and_verify(directory: Path) -> PersistentState:
     """Return the state that a new process loads, after checking its snapshot."""
     found = loaded(directory)
     if found.snapshot is not None:
@@ -79,9 +79,9 @@ def readable(directory: Path) -> PersistentState:
     return found
 
 
-def survives_power_cuts(place: Path) -> int:
+def survives_power_cuts(scratch: Path) -> int:
     """Check recovery from a power cut after every fsync; return the number of cuts."""
-    root = place / "disk"
+    root = scratch / "disk"
     root.mkdir()
     cuts = 0
     done: list[Persist] = []
@@ -91,12 +91,12 @@ def survives_power_cuts(place: Path) -> int:
     def cut() -> None:
         nonlocal cuts
         cuts += 1
-        copy = place / "after"
+        copy = scratch / "after"
         power.on_sync = lambda: None
         shutil.rmtree(copy, ignore_errors=True)
         power.cut(copy)
         if (copy / "node" / "store").exists() or done:
-            found = readable(copy / "node")
+            found = load_and_verify(copy / "node")
             assert found in (expected_after(*done), expected_after(*done, *pending))
         power.on_sync = cut
 
@@ -110,7 +110,7 @@ def survives_power_cuts(place: Path) -> int:
     try:
         disk = opened(root / "node", wal_bytes=1 << 14)
         power.on_sync = cut
-        live(disk, [], do)
+        run_workload(disk, [], do)
         power.on_sync = lambda: None
         disk.close()
     finally:
@@ -118,25 +118,25 @@ def survives_power_cuts(place: Path) -> int:
     return cuts
 
 
-def test_a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(place: Path) -> None:
-    assert survives_power_cuts(place) > 30
+def test_a_power_cut_at_any_moment_loses_nothing_that_was_acknowledged(scratch: Path) -> None:
+    assert survives_power_cuts(scratch) > 30
 
 
-def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
+def survives_a_failed_sync(scratch: Path, fails_at: int) -> bool:
     """Fail the n-th fsync and check recovery; return whether there was an n-th fsync.
 
     The restarted process writes on top of what it has read, so that must be durable too.
     """
-    root = place / f"disk-{fails_at}"
+    root = scratch / f"disk-{fails_at}"
     root.mkdir()
     power = FileSystem(root)
     try:
         disk = opened(root / "node", wal_bytes=1 << 16)
         power.syncs, power.sync_fails_at = 0, fails_at
         with suppress(StorageError):
-            live(disk, [])
+            run_workload(disk, [])
         disk.close()
-        is_there, power.sync_fails_at = power.syncs >= fails_at, None
+        was_reached, power.sync_fails_at = power.syncs >= fails_at, None
         disk = opened(root / "node", wal_bytes=1 << 16)
         known = disk.load()
         for _ in range(4):
@@ -144,11 +144,11 @@ def survives_a_failed_sync(place: Path, fails_at: int) -> bool:
             known.apply(more := entries(end, entry(9, bytes(5000))))
             disk.write([more])
         disk.close()
-        power.cut(place / f"after-{fails_at}")
+        power.cut(scratch / f"after-{fails_at}")
     finally:
         power.close()
-    assert readable(place / f"after-{fails_at}" / "node") == known
-    return is_there
+    assert load_and_verify(scratch / f"after-{fails_at}" / "node") == known
+    return was_reached
 
 
 def removes_first(self: SqliteStorage, batch: list[Persist]) -> None:
@@ -186,45 +186,45 @@ MUTANTS = [
 @pytest.mark.parametrize(
     ("where", "name", "mutant"), MUTANTS, ids=["snapshot", "creation", "watermark"]
 )
-def test_an_omitted_or_premature_step_is_detected(
-    place: Path, monkeypatch: pytest.MonkeyPatch, where: Any, name: str, mutant: Any
+def test_power_cut_test_detects_missing_or_misordered_fsyncs(
+    scratch: Path, monkeypatch: pytest.MonkeyPatch, where: Any, name: str, mutant: Any
 ) -> None:
     monkeypatch.setattr(where, name, mutant)
     with pytest.raises((AssertionError, StorageError)):
-        survives_power_cuts(place)
+        survives_power_cuts(scratch)
 
 
-def survives_a_full_disk(place: Path, fails_at: int) -> bool:
+def survives_a_full_disk(scratch: Path, fails_at: int) -> bool:
     """Fill the disk at the n-th operation and check recovery; return whether it was reached."""
-    directory = place / f"node-{fails_at}"
+    directory = scratch / f"node-{fails_at}"
     done: list[Persist] = []
-    power = FileSystem(place)
+    power = FileSystem(scratch)
     try:
         disk = opened(directory, wal_bytes=1 << 14)
         power.steps, power.fails_at = 0, fails_at
         with suppress(DiskFull):
-            live(disk, done)
+            run_workload(disk, done)
         disk.close()
     finally:
         power.close()
-    assert readable(directory) == expected_after(*done)
+    assert load_and_verify(directory) == expected_after(*done)
     return power.steps >= fails_at
 
 
-def test_data_from_a_failed_fsync_is_not_relied_on(place: Path) -> None:
+def test_data_from_a_failed_fsync_is_not_relied_on(scratch: Path) -> None:
     syncs = 1
-    while survives_a_failed_sync(place, syncs):
+    while survives_a_failed_sync(scratch, syncs):
         syncs += 1
     assert syncs > 15
 
 
-def test_a_snapshot_whose_fsync_failed_is_received_again(place: Path) -> None:
-    sender, data = SnapshotFiles(place / "sender", cluster_id="blue"), bytes(9000)
+def test_a_snapshot_whose_fsync_failed_is_received_again(scratch: Path) -> None:
+    sender, data = SnapshotFiles(scratch / "sender", cluster_id="blue"), bytes(9000)
     writer = sender.begin()
     writer.write(data)
     reference = writer.finish()
-    node = SnapshotFiles(place / "node", cluster_id="blue")
-    power = FileSystem(place / "node")
+    node = SnapshotFiles(scratch / "node", cluster_id="blue")
+    power = FileSystem(scratch / "node")
     try:
         for power.sync_fails_at in (1, None):  # it fails the first time
             receiver = node.receive(reference)
@@ -233,46 +233,48 @@ def test_a_snapshot_whose_fsync_failed_is_received_again(place: Path) -> None:
             with suppress(StorageError):
                 receiver.finish()
             receiver.close()
-        power.cut(place / "after")
+        power.cut(scratch / "after")
     finally:
         power.close()
-    SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
+    SnapshotFiles(scratch / "after", cluster_id="blue").verify(reference)
 
 
-def test_a_snapshot_that_is_there_already_gets_a_durable_name(place: Path) -> None:
+def test_receiving_an_existing_snapshot_makes_its_directory_entry_durable(scratch: Path) -> None:
     """A full disk prevented both the fsync of the directory and the removal of the file."""
-    node = SnapshotFiles(place / "node", cluster_id="blue")
-    power = FileSystem(place / "node")
+    node = SnapshotFiles(scratch / "node", cluster_id="blue")
+    power = FileSystem(scratch / "node")
     try:
         with pytest.MonkeyPatch.context() as failing:
             failing.setattr(files, "sync_directory", lambda path: None)
             reference = node.begin().finish()
         node.receive(reference).finish()
-        power.cut(place / "after")
+        power.cut(scratch / "after")
     finally:
         power.close()
-    SnapshotFiles(place / "after", cluster_id="blue").verify(reference)
+    SnapshotFiles(scratch / "after", cluster_id="blue").verify(reference)
 
 
-def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(place: Path) -> None:
+def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(scratch: Path) -> None:
     steps = 1
-    while survives_a_full_disk(place, steps):
+    while survives_a_full_disk(scratch, steps):
         steps += 1
     assert steps > 30
 
 
 def test_removing_a_snapshot_too_early_is_detected_after_a_full_disk(
-    place: Path, monkeypatch: pytest.MonkeyPatch
+    scratch: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(SqliteStorage, "write", removes_first)
     with pytest.raises(StorageError):
-        any(not survives_a_full_disk(place, step) for step in range(1, 200))
+        any(not survives_a_full_disk(scratch, step) for step in range(1, 200))
 
 
 @pytest.mark.parametrize("batches", [20, 33])
-def test_an_older_journal_is_noticed_even_after_a_power_cut(place: Path, batches: int) -> None:
+def test_rolled_back_journal_is_detected_even_after_a_power_cut(
+    scratch: Path, batches: int
+) -> None:
     """The watermark is durable at least up to the last checkpoint."""
-    root = place / "disk"
+    root = scratch / "disk"
     root.mkdir()
     power = FileSystem(root)
     try:
@@ -281,19 +283,19 @@ def test_an_older_journal_is_noticed_even_after_a_power_cut(place: Path, batches
         for index in range(1, batches + 1):
             disk.write([entries(index, entry(1, bytes(5000)))])
             if index == 1:
-                power.cut(place / "older")
-        power.cut(place / "after")
+                power.cut(scratch / "older")
+        power.cut(scratch / "after")
         disk.close()
     finally:
         power.close()
-    for file in (place / "older/node/store").glob("journal.db*"):
-        shutil.copy(file, place / "after/node/store")
+    for file in (scratch / "older/node/store").glob("journal.db*"):
+        shutil.copy(file, scratch / "after/node/store")
     with pytest.raises(StorageError, match="watermark"):
-        loaded(place / "after/node")
+        loaded(scratch / "after/node")
 
 
-def test_abandoned_snapshot_transfers_do_not_accumulate(place: Path) -> None:
-    sender, receiver = (SnapshotFiles(place / name, cluster_id="blue") for name in "ab")
+def test_abandoned_snapshot_transfers_do_not_accumulate(scratch: Path) -> None:
+    sender, receiver = (SnapshotFiles(scratch / name, cluster_id="blue") for name in "ab")
     for number in range(4):
         writer = sender.begin()
         writer.write(b"state %d" % number)
@@ -301,4 +303,4 @@ def test_abandoned_snapshot_transfers_do_not_accumulate(place: Path) -> None:
         part = receiver.receive(reference)
         part.write(0, sender.read(reference, 0, 1 + number))
         part.close()
-        assert len(list((place / "b").iterdir())) == 1
+        assert len(list((scratch / "b").iterdir())) == 1

@@ -47,7 +47,7 @@ def read(node: Node, key: str) -> bytes | None:
     return found[-1]
 
 
-def test_every_node_takes_every_command(nodes: Nodes) -> None:
+def test_every_node_accepts_reads_and_writes(nodes: Nodes) -> None:
     for node in nodes.values():
         write(node, f"k{node.member}", "v")
     for node in nodes.values():
@@ -61,7 +61,7 @@ def test_every_node_takes_every_command(nodes: Nodes) -> None:
 
 
 @pytest.mark.skipif(REDIS_CLI is None, reason="redis-cli is not installed")
-def test_redis_cli(nodes: Nodes) -> None:
+def test_redis_cli_works_with_every_node(nodes: Nodes) -> None:
     assert REDIS_CLI is not None
     for node in nodes.values():
         base = [REDIS_CLI, "-p", str(node.clients)]
@@ -76,17 +76,17 @@ def test_info_has_the_fields_that_redis_tools_expect(nodes: Nodes) -> None:
     write(node := nodes.follower(), "a", "1")
     with client(node) as connection:
         assert connection.get("a") == b"1"  # this node has applied it, too
-        told = connection.info()
-    assert (told["role"], told["redis_mode"], told["cluster_enabled"]) == (
+        info = connection.info()
+    assert (info["role"], info["redis_mode"], info["cluster_enabled"]) == (
         "slave",
         "standalone",
         0,
     )
-    assert told["master_port"] == nodes.leader().clients
-    assert told["db0"]["keys"] > 0
+    assert info["master_port"] == nodes.leader().clients
+    assert info["db0"]["keys"] > 0
     for number in ("used_memory", "total_commands_processed", "total_connections_received"):
-        assert told[number] > 0
-    assert told["blocked_clients"] == 0
+        assert info[number] > 0
+    assert info["blocked_clients"] == 0
 
 
 def test_time_has_microsecond_resolution(nodes: Nodes) -> None:
@@ -96,7 +96,7 @@ def test_time_has_microsecond_resolution(nodes: Nodes) -> None:
 
 
 @pytest.mark.skipif(REDIS_BENCHMARK is None, reason="redis-benchmark is not installed")
-def test_redis_benchmark_runs_through(nodes: Nodes) -> None:
+def test_redis_benchmark_completes(nodes: Nodes) -> None:
     assert REDIS_BENCHMARK is not None
     command = [REDIS_BENCHMARK, "-p", str(nodes.leader().clients), "-t", "set,get"]
     command += ["-n", "2000", "-c", "64", "-q"]
@@ -106,7 +106,7 @@ def test_redis_benchmark_runs_through(nodes: Nodes) -> None:
     assert "GET" in run.stdout
 
 
-def test_clients_that_hold_too_much_are_closed_and_others_served(nodes: Nodes) -> None:
+def test_clients_over_the_memory_limit_are_closed_while_others_are_served(nodes: Nodes) -> None:
     node = nodes.follower()
     write(node, "large", "x" * 1_000_000)
     unfinished = b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$16000000\r\n" + bytes(6 << 20)
@@ -132,7 +132,7 @@ def test_a_command_beyond_the_limits_gets_an_error(nodes: Nodes) -> None:
         assert connection.mget("m0", "m69999") == [b"1", b"1"]
 
 
-def test_all_are_killed_and_nothing_acknowledged_is_lost(nodes: Nodes) -> None:
+def test_killing_all_nodes_loses_no_acknowledged_write(nodes: Nodes) -> None:
     for number in range(20):
         write(nodes[1 + number % 3], f"k{number}", str(number))
     for node in nodes.values():
@@ -142,7 +142,7 @@ def test_all_are_killed_and_nothing_acknowledged_is_lost(nodes: Nodes) -> None:
     assert [read(nodes[1], f"k{n}") for n in range(20)] == [b"%d" % n for n in range(20)]
 
 
-def test_hostile_bytes_close_their_connection_and_nothing_else(nodes: Nodes) -> None:
+def test_malformed_input_closes_only_its_own_connection(nodes: Nodes) -> None:
     node = nodes[1]
     hostile = [
         b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -164,7 +164,7 @@ def test_hostile_bytes_close_their_connection_and_nothing_else(nodes: Nodes) -> 
     assert "closed the connection with unknown peer" in node.log
 
 
-def test_clients_that_never_read_take_little_memory_and_hold_up_nobody(nodes: Nodes) -> None:
+def test_clients_that_never_read_use_bounded_memory_and_block_no_others(nodes: Nodes) -> None:
     node = nodes.leader()
     with client(node) as connection:
         connection.set("large", bytes(1_000_000))
@@ -187,9 +187,7 @@ def test_clients_that_never_read_take_little_memory_and_hold_up_nobody(nodes: No
 
 
 @pytest.mark.parametrize(("word", "times"), [(b"COMMAND", 300), (b"INFO", 2000)])
-def test_a_client_that_asks_for_much_shares_the_node_with_others(
-    nodes: Nodes, word: bytes, times: int
-) -> None:
+def test_long_pipeline_does_not_starve_other_clients(nodes: Nodes, word: bytes, times: int) -> None:
     node = nodes.leader()
     with client(node) as polite, socket.create_connection(("127.0.0.1", node.clients)) as greedy:
         greedy.sendall(encoded(word) * times + encoded(b"ECHO", b"that is all"))
@@ -217,7 +215,7 @@ def test_a_second_process_cannot_use_the_same_directory(nodes: Nodes) -> None:
     write(nodes[1], "a", "1")
 
 
-def test_sigterm_ends_a_node_with_success(nodes: Nodes) -> None:
+def test_sigterm_stops_a_node_with_exit_code_0(nodes: Nodes) -> None:
     write(nodes[1], "a", "1")
     for node in nodes.values():
         node.signal(signal.SIGTERM)

@@ -38,7 +38,9 @@ def stop(node, how=signal.SIGTERM):
     ("size", "how", "keeps_records"),
     [(2, signal.SIGTERM, True), (2, signal.SIGKILL, False), (3, signal.SIGKILL, True)],
 )
-def test_a_replaced_disk_and_a_new_member_are_replayed(tmp_path, size, how, keeps_records):
+def test_recording_with_a_replaced_disk_and_a_new_member_validates(
+    tmp_path, size, how, keeps_records
+):
     nodes = Nodes(tmp_path, size, **SLOW)
     try:
         for node in nodes.values():

@@ -40,9 +40,9 @@ def lose_a_leader(cluster, commands=3):
     cluster.exchange(S2, S1, S3)
 
 
-def live(
+def record_run(
     directory,
-    story=lose_a_leader,
+    scenario=lose_a_leader,
     *,
     rules=step,
     max_bytes=1 << 24,
@@ -66,14 +66,14 @@ def live(
     cluster.properties = []
     for server in (S1, S2, S3):
         cluster.restart(server)
-    story(cluster)
+    scenario(cluster)
     time.sleep(pause_s)
     for recorder in recorders.values():
         recorder.close()
     return sum(seen.values())
 
 
-def test_two_nodes_do_not_write_into_one_record(tmp_path):
+def test_two_nodes_cannot_share_a_recording_directory(tmp_path):
     recorder = Recorder(tmp_path, cluster="c", max_bytes=1 << 20)
     with pytest.raises(DirectoryInUse, match=f"{tmp_path} is used by process"):
         Recorder(tmp_path, cluster="c", max_bytes=1 << 20)
@@ -81,7 +81,7 @@ def test_two_nodes_do_not_write_into_one_record(tmp_path):
     Recorder(tmp_path, cluster="c", max_bytes=1 << 20).close()
 
 
-def test_a_record_of_a_former_version_is_replayed():
+def test_recording_of_an_older_release_replays():
     """It was made by c53e6ad, and begins while the node is the leader."""
     found = replay([Path(__file__).parent / "data" / "record-c53e6ad"])
     assert (found.events, found.unexplained) == (125, "")
@@ -95,7 +95,7 @@ def unpacked(release, directory):
 
 
 @pytest.mark.parametrize(("release", "rules", "code"), [("c53e6ad", 1, 3), ("60b23bd", 4, 0)])
-def test_a_healthy_cluster_of_a_release_raises_no_alarm(tmp_path, capsys, release, rules, code):
+def test_healthy_recording_of_a_release_has_no_violation(tmp_path, capsys, release, rules, code):
     page = tmp_path / "run.html"
     assert main(["replay", str(unpacked(release, tmp_path)), "--trace", str(page)]) == code
     output = capsys.readouterr().out
@@ -133,7 +133,9 @@ def with_fields(happened, **fields):
         (lambda r: replace(r, commit_index=0), "the commit index of n1"),
     ],
 )
-def test_a_violation_is_found_in_records_with_other_rules(tmp_path, capsys, change, violated):
+def test_violation_is_found_in_recordings_of_an_older_rules_version(
+    tmp_path, capsys, change, violated
+):
     ring = unpacked("c53e6ad", tmp_path) / "n1"
     _, file = files_in(ring)[-1]
     file.write_bytes(b"".join(map(RECORD.frame, with_message(change)([*records_in(file)]))))
@@ -143,21 +145,21 @@ def test_a_violation_is_found_in_records_with_other_rules(tmp_path, capsys, chan
 
 @pytest.mark.parametrize(("is_faulty", "code"), [(False, 3), (True, 12)])
 def test_records_after_an_upgrade_are_replayed_in_full(tmp_path, is_faulty, code):
-    def stubborn(options, server, event):
+    def never_commits(options, server, event):
         after, effects = step(options, server, event)
         return replace(after, commit_index=server.commit_index), effects
 
-    live(tmp_path, rules=stubborn)
+    record_run(tmp_path, rules=never_commits)
     for name in ("n1", "n2", "n3"):
         rewrite(tmp_path / name, lambda records: [replace(records[0], rules=1), *records[1:]])
-    live(tmp_path, rules=stubborn if is_faulty else step)
+    record_run(tmp_path, rules=never_commits if is_faulty else step)
     assert main(["replay", str(tmp_path)]) == code
 
 
 @pytest.mark.parametrize("batch", [10, 10_000])
-def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
+def test_replay_covers_every_recorded_event(tmp_path, capsys, monkeypatch, batch):
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
-    events = live(tmp_path)
+    events = record_run(tmp_path)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events) == ("", None, events)
     assert found.states > 20
@@ -168,7 +170,7 @@ def test_a_record_is_replayed_whole(tmp_path, capsys, monkeypatch, batch):
 def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
     """Only the first file after a start is marked as such; any other must have a predecessor."""
     monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
-    live(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
+    record_run(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
     files = [file for _, file in files_in(tmp_path / "n1")]
     assert len(files) > 2
     assert [f for f in files if next(records_in(f)).has_started] == files[:1]
@@ -177,8 +179,8 @@ def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkey
     assert replay([tmp_path]).unexplained
 
 
-def test_an_altered_message_is_found_where_it_arrives(tmp_path, capsys):
-    live(tmp_path)
+def test_altered_message_is_reported_at_its_receiver(tmp_path, capsys):
+    record_run(tmp_path)
     ((_, file),) = files_in(tmp_path / "n2")
     records = list(records_in(file))
     at = max(
@@ -199,12 +201,12 @@ def test_an_altered_message_is_found_where_it_arrives(tmp_path, capsys):
     assert (tmp_path / "run.html").exists()
 
 
-def test_a_node_that_follows_other_rules_is_found(tmp_path):
-    def forgetful(options, server, event):
+def test_node_that_deviates_from_the_spec_is_detected(tmp_path):
+    def never_commits(options, server, event):
         after, effects = step(options, server, event)
         return replace(after, commit_index=server.commit_index), effects
 
-    live(tmp_path, partial(lose_a_leader, commands=1), rules=forgetful)
+    record_run(tmp_path, partial(lose_a_leader, commands=1), rules=never_commits)
     assert "the rules lead to commit_index" in replay([tmp_path]).unexplained
 
 
@@ -231,10 +233,10 @@ def commits_at_once(options, server, event):
         ),
     ],
 )
-def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broken, batch):
+def test_replay_names_the_violated_property(tmp_path, monkeypatch, rules, among, broken, batch):
     """The nodes and the replay share the same faulty rules, so only the properties can fail."""
     monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
-    live(tmp_path, rules=rules)
+    record_run(tmp_path, rules=rules)
     monkeypatch.setattr("model_check.replay.merge.step", rules)
     monkeypatch.setattr("model_check.replay.model.step", rules)
     monkeypatch.setattr("model_check.replay.checking.ALL_PROPERTIES", among)
@@ -242,13 +244,15 @@ def test_a_violated_property_is_named(tmp_path, monkeypatch, rules, among, broke
     assert (found.unexplained, found.violation.property.name) == ("", broken)
 
 
-def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypatch):
+def test_late_violation_is_reported_at_the_same_event_with_and_without_deduplication(
+    tmp_path, monkeypatch
+):
     """The earlier steps are repetitive, so most of them are not checked again."""
 
     def breaks(options, server, event):
         return (commits_at_once if last_index(server.log) == 50 else step)(options, server, event)
 
-    live(tmp_path, partial(lose_a_leader, commands=60), rules=breaks)
+    record_run(tmp_path, partial(lose_a_leader, commands=60), rules=breaks)
     monkeypatch.setattr("model_check.replay.merge.step", breaks)
     monkeypatch.setattr("model_check.replay.model.step", breaks)
     found = replay([tmp_path])
@@ -258,8 +262,8 @@ def test_a_rule_that_breaks_late_is_found_at_that_very_event(tmp_path, monkeypat
     assert found.violation.property.name == "state_machine_can_follow"
 
 
-def test_the_last_moments_before_a_crash_may_be_missing(tmp_path):
-    live(tmp_path)
+def test_replay_tolerates_events_lost_just_before_a_crash(tmp_path):
+    record_run(tmp_path)
     ((_, file),) = files_in(tmp_path / "n1")
     records = list(records_in(file))
     file.write_bytes(b"".join(map(RECORD.frame, records[:-4])) + b"half a record")
@@ -273,7 +277,7 @@ def rewrite(directory, change):
 
 
 def test_an_unrecorded_incarnation_may_have_sent_messages(tmp_path):
-    live(tmp_path)
+    record_run(tmp_path)
     late = Receive(source=S1, message=StaleTerm(term=1))
 
     def with_more(records):
@@ -284,7 +288,7 @@ def test_an_unrecorded_incarnation_may_have_sent_messages(tmp_path):
     assert replay([tmp_path]).unexplained == ""
 
 
-def begun_after(beginning, events):
+def header_after(beginning, events):
     """Return the header of a file that follows these events."""
     server = beginning.server
     for happened in events:
@@ -294,7 +298,7 @@ def begun_after(beginning, events):
     return replace(beginning, **now, entries=tuple(server.log.entries))
 
 
-def lives(lost, clock_s=0):
+def split_at_restarts(lost, clock_s=0):
     """Return a change that starts a new file at each restart.
 
     The last restart loses the ``lost`` events before it, and shifts the clock by ``clock_s``.
@@ -303,7 +307,7 @@ def lives(lost, clock_s=0):
     def change(records):
         first, *events, ended = records
         starts = [i for i, happened in enumerate(events) if happened.event == Restart()]
-        files = [[begun_after(first, events[: i + 1])] for i in starts]
+        files = [[header_after(first, events[: i + 1])] for i in starts]
         for file, (start, end) in zip(files, pairwise([*starts, len(events)]), strict=True):
             file += events[start : end - lost * (end == starts[-1])]
         files[-1][0] = replace(files[-1][0], at_ms=first.at_ms + 1000 * clock_s)
@@ -314,16 +318,16 @@ def lives(lost, clock_s=0):
 
 @pytest.mark.parametrize("clock_s", [0, -3600, 10 * 365 * 86400])
 @pytest.mark.parametrize("lost", [1, 3, 8])
-def test_a_leader_may_return_from_a_crash_with_any_clock(tmp_path, lost, clock_s):
-    live(tmp_path)
-    rewrite(tmp_path / "n1", lives(lost, clock_s))
+def test_replay_tolerates_a_clock_jump_when_a_leader_restarts(tmp_path, lost, clock_s):
+    record_run(tmp_path)
+    rewrite(tmp_path / "n1", split_at_restarts(lost, clock_s))
     found = replay([tmp_path])
     assert (found.unexplained, found.violation) == ("", None)
 
 
 @pytest.mark.parametrize("clock_s", [-3600, 3600])
 @pytest.mark.parametrize("lost", [3, 12, 15])
-def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s):
+def test_replay_tolerates_a_crash_of_all_nodes_with_skewed_clocks(tmp_path, lost, clock_s):
     """Each node may have sent unrecorded messages, yet the order of the steps is still found."""
 
     def blackout(cluster):
@@ -334,10 +338,10 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
         cluster.request(S1, "after")
         cluster.exchange(S1, S2, S3)
 
-    live(tmp_path, blackout)
+    record_run(tmp_path, blackout)
     rewrite(tmp_path / "n2", lambda r: [replace(r[0], at_ms=r[0].at_ms + 1000 * clock_s), *r[1:]])
     for name in ("n1", "n2", "n3"):
-        rewrite(tmp_path / name, lives(lost * (name == "n2")))
+        rewrite(tmp_path / name, split_at_restarts(lost * (name == "n2")))
     found = replay([tmp_path])
     assert (found.unexplained, found.violation) == ("", None)
     sent = set()
@@ -347,10 +351,10 @@ def test_all_may_crash_at_once_whatever_their_clocks_say(tmp_path, lost, clock_s
             assert taken.event.message in sent
 
 
-def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeypatch):
+def test_unsent_message_long_after_a_crash_is_reported(tmp_path, monkeypatch):
     monkeypatch.setattr("model_check.replay.merge.IN_FLIGHT_NS", 1)
 
-    def go_on(cluster):
+    def write_later(cluster):
         lose_a_leader(cluster)
         cluster.request(S2, "later")
         cluster.exchange(S2, S1, S3)
@@ -360,8 +364,8 @@ def test_a_crash_excuses_no_message_that_arrives_long_after_it(tmp_path, monkeyp
         forged = replace(records[at - 1], event=Receive(source=S1, message=StaleTerm(term=1)))
         return [*records[:at], replace(forged, effects=0), *records[at:]]
 
-    live(tmp_path, go_on)
-    rewrite(tmp_path / "n1", lives(3))
+    record_run(tmp_path, write_later)
+    rewrite(tmp_path / "n1", split_at_restarts(3))
     rewrite(tmp_path / "n2", with_more)
     assert replay([tmp_path]).unexplained.endswith("from n1: no node sent this message")
 
@@ -373,7 +377,7 @@ def commit_by_two(cluster):
     cluster.exchange(S1, S2)
 
 
-def test_a_refusal_may_arrive_without_its_term(tmp_path):
+def test_replay_accepts_a_log_mismatch_reply_without_retry_term(tmp_path):
     """That form is sent to older versions, and to a peer whose version is not yet known."""
 
     def refuse(cluster):
@@ -386,33 +390,33 @@ def test_a_refusal_may_arrive_without_its_term(tmp_path):
         cluster.happen(S2, Receive(source=S3, message=replace(refusal, retry_term=0)))
         cluster.exchange(S2, S1, S3)
 
-    live(tmp_path, refuse)
+    record_run(tmp_path, refuse)
     assert replay([tmp_path]).unexplained == ""
 
 
 def test_an_unrecorded_acknowledgement_raises_no_false_alarm(tmp_path):
     """The node acknowledged the entry just before it crashed, and that event was not recorded."""
-    live(tmp_path, commit_by_two)
+    record_run(tmp_path, commit_by_two)
     rewrite(tmp_path / "n2", lambda rs: [r for r in rs[:-1] if getattr(r, "last_index", 0) < 2])
     found = replay([tmp_path])
     assert (found.unexplained, found.violation) == ("", None)
 
 
-def test_events_wait_while_the_disk_is_full(tmp_path, monkeypatch):
+def test_recorder_buffers_events_while_the_disk_is_full(tmp_path, monkeypatch):
     """The disk accepts part of a write, then nothing, then everything."""
-    room = [300, 5, 0, 2_000]
+    free_bytes = [300, 5, 0, 2_000]
 
     class Disk(io.FileIO):
         def write(self, data):
-            taken = room.pop(0) if room else len(data)
+            taken = free_bytes.pop(0) if free_bytes else len(data)
             return super().write(data[:taken])
 
     monkeypatch.setattr(Path, "open", lambda path, mode, **_: Disk(path, mode))
     monkeypatch.setattr("impl.recording.RETRY_S", 0.01)
     monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
-    events = live(tmp_path, pause_s=0.5)
+    events = record_run(tmp_path, pause_s=0.5)
     found = replay([tmp_path])
-    assert (found.unexplained, found.violation, found.events, room) == ("", None, events, [])
+    assert (found.unexplained, found.violation, found.events, free_bytes) == ("", None, events, [])
 
 
 def fetch_from_a_former_leader(cluster):
@@ -435,17 +439,17 @@ def fetch_from_a_former_leader(cluster):
     cluster.exchange(S2, S3)
 
 
-def test_a_snapshot_may_come_from_a_former_leader(tmp_path):
-    live(tmp_path, fetch_from_a_former_leader)
+def test_replay_accepts_a_snapshot_from_a_former_leader(tmp_path):
+    record_run(tmp_path, fetch_from_a_former_leader)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation) == ("", None)
 
 
 def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
-    live(tmp_path)
+    record_run(tmp_path)
     ((_, file),) = files_in(tmp_path / "n3")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
-    again = begun_after(beginning, events)
+    again = header_after(beginning, events)
     assert len(again.entries) > 3
     file.write_bytes(b"".join(map(RECORD.frame, [beginning, *events[:4]])))
     file.with_name("00000002.events").write_bytes(RECORD.frame(again))
@@ -453,28 +457,28 @@ def test_state_stored_before_a_crash_counts_even_if_unrecorded(tmp_path):
     assert (found.unexplained, found.violation) == ("", None)
 
 
-def test_the_oldest_files_of_a_node_may_be_gone(tmp_path):
+def test_replay_tolerates_a_node_whose_oldest_files_were_rotated_away(tmp_path):
     """The node restarted so often that the other recordings reach further back."""
-    live(tmp_path)
+    record_run(tmp_path)
     ((_, file),) = files_in(tmp_path / "n1")
     beginning, *events = [r for r in records_in(file) if not isinstance(r, Ended)]
     restart = max(i for i, happened in enumerate(events) if happened.event == Restart())
-    again = begun_after(beginning, events[: restart + 1])
+    again = header_after(beginning, events[: restart + 1])
     file.write_bytes(b"".join(map(RECORD.frame, [again, *events[restart:]])))
     found = replay([tmp_path])
     assert (found.unexplained, found.violation) == ("", None)
 
 
-def test_commands_are_hidden_unless_requested(tmp_path):
+def test_recording_omits_command_values_unless_requested(tmp_path):
     for wanted in (False, True):
-        live(tmp_path / str(wanted), with_values=wanted)
-        told = b"".join(f.read_bytes() for f in (tmp_path / str(wanted)).rglob("*.events"))
-        assert (b"secret" in told) == wanted
+        record_run(tmp_path / str(wanted), with_values=wanted)
+        contents = b"".join(f.read_bytes() for f in (tmp_path / str(wanted)).rglob("*.events"))
+        assert (b"secret" in contents) == wanted
         assert replay([tmp_path / str(wanted)]).unexplained == ""
 
 
-def test_the_files_of_a_node_are_bounded(tmp_path):
-    live(tmp_path, partial(lose_a_leader, commands=60), max_bytes=8_000)
+def test_recording_files_are_bounded_in_number_and_size(tmp_path):
+    record_run(tmp_path, partial(lose_a_leader, commands=60), max_bytes=8_000)
     for node in ("n1", "n2", "n3"):
         files = [path for _, path in files_in(tmp_path / node)]
         assert len(files) <= 4
@@ -482,7 +486,7 @@ def test_the_files_of_a_node_are_bounded(tmp_path):
 
 
 def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
-    live(tmp_path)
+    record_run(tmp_path)
     path = last_steps([tmp_path])
     assert timeline_of(path.trace()).lanes == ("n1", "n2", "n3")
     assert not path.violations
@@ -498,7 +502,7 @@ def test_the_last_steps_omit_trailing_heartbeats(tmp_path, capsys):
             cluster.heartbeat(S2)
             cluster.exchange(S2, S1, S3)
 
-    live(tmp_path, idle)
+    record_run(tmp_path, idle)
     drawn = timeline_of(last_steps([tmp_path]).trace())
     assert any("becomes leader of term 2" in row.changes for row in drawn.rows)
     assert any(change.startswith("commits up to") for change in drawn.rows[-1].changes)
@@ -514,7 +518,7 @@ def test_missing_records_are_reported_in_one_line(tmp_path, capsys):
 
 
 @pytest.mark.parametrize("damage", [b"\0\0\0\4xxxx", b"not a record at all"])
-def test_a_damaged_file_is_refused(tmp_path, capsys, damage):
+def test_corrupt_recording_is_rejected_with_exit_code_2(tmp_path, capsys, damage):
     (tmp_path / "n1").mkdir()
     (tmp_path / "n1" / "00000001.events").write_bytes(damage)
     assert main(["replay", str(tmp_path)]) == 2

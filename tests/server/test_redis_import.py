@@ -128,7 +128,7 @@ def test_a_copy_does_not_expire_before_its_original(nodes: Nodes, pair) -> None:
 
 
 @pytest.mark.parametrize(("deletes", "loses_keys"), [(False, False), (False, True), (True, False)])
-def test_redis_restarts_during_the_run(
+def test_import_handles_a_restart_of_the_source_redis(
     nodes: Nodes, pair, tmp_path: Path, monkeypatch, deletes: bool, loses_keys: bool
 ) -> None:
     old, new, address = pair
@@ -160,6 +160,6 @@ def test_redis_restarts_during_the_run(
         *("redis://me:[secret]@host:x", "redis://host?password=secret", "redis://host/1?db=2"),
     ],
 )
-def test_a_malformed_url_is_refused_and_not_quoted(source: str) -> None:
+def test_malformed_url_is_rejected_without_echoing_its_password(source: str) -> None:
     done = CliRunner().invoke(import_command, [source])
     assert (done.exit_code, "secret" in done.output) == (2, False)

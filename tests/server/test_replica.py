@@ -32,7 +32,7 @@ async def retried(replica: Replica, command: bytes) -> object:
             await asyncio.sleep(0.05)
 
 
-def test_a_counter_is_the_same_everywhere_and_after_a_restart(tmp_path: Path) -> None:
+def test_counter_has_the_same_value_on_all_replicas_and_after_a_restart(tmp_path: Path) -> None:
     members = {i: f"127.0.0.1:{free_port()}" for i in NUMBERS}
 
     async def run(expected: list[int]) -> None:
@@ -87,7 +87,7 @@ def test_a_cancelled_write_does_not_affect_others(tmp_path: Path) -> None:
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 
 
-def test_replicating_an_object_loads_no_server_for_redis_clients() -> None:
+def test_importing_replica_does_not_import_the_redis_server() -> None:
     code = "import sys, impl.replica; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
     assert "impl.member" in loaded
@@ -109,7 +109,7 @@ def test_a_request_without_a_quorum_is_reported_as_not_applied(tmp_path: Path) -
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 
 
-class Strict(Counter):
+class FaultyCounter(Counter):
     """A counter that raises or returns invalid results for certain commands."""
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
@@ -124,7 +124,9 @@ def test_an_exception_fails_only_the_command_that_raised_it(tmp_path: Path) -> N
     members = {1: f"127.0.0.1:{free_port()}"}
 
     async def run(first: int) -> None:
-        async with Replica(Strict(), member=1, members=members, data_dir=tmp_path) as replica:
+        async with Replica(
+            FaultyCounter(), member=1, members=members, data_dir=tmp_path
+        ) as replica:
             assert await retried(replica, b"1") == first
             words = (b"2", b"two", b"4")
             found = await asyncio.gather(*map(replica.write, words), return_exceptions=True)
@@ -143,7 +145,9 @@ def test_an_os_error_in_apply_stops_the_node(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
 
     async def run() -> None:
-        async with Replica(Strict(), member=1, members=members, data_dir=tmp_path) as replica:
+        async with Replica(
+            FaultyCounter(), member=1, members=members, data_dir=tmp_path
+        ) as replica:
             await retried(replica, b"1")
             with pytest.raises(OutcomeUnknown, match=r"applied \(OSError: .* no room\)"):
                 await replica.write(b"full")
@@ -215,10 +219,10 @@ def test_an_exception_in_timer_driven_work_is_logged_once(caplog: pytest.LogCapt
     ]
 
 
-def test_after_a_start_that_failed_the_next_one_succeeds(tmp_path: Path) -> None:
+def test_replica_can_start_after_a_failed_start(tmp_path: Path) -> None:
     members = {1: f"127.0.0.1:{free_port()}"}
 
-    class Forgetful(Counter):
+    class FailsToRestore(Counter):
         def restore(self, chunks: Iterable[bytes]) -> None:
             raise ValueError("what is this?")
 
@@ -233,7 +237,7 @@ def test_after_a_start_that_failed_the_next_one_succeeds(tmp_path: Path) -> None
                 await asyncio.sleep(0.01)
             assert await retried(first, b"1") == 9  # the snapshot is on the disk before it
         with pytest.raises(ValueError, match="what is this"):
-            await replica(Forgetful()).__aenter__()
+            await replica(FailsToRestore()).__aenter__()
         async with replica(Counter()) as again:
             assert await retried(again, b"1") == 10
 

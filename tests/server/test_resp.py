@@ -44,7 +44,9 @@ def pieces(data: bytes, cuts: list[int]) -> list[bytes]:
 
 
 @given(st.lists(WORDS, max_size=8), st.lists(st.integers(0, 10_000), max_size=8))
-def test_commands_arrive_whole_in_any_pieces(commands: list[list[bytes]], cuts: list[int]) -> None:
+def test_parser_reassembles_arbitrarily_fragmented_commands(
+    commands: list[list[bytes]], cuts: list[int]
+) -> None:
     data = b"".join(encoded(*words) for words in commands)
     for parser in (Parser(), ExactParser()):
         found = [words for piece in pieces(data, cuts) for words in parser.feed(piece)]
@@ -53,7 +55,7 @@ def test_commands_arrive_whole_in_any_pieces(commands: list[list[bytes]], cuts: 
 
 
 @given(st.lists(st.integers(0, 100), max_size=4))
-def test_a_command_in_a_line(cuts: list[int]) -> None:
+def test_inline_commands_are_parsed_with_quotes_and_escapes(cuts: list[int]) -> None:
     data = b"SET \"a \\\"b\\x41\\n\" 'c\\'d'  e\r\n\r\nPING\n" + encoded(b"GET", b"k") + b"PING\r\n"
     parser = Parser()
     assert [words for piece in pieces(data, cuts) for words in parser.feed(piece)] == [
@@ -64,7 +66,7 @@ def test_a_command_in_a_line(cuts: list[int]) -> None:
     ]
 
 
-MUTILATED = st.builds(
+CORRUPTED = st.builds(
     lambda data, place, insertion: data[: place % (len(data) + 1)] + insertion + data[place:],
     st.lists(WORDS, min_size=1, max_size=3).map(lambda c: b"".join(encoded(*w) for w in c)),
     st.integers(0, 200),
@@ -76,10 +78,8 @@ MUTILATED = st.builds(
 
 
 @settings(max_examples=300)
-@given(st.binary(max_size=200) | MUTILATED, st.lists(st.integers(0, 300), max_size=4))
-def test_hostile_bytes_end_in_replies_or_in_one_error_that_closes(
-    data: bytes, cuts: list[int]
-) -> None:
+@given(st.binary(max_size=200) | CORRUPTED, st.lists(st.integers(0, 300), max_size=4))
+def test_malformed_input_yields_replies_or_one_closing_error(data: bytes, cuts: list[int]) -> None:
     session = Session(dict)
     actions = [action for piece in pieces(data, cuts) for action in session.feed(piece)]
     closing = [a for a in actions if isinstance(a, Local) and a.close]
@@ -89,7 +89,7 @@ def test_hostile_bytes_end_in_replies_or_in_one_error_that_closes(
     server = Server()
     for action in actions:
         if isinstance(action, Write | Read | Local):
-            parsed(server.carry_out(action))
+            parsed(server.execute(action))
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_a_protocol_error_is_reported_and_closes_the_connection(data: bytes, tex
         assert f"Protocol error: {text}" in last.reply.decode()
 
 
-def test_large_headers_take_no_memory() -> None:
+def test_huge_declared_lengths_allocate_no_memory() -> None:
     tracemalloc.start()
     try:
         for header in (b"*2000000000\r\n", b"*1\r\n$2000000000\r\n", b"%2000000000\r\n"):
@@ -219,29 +219,29 @@ def test_the_client_that_uses_the_most_memory_is_closed() -> None:
     assert memory.total == 200_000
 
 
-def test_large_writes_take_turns() -> None:
-    turns, begun = LargeWriteQueue(), list[str]()
+def test_large_writes_are_admitted_in_order_within_a_byte_budget() -> None:
+    queue, begun = LargeWriteQueue(), list[str]()
     for name, cost in (("a", 3), ("b", 1), ("c", 1), ("d", 1)):
-        turns.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
+        queue.take(cost * MAX_IN_FLIGHT // 2, lambda name=name: begun.append(name))  # type: ignore[misc]
     assert begun == ["a"], "a write that exceeds the budget runs alone"
-    turns.end(3 * MAX_IN_FLIGHT // 2)
+    queue.end(3 * MAX_IN_FLIGHT // 2)
     assert begun == ["a", "b", "c"]
-    turns.end(MAX_IN_FLIGHT // 2)
+    queue.end(MAX_IN_FLIGHT // 2)
     assert begun == ["a", "b", "c", "d"]
 
 
-def test_long_work_is_done_one_piece_in_a_turn_of_the_loop() -> None:
+def test_long_work_yields_to_the_event_loop_after_each_piece() -> None:
     async def test() -> list[str]:
-        turns, done = LoopQueue(), list[str]()
+        queue, done = LoopQueue(), list[str]()
 
         def work(name: str, pieces: int) -> None:
             done.append(name)
             asyncio.get_running_loop().call_soon(done.append, "others")
             if pieces > 1:
-                turns.add(lambda: work(name, pieces - 1))
+                queue.add(lambda: work(name, pieces - 1))
 
-        turns.add(lambda: work("a", 2))
-        turns.add(lambda: work("b", 1))
+        queue.add(lambda: work("a", 2))
+        queue.add(lambda: work("b", 1))
         while len(done) < 6:
             await asyncio.sleep(0)
         return done
@@ -274,7 +274,7 @@ def test_parsers_share_no_state(begun: bytes) -> None:
     assert list(second.feed(encoded(b"SET", b"k", b"v"))) == [[b"SET", b"k", b"v"]]
 
 
-def test_a_large_value_in_small_pieces_is_not_parsed_again_and_again() -> None:
+def test_large_value_is_reassembled_from_small_pieces() -> None:
     data = encoded(b"SET", b"k", bytes(4 << 20))
     parser = Parser()
     starts = range(0, len(data), 1 << 12)
@@ -298,11 +298,11 @@ def test_a_large_value_in_small_pieces_is_not_parsed_again_and_again() -> None:
         ({b"a": 1}, [b"a", 1], {b"a": 1}),
     ],
 )
-def test_replies_in_both_versions(value: object, two: object, three: object) -> None:
+def test_replies_are_encoded_in_resp2_and_resp3(value: object, two: object, three: object) -> None:
     assert [parsed(encode(value, 2)), parsed(encode(value, 3))] == [two, three]
 
 
-def test_an_error_is_one_line_whatever_its_text_is() -> None:
+def test_newlines_in_an_error_cannot_split_the_reply() -> None:
     reply = encode(Failure("ERR", "a\r\n+OK\r\nb\nc"))
     assert reply.count(b"\n") == 1
     assert isinstance(parsed(reply), hiredis.ReplyError)
@@ -331,7 +331,9 @@ def test_a_transaction_is_one_write(client: Connection) -> None:
 
 
 @pytest.mark.parametrize("is_changed", [False, True])
-def test_watch_sees_changes_of_others(server: Server, client: Connection, is_changed: bool) -> None:
+def test_exec_aborts_if_another_client_changed_a_watched_key(
+    server: Server, client: Connection, is_changed: bool
+) -> None:
     client.call("SET", "a", "1")
     assert client.call("WATCH", "a", "b") == b"OK"
     if is_changed:
@@ -354,7 +356,7 @@ def test_a_key_watched_twice_is_watched_from_the_first_time(
     assert client.call("EXEC") is None
 
 
-MEANWHILE = {
+CONCURRENT_COMMANDS = {
     "SET a 1, DEL a": True,
     "SET a 1 PX 1, later": True,
     "SET b 1, RENAME b a, RENAME a b": True,
@@ -370,12 +372,12 @@ MEANWHILE = {
 }
 
 
-@pytest.mark.parametrize(("others", "is_aborted"), MEANWHILE.items())
+@pytest.mark.parametrize(("others", "is_aborted"), CONCURRENT_COMMANDS.items())
 @pytest.mark.parametrize("former", ["", "SET a 0, DEL a", "SET a 0 PX 1, later"])
 def test_watch_detects_changes_to_a_missing_key(
     server: Server, client: Connection, former: str, others: str, is_aborted: bool
 ) -> None:
-    def carry_out(commands: str) -> None:
+    def execute(commands: str) -> None:
         other = server.connect()
         for command in filter(None, commands.split(", ")):
             if command == "later":
@@ -384,10 +386,10 @@ def test_watch_detects_changes_to_a_missing_key(
             else:
                 other.call(*command.split())
 
-    carry_out(former)
+    execute(former)
     client.call("WATCH", "c", "a")
     assert client.call("GET", "a") is None
-    carry_out(others)
+    execute(others)
     client.call("MULTI")
     client.call("SET", "done", "1")
     assert client.call("EXEC") == (None if is_aborted else [b"OK"])
@@ -418,7 +420,9 @@ def test_trimmed_history_aborts_a_watching_transaction(
     assert client.call("EXEC") is None
 
 
-def test_a_leader_of_another_version_gets_what_it_understands(server: Server) -> None:
+def test_watching_transaction_is_downgraded_for_a_leader_of_an_older_version(
+    server: Server,
+) -> None:
     client = server.connect()
     client.call("WATCH", "a")
     client.call("MULTI")
@@ -431,7 +435,7 @@ def test_a_leader_of_another_version_gets_what_it_understands(server: Server) ->
     assert server.store.decide([execute.command], 4, 2, leads=False) == [execute.command]
 
 
-def test_a_watch_that_failed_does_not_let_the_transaction_pass(client: Connection) -> None:
+def test_failed_watch_aborts_the_transaction(client: Connection) -> None:
     (watch,) = client.session.feed(encoded(b"WATCH", b"a"))
     assert isinstance(watch, Read)
     assert watch.render(Failure("NOLEADER", "no quorum")) == b"-NOLEADER no quorum\r\n"
@@ -439,7 +443,9 @@ def test_a_watch_that_failed_does_not_let_the_transaction_pass(client: Connectio
     assert client.call("EXEC") is None
 
 
-def test_a_wrong_command_aborts_and_a_wrong_argument_fails_alone(client: Connection) -> None:
+def test_queueing_error_aborts_a_transaction_but_a_runtime_error_does_not(
+    client: Connection,
+) -> None:
     client.call("MULTI")
     assert isinstance(client.call("GET"), hiredis.ReplyError)
     assert str(client.call("EXEC")).startswith("EXECABORT")
@@ -454,7 +460,9 @@ def test_a_wrong_command_aborts_and_a_wrong_argument_fails_alone(client: Connect
     ]
 
 
-def test_a_transaction_is_bounded(client: Connection, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_transaction_is_aborted(
+    client: Connection, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(transactions, "MAX_QUEUED_BYTES", 250)
     client.call("MULTI")
     replies = [client.call("INCR", "a") for _ in range(3)]
@@ -462,7 +470,7 @@ def test_a_transaction_is_bounded(client: Connection, monkeypatch: pytest.Monkey
     assert str(client.call("EXEC")).startswith("EXECABORT")
 
 
-def test_values_are_bounded(server: Server) -> None:
+def test_values_above_max_value_are_rejected(server: Server) -> None:
     client = Connection(server)
     client.session = Session(dict, max_value=100)
     assert client.call("SET", "k", "v" * 100) == b"OK"
@@ -515,7 +523,7 @@ def test_the_log_names_a_database_only_if_it_is_not_the_default(client: Connecti
     ("end", "is_changed", "database"),
     [("EXEC", False, b"5"), ("EXEC", True, b"1"), ("DISCARD", False, b"1")],
 )
-def test_a_transaction_in_several_databases(
+def test_select_inside_a_transaction_takes_effect_only_on_commit(
     server: Server, client: Connection, end: str, is_changed: bool, database: bytes
 ) -> None:
     for number in ("5", "1"):
@@ -539,7 +547,9 @@ def test_a_transaction_in_several_databases(
         assert client.call("GET", "b") == (number.encode() if is_done else None)
 
 
-def test_a_watched_key_is_that_of_its_database(server: Server, client: Connection) -> None:
+def test_watch_applies_to_the_database_selected_at_the_time(
+    server: Server, client: Connection
+) -> None:
     for database, expected in (("4", None), ("0", [])):
         client.call("SELECT", "4")
         client.call("WATCH", "a")
@@ -578,14 +588,14 @@ def test_a_command_with_a_serial_number_is_applied_once(client: Connection) -> N
 @pytest.mark.parametrize(
     "words", ["OPEN now", "CALL 1 1 1", "CALL 1 x 1 INCR a", "CALL 1 1 1 PING", "NOSUCH"]
 )
-def test_wrong_uses_of_sessions(client: Connection, words: str) -> None:
+def test_invalid_session_commands_get_an_error(client: Connection, words: str) -> None:
     assert isinstance(client.call("SESSION", *words.split()), hiredis.ReplyError)
 
 
 # --- The connection -----------------------------------------------------------------------------
 
 
-def test_without_the_password_nothing_works() -> None:
+def test_commands_require_authentication_when_a_password_is_set() -> None:
     client = Connection(Server(), password="secret")
     assert str(client.call("GET", "a")) == "NOAUTH Authentication required."
     assert str(client.call("INFO")) == "NOAUTH Authentication required."
@@ -634,7 +644,7 @@ def test_raft_commands_are_passed_to_the_node(client: Connection) -> None:
     assert client.session.feed(encoded(b"RAFT", b"STATUS", b"x")) == [Admin([b"STATUS", b"x"])]
 
 
-def test_replies_are_in_the_version_of_their_connection(server: Server, client: Connection) -> None:
+def test_resp_version_is_chosen_per_connection(server: Server, client: Connection) -> None:
     other = server.connect()
     other.call("HELLO", "3")
     assert client.send(encoded(b"GET", b"none")) == b"$-1\r\n"
@@ -711,7 +721,7 @@ def test_a_script_respects_max_value() -> None:
 
 
 @pytest.fixture
-def four(server: Server) -> tuple[list[Connection], list[int]]:
+def four_clients(server: Server) -> tuple[list[Connection], list[int]]:
     """Return four clients, the second one subscribed, and a list that records disconnects."""
     connections, ended = [server.connect() for _ in range(4)], list[int]()
     clients = [
@@ -746,10 +756,10 @@ def four(server: Server) -> tuple[list[Connection], list[int]]:
         ("TYPE replica", []),
     ],
 )
-def test_clients_are_listed(
-    four: tuple[list[Connection], list[int]], filters: str, found: list[int]
+def test_client_list_applies_its_filters(
+    four_clients: tuple[list[Connection], list[int]], filters: str, found: list[int]
 ) -> None:
-    lines = four[0][0].call("CLIENT", "LIST", *filters.split()).decode().splitlines()
+    lines = four_clients[0][0].call("CLIENT", "LIST", *filters.split()).decode().splitlines()
     assert [int(line.split()[0].removeprefix("id=")) for line in lines] == found
 
 
@@ -774,15 +784,15 @@ def test_clients_are_listed(
         ("SKIPME perhaps", "syntax error", []),
     ],
 )
-def test_clients_can_be_killed(
-    four: tuple[list[Connection], list[int]], words: str, reply: object, ended: list[int]
+def test_client_kill_applies_its_filters(
+    four_clients: tuple[list[Connection], list[int]], words: str, reply: object, ended: list[int]
 ) -> None:
-    found = four[0][0].call("CLIENT", "KILL", *words.split())
+    found = four_clients[0][0].call("CLIENT", "KILL", *words.split())
     assert (str(found).removeprefix("ERR ") if isinstance(reply, str) else found) == reply
-    assert four[1] == ended
+    assert four_clients[1] == ended
 
 
-def test_a_client_is_described_as_redis_does(server: Server, client: Connection) -> None:
+def test_client_info_has_the_fields_of_redis(server: Server, client: Connection) -> None:
     client.call("CLIENT", "SETNAME", "me")
     client.call("CLIENT", "SETINFO", "lib-name", "driver")
     client.call("RESET")
@@ -797,7 +807,7 @@ def test_a_client_is_described_as_redis_does(server: Server, client: Connection)
     )
 
 
-def test_client_unblock_ends_an_xread(four: tuple[list[Connection], list[int]]) -> None:
-    client = four[0][0]
+def test_client_unblock_ends_an_xread(four_clients: tuple[list[Connection], list[int]]) -> None:
+    client = four_clients[0][0]
     assert [client.call("CLIENT", "UNBLOCK", n) for n in ("3", "4", "99")] == [0, 1, 0]
     assert "TIMEOUT or ERROR" in str(client.call("CLIENT", "UNBLOCK", "4", "now"))

@@ -50,14 +50,14 @@ MEMORY = "/dev/shm" if Path("/dev/shm").is_dir() else None
 STATES = st.dictionaries(st.binary(max_size=9), st.binary(max_size=99), max_size=40)
 
 
-def setting(key: bytes, value: bytes) -> bytes:
+def set_command(key: bytes, value: bytes) -> bytes:
     return msgspec.msgpack.encode(("set", key, value))
 
 
 def state_of(values: dict[bytes, bytes]) -> WithAddresses:
     machine = WithAddresses(KeyValueStore())
     machine.book[ServerId(9)] = MemberAddresses(Address("former.example", 1))
-    machine.apply(1, [setting(key, value) for key, value in values.items()])
+    machine.apply(1, [set_command(key, value) for key, value in values.items()])
     return machine
 
 
@@ -158,7 +158,7 @@ def test_a_truncated_file_or_trailing_bytes_are_rejected(saved: Path) -> None:
         verify(saved)
 
 
-HOSTILE = {
+MALFORMED = {
     "nothing": b"",
     "a chunk without end": b"\xff\xff\xff\xff",
     "no state": b"\0\0\0\2hi",
@@ -168,7 +168,7 @@ HOSTILE = {
 }
 
 
-@pytest.mark.parametrize("contents", HOSTILE.values(), ids=HOSTILE.keys())
+@pytest.mark.parametrize("contents", MALFORMED.values(), ids=MALFORMED.keys())
 def test_invalid_contents_are_rejected_before_anything_is_created(
     tmp_path: Path, contents: bytes
 ) -> None:
@@ -180,7 +180,7 @@ def test_invalid_contents_are_rejected_before_anything_is_created(
 
 
 @given(contents=st.binary(max_size=60))
-def test_whatever_the_contents_are_they_end_in_a_state_or_a_refusal(contents: bytes) -> None:
+def test_random_snapshot_contents_are_rejected_as_corrupt(contents: bytes) -> None:
     with TemporaryDirectory(dir=MEMORY) as directory:
         path = Path(directory) / "forged"
         forge(path, b"\0\0\0\5\0\0\0\1\x80" + len(contents).to_bytes(4, "big") + contents)
@@ -188,7 +188,7 @@ def test_whatever_the_contents_are_they_end_in_a_state_or_a_refusal(contents: by
             read_state(verify(path))
 
 
-def test_a_key_that_no_server_would_find_is_refused(tmp_path: Path) -> None:
+def test_snapshot_with_a_key_in_the_wrong_shard_is_rejected(tmp_path: Path) -> None:
     machine = state_of({b"a": b"1"})
     path = tmp_path / "saved"
     save(path, machine)
@@ -223,7 +223,7 @@ except Exception as error:
 
 @settings(max_examples=20)
 @given(values=STATES)
-def test_what_is_restored_is_what_was_saved(values: dict[bytes, bytes]) -> None:
+def test_restored_state_equals_the_saved_state(values: dict[bytes, bytes]) -> None:
     with TemporaryDirectory(dir=MEMORY) as name:
         directory = Path(name)
         path = directory / "saved"
@@ -249,14 +249,16 @@ def restored_state(saved: Path, directory: Path, cluster: str = "new") -> WithAd
         return replayed(storage, owner)[1]
 
 
-def test_a_watcher_from_before_the_restore_must_read_again(saved: Path, tmp_path: Path) -> None:
+def test_watch_position_from_before_a_restore_is_reported_as_trimmed(
+    saved: Path, tmp_path: Path
+) -> None:
     machine = restored_state(saved, tmp_path / "one")
     for seen in (1, 10**6):
         trimmed = machine.query(0, ("changes", b"", (seen, 0), 10))
         assert isinstance(trimmed, Failure)
         assert trimmed.code == "TRIMMED"
     now, _ = cast(list[list[int]], machine.query(0, ("changes", b"", None, 10)))
-    machine.apply(1, [setting(b"k", b"new")])
+    machine.apply(1, [set_command(b"k", b"new")])
     answer = machine.query(0, ("changes", b"", tuple(now), 10))
     _, changes = cast(list[list[list[object]]], answer)
     assert [change[2:] for change in changes] == [[b"k", b"new"]]
@@ -280,17 +282,21 @@ def test_restore_corrects_the_times_of_a_state_with_a_wrong_clock(
     assert restored.query(0, ("exists", b"lock", b"stays")) == 1
 
 
-def test_a_watcher_of_another_restore_must_read_again(saved: Path, tmp_path: Path) -> None:
+def test_watch_position_from_another_restored_cluster_is_reported_as_trimmed(
+    saved: Path, tmp_path: Path
+) -> None:
     machines = [restored_state(saved, tmp_path / name, name) for name in ("first", "second")]
     for machine in machines:
-        machine.apply(1, [setting(b"k", b"new")] * 10)
+        machine.apply(1, [set_command(b"k", b"new")] * 10)
     for one, other in (machines, machines[::-1]):
         position = one.query(0, ("revision",)), 0
         assert other.query(0, ("changes", b"", position, 10)).code == "TRIMMED"
 
 
 @pytest.mark.parametrize("is_link", [False, True])
-def test_a_restore_keeps_the_directory_itself(saved: Path, tmp_path: Path, is_link: bool) -> None:
+def test_restore_reuses_an_existing_empty_directory(
+    saved: Path, tmp_path: Path, is_link: bool
+) -> None:
     """It may be a mount point or systemd's symlink, and may belong to the service user."""
     volume = place = tmp_path / "volume"
     (volume / "lost+found").mkdir(parents=True)
@@ -309,9 +315,7 @@ def test_a_restore_keeps_the_directory_itself(saved: Path, tmp_path: Path, is_li
     assert "give --cluster new --member 1\n" in done.stderr
 
 
-def test_nothing_is_overwritten_and_nothing_is_left_of_a_failure(
-    saved: Path, tmp_path: Path
-) -> None:
+def test_failed_restore_overwrites_nothing_and_leaves_no_files(saved: Path, tmp_path: Path) -> None:
     full = tmp_path / "full"
     full.mkdir()
     (full / "file").write_text("precious")
@@ -325,7 +329,7 @@ def test_nothing_is_overwritten_and_nothing_is_left_of_a_failure(
     assert (full / "file").read_text() == "precious"
 
 
-def test_a_stopped_node_is_saved_with_all_that_is_in_its_log(
+def test_snapshot_of_a_stopped_node_includes_its_whole_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     directory = tmp_path / "data"
@@ -333,7 +337,7 @@ def test_a_stopped_node_is_saved_with_all_that_is_in_its_log(
     storage = open_storage(directory, cluster_id="old", server_id=ONE, configuration=configuration)
     storage.load()
     entries = [
-        Entry(term=Term(2), payload=Command(data=command_of(1, [setting(b"k", value)]).data))
+        Entry(term=Term(2), payload=Command(data=command_of(1, [set_command(b"k", value)]).data))
         for value in (b"1", b"2")
     ]
     vote = PersistTermAndVote(current_term=Term(2), voted_for=ONE)
@@ -474,7 +478,7 @@ def test_a_failed_export_does_not_block_the_next_one(
     assert node.ended == 3
 
 
-def test_only_one_image_is_taken_at_a_time() -> None:
+def test_snapshots_and_exports_never_run_concurrently() -> None:
     """The copy-on-write map supports one reader at a time: a second would corrupt the first."""
     saving: list[Callable[[bytes | None], None]] = []
     compaction = Compaction(
@@ -506,7 +510,7 @@ def test_only_one_image_is_taken_at_a_time() -> None:
 
 def test_a_just_started_node_does_not_export_a_partial_state(tmp_path: Path) -> None:
     """It learns only from a leader which entries after its snapshot are committed."""
-    entry = Entry(term=Term(2), payload=command_of(1, [setting(b"k", b"")]))
+    entry = Entry(term=Term(2), payload=command_of(1, [set_command(b"k", b"")]))
     server = recover(
         server_id=ONE,
         configuration=Configuration(old=frozenset({ONE, TWO})),
@@ -576,7 +580,7 @@ def lines_of(*words: str) -> Iterator[tuple[int, str]]:
 
 
 @pytest.mark.parametrize(
-    ("words", "code", "said"),
+    ("words", "code", "message"),
     [
         (["verify", "{saved}"], 0, "is intact: 2 keys up to index 7"),
         (["inspect", "{saved}", "-w", "simple"], 0, "old\t1\t7\t3\t9\t-\t2\t"),
@@ -599,14 +603,14 @@ def lines_of(*words: str) -> Iterator[tuple[int, str]]:
         (["save", "{dir}/f", "--endpoints", "127.0.0.1:1", "--timeout", "1"], 3, "refused"),
     ],
 )
-def test_the_command_says_what_is_wrong(
-    saved: Path, tmp_path: Path, words: list[str], code: int, said: str
+def test_snapshot_commands_report_their_result_and_exit_code(
+    saved: Path, tmp_path: Path, words: list[str], code: int, message: str
 ) -> None:
     content = saved.read_bytes()
     (tmp_path / "damaged").write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
     before = sorted(tmp_path.iterdir())
     (found,) = lines_of(*(word.format(saved=saved, dir=tmp_path) for word in words))
-    assert (found[0], said in found[1]) == (code, True), found
+    assert (found[0], message in found[1]) == (code, True), found
     assert sorted(tmp_path.iterdir()) == before
 
 

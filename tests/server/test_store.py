@@ -44,7 +44,7 @@ from tests.support.redis_commands import (
     parsed,
     real_redis,
 )
-from tests.support.replicas import have_little_room
+from tests.support.replicas import shrink_store_limits
 
 pack = msgspec.msgpack.encode
 
@@ -215,7 +215,7 @@ def image_of(machine: KeyValueStore) -> list[bytes]:
     return list(machine.snapshot())
 
 
-def carry_out(machine: KeyValueStore, commands: Iterable[Words], time_ms: int = 1) -> list[bytes]:
+def execute(machine: KeyValueStore, commands: Iterable[Words], time_ms: int = 1) -> list[bytes]:
     """The replies to commands on data, one batch each."""
     server = Server()
     server.store, server.time_ms = machine, time_ms
@@ -239,7 +239,7 @@ def test_a_replica_from_a_snapshot_is_the_same_in_everything(
     monkeypatch: pytest.MonkeyPatch, events: int
 ) -> None:
     """Replies and all that is remembered, with every limit so low that it is reached."""
-    have_little_room(monkeypatch, events=events)
+    shrink_store_limits(monkeypatch, events=events)
     for seed in range(40):
         random, time_ms = Random(seed), 1
         old, new = KeyValueStore(3000), KeyValueStore(3000)
@@ -247,12 +247,12 @@ def test_a_replica_from_a_snapshot_is_the_same_in_everything(
             time_ms += random.choice([0, 1, 40_000, 60_000])
             if random.random() < 0.3:
                 image, new = image_of(new), KeyValueStore(3000)
-                carry_out(new, [(b"SET", b"z", b"is forgotten"), (b"SESSION", b"OPEN")])
+                execute(new, [(b"SET", b"z", b"is forgotten"), (b"SESSION", b"OPEN")])
                 restore_at_once(new, image)
             commands = [some_command(random) for _ in range(random.randint(0, 8))]
             if random.random() < 0.3:
                 commands.insert(0, (b"SELECT", b"2"))
-            assert carry_out(new, commands, time_ms) == carry_out(old, commands, time_ms)
+            assert execute(new, commands, time_ms) == execute(old, commands, time_ms)
             assert state_of(new) == state_of(old)
 
 
@@ -265,17 +265,17 @@ def test_a_snapshot_is_of_the_moment_it_was_taken(
     before: list[Words], meanwhile: list[list[Words]]
 ) -> None:
     machine = KeyValueStore()
-    carry_out(machine, before)
-    carry_out(machine, [(b"MSET", *(b"%d" % n for n in range(600)))])
+    execute(machine, before)
+    execute(machine, [(b"MSET", *(b"%d" % n for n in range(600)))])
     expected = image_of(machine)
     taken, chunks = machine.snapshot(), []
-    carry_out(machine, meanwhile[0])
+    execute(machine, meanwhile[0])
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(store, "_CHUNK_BYTES", 200)
         for commands in meanwhile:
             chunks += [chunk for chunk in [next(taken, None)] if chunk is not None]
-            carry_out(machine, commands)
-            carry_out(machine, [(b"DEL", *(b"%d" % n for n in range(0, 600, 7)))])
+            execute(machine, commands)
+            execute(machine, [(b"DEL", *(b"%d" % n for n in range(0, 600, 7)))])
         chunks += taken
     restored = KeyValueStore()
     restore_at_once(restored, chunks)
@@ -359,7 +359,7 @@ def test_a_snapshot_of_another_format_is_refused() -> None:
 
 def test_a_snapshot_from_before_databases_existed_loads_into_database_0() -> None:
     machine = KeyValueStore()
-    carry_out(machine, [(b"SET", b"a", b"1"), (b"SET", b"b", b"2", b"EX", b"9"), (b"DEL", b"a")])
+    execute(machine, [(b"SET", b"a", b"1"), (b"SET", b"b", b"2", b"EX", b"9"), (b"DEL", b"a")])
     head, events, shards = image_of(machine)
     former = pack([event[:4] for event in msgspec.msgpack.decode(events)])
     restored = KeyValueStore()
@@ -436,7 +436,7 @@ def test_events_rebuild_the_data(commands: list[Words], data: st.DataObject) -> 
     revisions = [0]
     states: list[dict[bytes, bytes]] = [{}]
     for words in commands:
-        carry_out(machine, [words])
+        execute(machine, [words])
         revisions.append(machine.timeline.revision)
         states.append(values_of(machine))
     assert revisions == sorted(revisions)
@@ -468,7 +468,7 @@ def test_events_are_bounded_and_say_when_some_are_missing(
     monkeypatch.setattr(timeline, "MAX_EVENTS", most)
     machine = KeyValueStore(history_bytes=max_bytes)
     for number in range(6):
-        carry_out(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
+        execute(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
     kept = [*machine.timeline.events_after((4, 1))]
     assert kept is not None
     assert [(e.revision, e.key) for e in kept] == [(5, b"k"), (5, b"l"), (6, b"k"), (6, b"l")]
@@ -485,14 +485,14 @@ def test_a_snapshot_has_no_more_history_than_the_settings_allow() -> None:
     for history_bytes in (1 << 16, 1 << 20):
         machine = KeyValueStore(history_bytes)
         for _ in range(200):
-            carry_out(machine, [(b"SET", b"k", bytes(10_000))])
+            execute(machine, [(b"SET", b"k", bytes(10_000))])
         sizes.append(sum(map(len, image_of(machine))))
     assert sizes[0] < 100_000 < 1_000_000 < sizes[1] < 1_100_000
 
 
 def test_a_transaction_is_one_revision() -> None:
     machine = KeyValueStore()
-    carry_out(machine, [(b"MULTI",), (b"SET", b"a", b"1"), (b"INCR", b"a"), (b"EXEC",)])
+    execute(machine, [(b"MULTI",), (b"SET", b"a", b"1"), (b"INCR", b"a"), (b"EXEC",)])
     assert machine.timeline.revision == 1
     assert [(e.number, e.value) for e in machine.timeline.events_after((0, 0)) or ()] == [
         (0, b"1"),
@@ -506,10 +506,10 @@ def test_a_store_of_many_keys_is_emptied_at_once_and_watchers_read_again(
     monkeypatch.setattr(database, "MAX_EVENTS", 5)
     machine = KeyValueStore()
     for number in range(9):
-        carry_out(machine, [(b"SET", b"%d" % number, b"v", b"EX", b"9")])
+        execute(machine, [(b"SET", b"%d" % number, b"v", b"EX", b"9")])
     images = machine.snapshot()
     assert values_of(machine)
-    carry_out(machine, [(b"MULTI",), (b"FLUSHALL",), (b"SET", b"new", b"1"), (b"EXEC",)])
+    execute(machine, [(b"MULTI",), (b"FLUSHALL",), (b"SET", b"new", b"1"), (b"EXEC",)])
     assert values_of(machine) == {b"new": b"1"}
     assert machine.next_due() is None
     assert machine.timeline.events_after((9, 10**9)) is None, (
@@ -684,7 +684,7 @@ class PlainSessions:
 
 def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPatch) -> None:
     """Each limit is met to the byte, to the millisecond and to the session."""
-    have_little_room(monkeypatch)
+    shrink_store_limits(monkeypatch)
     for seed in range(100):
         random, now = Random(seed), 0
         ours, plain = sessions.Sessions(), PlainSessions()

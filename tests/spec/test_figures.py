@@ -11,7 +11,7 @@ from spec.disk import ServerOnDisk
 from spec.properties.base import SpecProperty
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from tests.support.cluster import KINDS, Cluster
-from tests.support.transcript import BadCommand, obey, played
+from tests.support.transcript import BadCommand, played, run_command
 
 FIGURES = sorted((Path(__file__).parent / "figures").glob("*.txt"))
 
@@ -53,4 +53,4 @@ def test_altered_transcript_is_detected() -> None:
 
 def test_unknown_command_is_refused() -> None:
     with pytest.raises(BadCommand, match="S1: sleeps"):
-        obey(Cluster(), "S1: sleeps")
+        run_command(Cluster(), "S1: sleeps")

@@ -111,10 +111,10 @@ class Cluster:
 
     def copy(self) -> Self:
         """Return an independent copy of this state, which shares only the ``applied`` counter."""
-        twin = copy.copy(self)
+        clone = copy.copy(self)
         for name in ("servers", "network", "in_flight", "history"):
-            setattr(twin, name, dict(getattr(self, name)))
-        return twin
+            setattr(clone, name, dict(getattr(self, name)))
+        return clone
 
     # Steps and property checks
 
@@ -133,7 +133,7 @@ class Cluster:
         self.history |= dict.fromkeys(facts(before, after, effects))
         for prop in self.properties:
             if SHAPES[prop.name] is Shape.STEP:
-                self.judge(prop, Step(before, event, after, effects))
+                self.check_property(prop, Step(before, event, after, effects))
         if writes_to_log(effects):
             effects += self.take_step(server_id, durable_up_to(after.log))
         if self.options.streaming and after != before:
@@ -161,9 +161,9 @@ class Cluster:
         for prop in self.properties:
             if SHAPES[prop.name] is shape:
                 for case in cases(KINDS[prop.name], self.servers.values(), self.history):
-                    self.judge(prop, *case)
+                    self.check_property(prop, *case)
 
-    def judge(self, prop: SpecProperty, *case: Any) -> None:
+    def check_property(self, prop: SpecProperty, *case: Any) -> None:
         """Evaluate a property on one case: count it if it holds, and raise if it is violated."""
         verdict = prop.predicate(*case)
         if verdict is False and prop.needs is None:

@@ -9,7 +9,7 @@ from impl.store import database, sessions, store
 from impl.store import revisions as timeline
 
 
-def have_little_room(patch: pytest.MonkeyPatch, *, events: int = 200) -> None:
+def shrink_store_limits(patch: pytest.MonkeyPatch, *, events: int = 200) -> None:
     """Let a store reach each of its limits after a few commands."""
     for module in (database, shards, store):
         patch.setattr(module, "SHARDS", 8)

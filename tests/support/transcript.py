@@ -142,14 +142,18 @@ def played(text: str) -> tuple[str, list[Cluster]]:
                 case ["back", "to", name]:
                     cluster = moments[name].copy()
                 case _:
-                    obey(cluster, command)
-        result = ["----", *cluster.notes, *map(shown, cluster.servers.values())] if commands else []
+                    run_command(cluster, command)
+        result = (
+            ["----", *cluster.notes, *map(format_server, cluster.servers.values())]
+            if commands
+            else []
+        )
         cluster.notes.clear()
         blocks.append("\n".join(lines + result))
     return "\n\n".join(blocks) + "\n", clusters
 
 
-def obey(cluster: Cluster, command: str) -> None:
+def run_command(cluster: Cluster, command: str) -> None:
     """Execute one command that concerns servers or messages."""
     ids = [ServerId(int(number)) for number in re.findall(r"\bS(\d)\b", command)]
     match command.replace(":", "").split():
@@ -179,26 +183,26 @@ def obey(cluster: Cluster, command: str) -> None:
             raise BadCommand(command)
 
 
-def shown(server: Server) -> str:
+def format_server(server: Server) -> str:
     """Format a server as one line, with the term and command of each log entry."""
     vote = f"S{server.voted_for}" if server.voted_for else "-"
     line = (
         f"S{server.server_id} {type(server.role).__name__.lower():9} term {server.current_term}"
-        f"  vote {vote:2}  commit {server.commit_index:<2}  log {shown_log(server.log)}"
+        f"  vote {vote:2}  commit {server.commit_index:<2}  log {format_log(server.log)}"
     )
     return line.rstrip()
 
 
-def shown_log(log: Log) -> str:
+def format_log(log: Log) -> str:
     """Format a log: ``1x 2y`` is command x in term 1, then command y in term 2.
 
     ``..3`` stands for a snapshot that covers the first three.
     """
     snapshot = [f"..{base_index(log)}"] if log.snapshot else []
-    return " ".join([*snapshot, *(f"{e.term}{shown_payload(e.payload)}" for e in log.entries)])
+    return " ".join([*snapshot, *(f"{e.term}{format_payload(e.payload)}" for e in log.entries)])
 
 
-def shown_payload(payload: Payload) -> str:
+def format_payload(payload: Payload) -> str:
     """Format a command as its text, a no-op as ``*``, a configuration as ``[123/345]``."""
     match payload:
         case Command(data=data):
