@@ -49,13 +49,13 @@ end
 return replies
 """
 REPLIES = Path(__file__).parent / "data" / "scripts.txt"
-"""Scripts, requests, and below each what Redis 7.2.11 replies, with SHA for the names of scripts.
+"""Scripts and requests, each followed by Redis 7.2.11's reply; SHA replaces script hashes.
 
-With such a redis-server in the PATH, ``pytest tests/server/test_scripts.py --rewrite-figures``
-writes the replies anew.
+With that redis-server in the PATH, ``pytest tests/server/test_scripts.py --rewrite-figures``
+regenerates the replies.
 """
 NEW_LINE = "\N{PILCROW SIGN}"
-"""Stands for one in a script."""
+"""Represents a newline in a script."""
 
 
 def words_of(line: str) -> Words:
@@ -66,7 +66,7 @@ def words_of(line: str) -> Words:
 
 
 def replies(send: Callable[[Words], bytes], lines: Iterable[str]) -> Iterator[str]:
-    """What is in the file, with the replies that there are."""
+    """Yield the lines of the fixture, each followed by the actual reply."""
     send((b"MSET", b"a", b"text", b"text", b"text"))
     protocol = "EVAL"
     for line in lines:
@@ -282,12 +282,11 @@ def test_short_scripts_do_not_wait_for_long_ones() -> None:
 
 
 class Interfering(Server):
-    """Another client is quicker, so many times."""
+    """A server on which another client writes first, ``times`` times."""
 
     times = 0
 
     def write(self, commands: Sequence[bytes], answer: Answer) -> None:
-        """See ``Server``."""
         if self.times:
             self.times -= 1
             self.connect().call("INCRBY", "a", "10")
@@ -300,7 +299,7 @@ def test_a_script_is_run_again_if_others_change_what_it_uses() -> None:
     server.times = 3
     assert client.call("EVAL", COUNT, "1", "a") == b"30"
     server.times = 1
-    assert client.call("EVAL", COUNT, "1", "b") is None, "that is another key"
+    assert client.call("EVAL", COUNT, "1", "b") is None, "the other client changed a different key"
     server.times = 1000
     assert str(client.call("EVAL", COUNT, "1", "a")).startswith("TRYAGAIN")
     assert client.call("GET", "a") == b"%d" % (31 + 10 + 10 * ATTEMPTS)
@@ -315,12 +314,11 @@ return sum
 
 
 class Hasty(Server):
-    """Another client is quicker: it changes two keys while a script looks at others."""
+    """A server on which another client changes two keys while a script is reading."""
 
     looks = 0
 
     def query(self, query: object) -> Result:
-        """See ``Server``."""
         self.looks += 1
         if self.looks == 100:
             self.connect().call("MSET", "count:1", "5", "count:300", "5")
@@ -332,7 +330,7 @@ def test_a_script_may_use_any_number_of_keys_that_it_computes(writes: tuple[str,
     for server, sum_of_all in ((Server(), 300), (Hasty(), 308)):
         client = server.connect()
         client.call("MSET", *(word for n in range(1, 301) for word in (f"count:{n}", "1")))
-        assert client.call("EVAL", COMPUTED_KEYS, "0", *writes) == sum_of_all, "as of one moment"
+        assert client.call("EVAL", COMPUTED_KEYS, "0", *writes) == sum_of_all, "consistent"
         assert client.call("GET", "sum") == (b"%d" % sum_of_all if writes else None)
 
 

@@ -80,7 +80,7 @@ def test_leftover_quotes_are_stripped_from_a_value(
     assert settings.data_dir == tmp_path / "data"
     assert settings.listen_clients.port == 7001
     assert [member for member, _ in settings.members] == [1, 2]
-    (tmp_path / '"data"').mkdir()  # a former version took the quotes for a part of the name
+    (tmp_path / '"data"').mkdir()  # an older version treated the quotes as part of the name
     found = configured({"data_dir": '"data"'}).settings.data_dir
     assert found == Path('"data"')
 
@@ -139,7 +139,7 @@ KUBERNETES_VARIABLE = {
     "RAFT_PEERS_PORT": "udp://10.0.0.2:8001",
     "RAFT_PEERS_PORT_8001_UDP_ADDR": "10.0.0.2",
 }
-"""What Kubernetes tells each container if there are the Services ``raft`` and ``raft-peers``."""
+"""The variables that Kubernetes sets for Services named ``raft`` and ``raft-peers``."""
 
 
 def test_kubernetes_service_variables_are_ignored() -> None:
@@ -261,13 +261,13 @@ def test_loopback_addresses_are_recognised() -> None:
 
 
 def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
-    """A directory that a failed start has left behind would make a cluster of its own."""
+    """A directory left by a failed start would otherwise form a separate cluster."""
     settings = configured().settings
     begun = PersistentState(configuration=Configuration(old=frozenset({ServerId(1)})))
     with pytest.raises(ConfigError, match=r"created with the initial members \[1\], not \[1, 2\]"):
         check_first_members(settings, begun)
     check_first_members(settings, PersistentState(configuration=first_members(settings)))
-    begun.current_term = Term(1)  # from now on the log knows better
+    begun.current_term = Term(1)  # from now on the log is authoritative
     check_first_members(settings, begun)
     joining = configured({"join": "true"}).settings
     check_first_members(joining, PersistentState(configuration=first_members(joining)))

@@ -44,4 +44,4 @@ def test_the_soak_run_kills_a_mutant_server(mutant: str) -> None:
     command += ["--seed", "3", "--mutant", mutant]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1
-    assert "are not" in found.stderr, "linearizable, or as they were"
+    assert "are not" in found.stderr, "the run reports a non-linearizable history or lost data"

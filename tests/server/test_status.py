@@ -17,7 +17,7 @@ from spec.log import last_index
 
 @pytest.fixture(scope="module")
 def servers() -> Iterator[list[Server]]:
-    """A leader, a follower, and one that has heard nothing of the last writes, in this order."""
+    """Yield a leader, a follower, and a partitioned node that missed the last writes."""
 
     async def live(operator: Operator) -> list[Server]:
         loop, nodes = operator.loop, operator.nodes

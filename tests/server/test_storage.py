@@ -1,4 +1,4 @@
-"""The disk of a server: nothing that was acknowledged is lost, whatever happens to the files."""
+"""Durable storage: no acknowledged write is lost, whatever happens to the files."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAnd
 from spec.state import Command, Configuration, Entry, Index, Log, NoOp, ServerId, Snapshot, Term
 
 FIRST = Configuration(old=frozenset(map(ServerId, (1, 2, 3))))
-"""``make check-all`` flips every byte; otherwise a sample."""
+"""The initial configuration of every directory in these tests."""
 
 
 def opened(directory: Path, *, wal_bytes: int = 1 << 14) -> SqliteStorage:
@@ -42,7 +42,7 @@ def opened(directory: Path, *, wal_bytes: int = 1 << 14) -> SqliteStorage:
 
 
 def loaded(directory: Path) -> PersistentState:
-    """What a new process finds."""
+    """Return the state that a new process loads."""
     storage = opened(directory)
     try:
         return storage.load()
@@ -75,7 +75,7 @@ def snapshot(index: int, data: bytes) -> PersistSnapshot:
 
 
 def take(storage: SqliteStorage, *chunks: bytes) -> bytes:
-    """Write a snapshot file; its reference."""
+    """Write a snapshot file and return its reference."""
     writer = storage.begin_snapshot()
     for chunk in chunks:
         writer.write(chunk)
@@ -84,13 +84,13 @@ def take(storage: SqliteStorage, *chunks: bytes) -> bytes:
 
 @pytest.fixture
 def directory() -> Iterator[Path]:
-    """A directory in memory where there is one: thousands of synchronised writes go there."""
+    """Yield a directory, in memory if possible, since the tests fsync thousands of times."""
     memory = Path("/dev/shm")
     with TemporaryDirectory(dir=memory if memory.is_dir() else None) as name:
         yield Path(name) / "node"
 
 
-# --- What is written is what is loaded ----------------------------------------------------------
+# --- Round trips --------------------- ----------------------------------------------------------
 
 PAYLOADS = st.one_of(
     st.binary(max_size=5000).map(lambda data: Command(data=data)),
@@ -102,7 +102,7 @@ PAYLOADS = st.one_of(
 
 @st.composite
 def batches(draw: st.DrawFn) -> list[list[Persist]]:
-    """Effects as Raft could ask for them: no gap in the log, nothing below a snapshot."""
+    """Generate batches that Raft could request: no gap in the log, nothing below a snapshot."""
     base, last, found = 0, 0, []
     for _ in range(draw(st.integers(1, 12))):
         batch: list[Persist] = []
@@ -123,7 +123,7 @@ def batches(draw: st.DrawFn) -> list[list[Persist]]:
 
 
 def with_files(storage: SqliteStorage, batch: Sequence[Persist]) -> list[Persist]:
-    """The batch, its snapshots referring to files that there are."""
+    """Return the batch, with each snapshot referring to a real file."""
     return [
         snapshot(e.snapshot.last_included_index, take(storage, b"state", b"", bytes(9)))
         if isinstance(e, PersistSnapshot)
@@ -133,7 +133,7 @@ def with_files(storage: SqliteStorage, batch: Sequence[Persist]) -> list[Persist
 
 
 def expected_after(*effects: Persist) -> PersistentState:
-    """What a disk has after these writes, by the rules of ``spec.disk``."""
+    """Return the state after these writes, according to ``spec.disk``."""
     image = reduce(stored, effects, Image(current_term=Term(0), voted_for=None, log=Log()))
     return PersistentState(
         current_term=image.current_term,
@@ -214,11 +214,11 @@ def test_a_snapshot_that_was_taken_is_read_in_its_chunks(directory: Path) -> Non
     storage.close()
 
 
-# --- Damage -------------------------------------------------------------------------------------
+# --- Corruption ---------------------------------------------------------------------------------
 
 
 def filled(directory: Path) -> PersistentState:
-    """A directory as a killed process leaves it, with all that a directory can have."""
+    """Create a directory with every kind of file, as a killed process leaves it."""
     storage = opened(directory)
     storage.load()
     storage.write([vote(1, 2), entries(1, entry(1, b"a" * 3000), entry(1, b"b" * 6000))])
@@ -227,7 +227,7 @@ def filled(directory: Path) -> PersistentState:
     storage.write([snapshot(7, take(storage, b"the state", b"of the machine"))])
     storage.write([entries(9, entry(2), entry(2))])
     storage.write([vote(3, 1), entries(10, entry(3, b"c" * 900))])
-    for index in range(11, 19):  # more than the write-ahead log holds: the first are written back
+    for index in range(11, 19):  # overflows the WAL, which forces a checkpoint
         storage.write([entries(index, entry(3, b"live" * 200))])
     storage.write([entries(19, entry(3, b"last"))])
     killed = directory.with_name("killed")
@@ -241,7 +241,7 @@ def filled(directory: Path) -> PersistentState:
 
 
 def loaded_copy(directory: Path) -> PersistentState:
-    """What a process would find, which is not let near the files."""
+    """Load a copy of the directory, so that the original files stay untouched."""
     copy = directory.with_name("copy")
     shutil.rmtree(copy, ignore_errors=True)
     shutil.copytree(directory, copy)
@@ -250,7 +250,7 @@ def loaded_copy(directory: Path) -> PersistentState:
         stored = storage.load()
         if stored.snapshot is not None:
             assert b"".join(storage.snapshot_chunks(stored.snapshot.data)).startswith(b"the state")
-        storage.write([vote(stored.current_term)])  # what is silently broken breaks now
+        storage.write([vote(stored.current_term)])  # exposes latent corruption
     finally:
         storage.close()
     assert loaded(copy).entries == stored.entries
@@ -258,7 +258,7 @@ def loaded_copy(directory: Path) -> PersistentState:
 
 
 def assert_refused_or_recovered(directory: Path, file: Path, expected: PersistentState) -> bool:
-    """After ``file`` was damaged: is it refused, by name? Otherwise all must be there."""
+    """Assert that a corrupt ``file`` is named in an error or harmless; return True if named."""
     try:
         assert loaded_copy(directory) == expected, f"silent loss after damage of {file.name}"
     except StorageDamaged as refusal:
@@ -295,7 +295,7 @@ def test_every_flipped_byte_is_refused_or_harmless(directory: Path, places: int)
 def test_corruption_that_sqlite_misses_is_caught_by_our_digests(
     directory: Path, content: bytes
 ) -> None:
-    """Bytes of rows that are in the database file: SQLite has no checksum for them."""
+    """SQLite has no checksums for the rows in its database file."""
     expected = filled(directory)
     file = directory / "store" / "journal.db"
     stored = bytearray(file.read_bytes())
@@ -391,7 +391,7 @@ def test_somebody_elses_files_are_refused(directory: Path, other: tuple[str, int
 
 
 def test_a_directory_of_an_older_format_is_refused_naming_both(directory: Path) -> None:
-    """The fixture was written by the version that had format 1; it is left as it was."""
+    """The fixture was written by a version with format 1, and must stay unmodified."""
     shutil.copytree(Path(__file__).parent / "data" / "format-1", directory)
     before = {path: path.read_bytes() for path in stored_files(directory)}
     with pytest.raises(StorageDamaged, match=r"in format 1, and this version reads") as no:
@@ -532,7 +532,7 @@ def test_a_full_disk_loses_nothing(room: int, size: int) -> None:
             try:
                 storage.write(batch)
             except DiskFull:
-                disk.room = None  # somebody makes room: the same batch goes through
+                disk.room = None  # space is freed, and the same batch succeeds
                 storage.write(batch)
             written.append(taken)
         shutil.copytree(directory, Path(name) / "killed")
@@ -623,7 +623,7 @@ def test_an_old_snapshot_is_removed_once_the_new_one_is_durable(directory: Path)
 def test_a_snapshot_is_made_durable_in_small_steps(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The journal waits for each of them at most."""
+    """A journal write then waits for at most one step."""
     storage, sizes = opened(directory), [0]
     monkeypatch.setattr("impl.storage.snapshots._STEP", 10_000)
     monkeypatch.setattr(os, "fsync", lambda file: sizes.append(os.fstat(file).st_size))
@@ -646,7 +646,7 @@ def test_compacted_entries_are_removed_incrementally(directory: Path) -> None:
     for index in range(201, 401):
         storage.write([entries(index, entry(1, bytes(20_000)))])
         sizes.append((directory / "store" / "journal.db").stat().st_size)
-    assert sizes[-1] < 1.3 * sizes[0], "the space of what is covered is used again"
+    assert sizes[-1] < 1.3 * sizes[0], "the space of compacted entries is reused"
     storage.close()
     assert [len(e.payload.data) for e in loaded(directory).entries] == [20_000] * 200  # type: ignore[union-attr]
 
@@ -660,7 +660,7 @@ def test_a_snapshot_is_received_in_pieces(chunks: list[bytes], size: int, resume
         receiver = there.receive_snapshot(data)
         while piece := here.read_snapshot(data, receiver.offset, size):
             receiver.write(receiver.offset, piece)
-            receiver.write(0, piece)  # late or twice: ignored, unless it is the next one
+            receiver.write(0, piece)  # a late or duplicate piece is ignored
             if resumes:
                 receiver.close()
                 receiver = there.receive_snapshot(data)
@@ -700,7 +700,7 @@ def test_own_writes_neither_trigger_nor_mask_the_external_change_check(tmp_path:
     for index in range(1, 20):
         disk.write([entries(index, entry(1, bytes(5000)))])
         disk.check_files()
-    assert disk._journal is journal, "it is read again only if somebody else has touched it"
+    assert disk._journal is journal, "only an external change reopens the journal"
     with open(tmp_path / "store" / "journal.db", "r+b") as file:
         file.seek(3 * 4096 + 100)
         file.write(b"?")

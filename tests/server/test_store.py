@@ -50,7 +50,7 @@ pack = msgspec.msgpack.encode
 
 
 def same(ours: object, theirs: object) -> bool:
-    """Are two replies equal? Errors by their texts, a scan as a set."""
+    """Return whether two replies are equal, comparing errors by their text."""
     if isinstance(ours, list) and isinstance(theirs, list):
         return len(ours) == len(theirs) and all(map(same, ours, theirs))
     if isinstance(ours, hiredis.ReplyError):
@@ -59,7 +59,7 @@ def same(ours: object, theirs: object) -> bool:
 
 
 def in_order(reply: object) -> object:
-    """A reply of SCAN has its keys in any order."""
+    """Sort the keys of a SCAN reply, whose order is arbitrary."""
     match reply:
         case [b"0", [*keys]]:
             return sorted(map(repr, keys))
@@ -95,7 +95,7 @@ def test_replies_match_redis(tmp_path: Path) -> None:
 
 @needs_redis
 def test_keys_live_as_long_as_in_redis_after_every_command(tmp_path: Path) -> None:
-    """Whatever was there: nothing, a value that stays, or one that expires."""
+    """Each command runs on missing keys, persistent keys and keys with a TTL."""
     befores = [
         [*a, *b]
         for a in ([], [(b"SET", b"a", b"7")], [(b"SET", b"a", b"7", b"EX", b"900")])
@@ -126,7 +126,7 @@ def test_every_command_on_data_is_compared() -> None:
 
 
 class Model:
-    """A database of strings with expiry, as plainly as can be."""
+    """A reference model of a database of strings with expiry."""
 
     def __init__(self) -> None:
         self.values: dict[bytes, bytes] = {}
@@ -138,7 +138,7 @@ class Model:
             del self.values[key], self.times[key]
 
     def put(self, key: bytes, value: bytes, at: int | None = None) -> None:
-        """Set a key that expires ``at`` some time, or never."""
+        """Set a key that expires at ``at``, or never."""
         self.values[key] = value
         self.times.pop(key, None)
         if at is not None:
@@ -216,7 +216,7 @@ def image_of(machine: KeyValueStore) -> list[bytes]:
 
 
 def execute(machine: KeyValueStore, commands: Iterable[Words], time_ms: int = 1) -> list[bytes]:
-    """The replies to commands on data, one batch each."""
+    """Apply each command as its own batch, and return the replies."""
     server = Server()
     server.store, server.time_ms = machine, time_ms
     connection = server.connect()
@@ -227,7 +227,7 @@ SOME_COMMANDS = st.lists(DATA_COMMANDS | SELECT, min_size=1, max_size=15)
 
 
 def some_command(random: Random) -> Words:
-    """A client's: often in a session, sometimes long, and in one of two databases."""
+    """Return a random command, which is often part of a session and sometimes long."""
     words = random.choice([*ON_TWO_KEYS, (b"SET", b"a", bytes(random.randint(100, 200)))])
     serial, waits_for = random.randint(1, 8), random.choice([1, 1, 1, 4])
     call = (b"SESSION", b"CALL", *(b"%d" % n for n in (random.randint(1, 9), serial, waits_for)))
@@ -238,7 +238,7 @@ def some_command(random: Random) -> Words:
 def test_a_replica_from_a_snapshot_is_the_same_in_everything(
     monkeypatch: pytest.MonkeyPatch, events: int
 ) -> None:
-    """Replies and all that is remembered, with every limit so low that it is reached."""
+    """Compares replies and internal state, with every limit low enough to be reached."""
     shrink_store_limits(monkeypatch, events=events)
     for seed in range(40):
         random, time_ms = Random(seed), 1
@@ -397,7 +397,7 @@ def test_a_key_expires_in_the_log_not_by_a_clock() -> None:
     due = server.store.next_due()
     assert due == server.time_ms + 50
     server.time_ms += 1000
-    assert connection.call("GET", "k") == b"v", "the log has not said so yet"
+    assert connection.call("GET", "k") == b"v", "no log entry has reached the expiry time yet"
     assert connection.call("PTTL", "k") == 0
     assert server.store.apply(due, []) == []
     assert connection.call("GET", "k") is None
@@ -412,8 +412,8 @@ def test_many_keys_that_expire_at_once_are_removed_incrementally() -> None:
     server.time_ms += 1000
     server.store.apply(server.time_ms, [])
     assert connection.call("DBSIZE") == 5
-    assert connection.call("EXISTS", *(f"{n}" for n in range(205))) == 0, "none of them is seen"
-    assert server.store.next_due() == server.time_ms, "it wants to be called again"
+    assert connection.call("EXISTS", *(f"{n}" for n in range(205))) == 0, "none is visible"
+    assert server.store.next_due() == server.time_ms, "more expiry work is due"
     server.store.apply(server.time_ms, [])
     assert connection.call("DBSIZE") == 0
 
@@ -513,14 +513,14 @@ def test_a_store_of_many_keys_is_emptied_at_once_and_watchers_read_again(
     assert values_of(machine) == {b"new": b"1"}
     assert machine.next_due() is None
     assert machine.timeline.events_after((9, 10**9)) is None, (
-        "what was removed is not told one by one"
+        "the removed keys are not reported individually"
     )
     kept = [*machine.timeline.events_after((10, 0))]
     assert kept is not None
     assert [event.key for event in kept] == [b"new"]
     before = KeyValueStore()
     restore_at_once(before, list(images))
-    assert len(values_of(before)) == 9, "a snapshot that had begun is of the time before"
+    assert len(values_of(before)) == 9, "a snapshot in progress still has the old keys"
 
 
 def test_all_keys_are_listed_unless_that_would_take_long(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -564,7 +564,7 @@ def test_answers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         assert isinstance(replies, list)
         assert replies[:2] == [b"v" * 10] * 2
         assert "ask for less at once" in str(replies[2])
-        assert replies[3] == (write == "INCR"), "what is short is told all the same"
+        assert replies[3] == (write == "INCR"), "short replies are still returned"
 
 
 def test_randomkey_expiretime_and_time_return_the_expected_values() -> None:
@@ -589,7 +589,7 @@ def test_randomkey_expiretime_and_time_return_the_expected_values() -> None:
 
 
 def call(machine: KeyValueStore, client: Result, serial: int, oldest: int = 0) -> Result:
-    """INCR once, as request ``serial``."""
+    """Increment a counter as request ``serial`` of a session."""
     return machine.apply(1, [pack(["session_call", client, serial, oldest, ["incr", b"n", 1]])])[0]
 
 
@@ -615,7 +615,7 @@ def test_a_request_is_carried_out_once(requests: list[tuple[int, int]], restarts
 def test_with_one_request_at_a_time_it_is_the_rule_that_is_checked(
     requests: list[tuple[int, int]],
 ) -> None:
-    """Clients of the model wait for one request; ours for many, and say which is the oldest."""
+    """The spec's clients have one request outstanding; ours have many, and name the oldest."""
     machine, model = KeyValueStore(), StateMachine()
     clients = machine.apply(1, [pack(["session_open"])] * 2)
     for who, serial in requests:
@@ -642,14 +642,13 @@ def test_a_request_in_an_ended_session_gets_an_error() -> None:
 
 
 class PlainSessions:
-    """The rules of ``Sessions`` in a list, the longest unused first; nothing is kept in mind."""
+    """A reference for ``Sessions``: a list in LRU order, with no cached totals."""
 
     def __init__(self) -> None:
         self.opened = 0
         self.all: list[tuple[int, int, int, dict[int, bytes]]] = []
 
     def open(self, now: int) -> int:
-        """See ``Sessions``."""
         while self.all and (
             len(self.all) >= sessions.MAX_SESSIONS or now - self.all[0][1] >= sessions.IDLE_MS
         ):
@@ -659,7 +658,6 @@ class PlainSessions:
         return self.opened
 
     def call(self, now: int, client: int, serial: int, waits_for: int, result: bytes) -> Result:
-        """See ``Sessions``."""
         found = [each for each in self.all if each[0] == client]
         if not found:
             return EXPIRED
@@ -678,12 +676,12 @@ class PlainSessions:
         return results[serial]
 
     def size(self) -> int:
-        """Of all results, as they are counted."""
+        """Return the accounted size of all results."""
         return sum(64 + len(result) for each in self.all for result in each[3].values())
 
 
 def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each limit is met to the byte, to the millisecond and to the session."""
+    """Each limit is reached exactly: in bytes, in milliseconds and in sessions."""
     shrink_store_limits(monkeypatch)
     for seed in range(100):
         random, now = Random(seed), 0
@@ -776,7 +774,7 @@ def test_an_image_is_of_the_moment_it_was_made(
 
 def test_an_image_of_an_abandoned_map_frees_the_shards_it_has_read() -> None:
     class Value:
-        """Can be looked for, as a number cannot."""
+        """Supports weak references, which an int does not."""
 
     found: ShardedMap[Value] = ShardedMap()
     alive: WeakSet[Value] = WeakSet()

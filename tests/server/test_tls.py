@@ -45,7 +45,7 @@ def files(directory: Path, name: str) -> Files:
 
 
 async def meet(server: ssl.SSLContext, client: ssl.SSLContext, name: str = ""):
-    """Connect over loopback: the certificates that the server and the client see."""
+    """Connect over loopback, and return the certificates that the server and the client see."""
     seen = asyncio.get_running_loop().create_future()
 
     async def serve(reader, writer) -> None:
@@ -66,7 +66,7 @@ async def meet(server: ssl.SSLContext, client: ssl.SSLContext, name: str = ""):
         return await seen, found
     finally:
         listener.close()
-        await asyncio.sleep(0.1)  # the server's end of the connection is closed, too
+        await asyncio.sleep(0.1)  # lets the server's end of the connection close too
 
 
 REFUSED = (ssl.SSLError, asyncio.IncompleteReadError, ConnectionError)
@@ -113,22 +113,22 @@ def test_the_client_and_the_log_get_the_reason_for_a_rejected_certificate(
 ) -> None:
     make_development_certificates(tmp_path, "c", members=1)
     node = Contexts(files(certificates, "member-1"))
-    said = {}
+    errors = {}
     for name, own in (("none", None), ("strange", tmp_path / "client")):
         client = ssl.create_default_context(cafile=certificates / "ca.crt")
         client.check_hostname, client.maximum_version = False, version
         if own is not None:
             client.load_cert_chain(f"{own}.crt", f"{own}.key")
         with asyncio.Runner(loop_factory=loop) as runner:
-            said[name] = runner.run(refused(node.server, client))
-    assert "the node refuses: " in said["none"]
-    assert said["strange"] == "TLS: the node refuses: unknown ca"
+            errors[name] = runner.run(refused(node.server, client))
+    assert "the node refuses: " in errors["none"]
+    assert errors["strange"] == "TLS: the node refuses: unknown ca"
     assert "rejected a client: it presented no certificate" in caplog.text
     assert "its certificate is not accepted: unable to get local issuer" in caplog.text
 
 
 async def refused(server: ssl.SSLContext, client: ssl.SSLContext) -> str:
-    """What the command line says of a node that does not accept its certificate."""
+    """Return the command line's error for a node that rejects its certificate."""
     listener = await asyncio.get_running_loop().create_server(
         asyncio.Protocol, "127.0.0.1", 0, ssl=server
     )
@@ -141,7 +141,7 @@ async def refused(server: ssl.SSLContext, client: ssl.SSLContext) -> str:
 
 
 def copied(certificates: Path, directory: Path, name: str) -> Files:
-    """Files of a node whose certificate and authority can be exchanged."""
+    """Copy a node's certificate, key and CA, so that a test can replace them."""
     for source, target in ((f"{name}.crt", "own.crt"), (f"{name}.key", "own.key")):
         shutil.copy(certificates / source, directory / target)
     shutil.copy(certificates / "ca.crt", directory)
@@ -158,7 +158,7 @@ def test_certificates_are_rotated_while_a_port_is_open(certificates: Path, tmp_p
     (tmp_path / "own.key").write_text("nonsense")
     with pytest.raises(ConfigError):
         member.reload()
-    asyncio.run(meet(member.server, other.client))  # the former ones still serve
+    asyncio.run(meet(member.server, other.client))  # the previous certificates still work
 
 
 @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
@@ -177,12 +177,12 @@ def test_an_authority_that_was_withdrawn_is_not_trusted(
         runner.run(meet(member.server, present, name))
         with pytest.raises(REFUSED):
             runner.run(meet(member.server, former, name))
-        with pytest.raises(REFUSED):  # nor does this node connect to the former ones
+        with pytest.raises(REFUSED):  # outgoing connections reject the old CA too
             runner.run(meet(Contexts(files(certificates, "member-2")).server, member.client))
 
 
 def shake(server: ssl.SSLContext, client: ssl.SSLContext, session: ssl.SSLSession | None):
-    """Connect in memory; the client's session, and was it resumed?"""
+    """Do a handshake in memory; return the client's session and whether it was resumed."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     accepting = server.wrap_bio(to_server, to_client, server_side=True)
     connecting = client.wrap_bio(to_client, to_server, session=session)
@@ -233,7 +233,7 @@ def test_development_certificates_pass_the_strict_rules_of_python_3_13(certifica
 
 
 class Authority:
-    """One that signs what it is asked to."""
+    """A test CA that signs anything."""
 
     def __init__(self, name: str, signer: Authority | None = None, days: float = 1) -> None:
         self.key = ec.generate_private_key(ec.SECP256R1())
@@ -241,7 +241,7 @@ class Authority:
         self.certificate = (signer or self).sign(self.name, self.key, ca=True, days=days)
 
     def sign(self, subject, key, *, ca=False, days=1, usages=None, uri="raft:c/member/1"):
-        """A certificate that was begun two days ago."""
+        """Return a certificate that became valid two days ago."""
         now = datetime.datetime.now(datetime.UTC)
         builder = (
             x509.CertificateBuilder()
@@ -266,7 +266,7 @@ def pem(*certificates: x509.Certificate) -> bytes:
 
 
 def issued(directory: Path, trusted, between=(), signer=None, **leaf) -> Files:
-    """Files of member 1, signed by ``signer``, that trusts these authorities."""
+    """Write the files of member 1, which is signed by ``signer`` and trusts ``trusted``."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "leaf")])
     certificate = (signer or trusted[0]).sign(subject, key, **leaf)
@@ -283,7 +283,7 @@ def issued(directory: Path, trusted, between=(), signer=None, **leaf) -> Files:
 
 
 def test_cas_can_be_rotated_one_after_the_other(tmp_path: Path) -> None:
-    """Both are trusted for a while, whichever of them stands first in the file."""
+    """Both are trusted during the rotation, in either order in the file."""
     former, present = Authority("former"), Authority("present")
     for signer in (former, present):
         Contexts(issued(tmp_path, (former, present), signer=signer), ("c", ONE))
@@ -334,7 +334,7 @@ def test_a_certificate_is_replaced_when_a_tenth_of_its_time_is_left(tmp_path: Pa
 
 
 def revoked_by(authority: Authority, days: float) -> bytes:
-    """A list of an authority that has withdrawn nothing; it was made two days ago."""
+    """Return an empty revocation list that the CA issued two days ago."""
     now = datetime.datetime.now(datetime.UTC)
     builder = (
         x509.CertificateRevocationListBuilder()
@@ -350,9 +350,7 @@ def test_the_expiry_check_covers_certificates_cas_and_revocation_lists(tmp_path:
     former, present = Authority("former"), Authority("present", days=30)
     own = issued(tmp_path, [former, present], signer=present, days=60)
     member = "c", ONE
-    assert "CN=present in" in ends_first(Contexts(own, member)).description, (
-        "the former one may end"
-    )
+    assert "CN=present in" in ends_first(Contexts(own, member)).description, "the old CA may expire"
     former_one = ends_first(Contexts(own))
     assert "CN=former in" in former_one.description, "it may sign for some clients"
     assert not former_one.is_needed_by_clients

@@ -53,7 +53,7 @@ NOBODY = Address("127.0.0.1", 1)
 
 
 def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[RejectReason]:
-    """Why a member closes a connection on which ``data`` arrives."""
+    """Return the reasons for which a member closes a connection that sends ``data``."""
 
     async def speak() -> list[RejectReason]:
         address = Address("127.0.0.1", free_port())
@@ -79,12 +79,12 @@ def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[RejectReaso
 
 
 def contradict(peer: ServerId, message: PeerMessage) -> None:
-    """What a node makes of a message that contradicts what it knows."""
+    """Reject a message as impossible, as a node does if it contradicts its state."""
     raise Impossible(f"no {type(message).__name__} can come from n{peer}")
 
 
 def _say(address: Address, data: bytes) -> None:
-    """Send it, and wait until the connection is closed."""
+    """Send the data, and wait until the connection is closed."""
     with (
         socket.create_connection((address.host, address.port), timeout=60) as connection,
         suppress(ConnectionError),
@@ -156,7 +156,7 @@ def test_a_foreign_peer_is_rejected_with_the_reason(
 
 
 async def first_frames(*frames: bytes) -> list[object]:
-    """What a member answers to a peer that sends these, until it has nothing more to say."""
+    """Send these frames as a peer, and return everything that the member replies."""
     address = Address("127.0.0.1", free_port())
     peers = Peers(
         cluster="blue",
@@ -202,7 +202,7 @@ def test_a_peer_that_expects_another_node_gets_this_nodes_identity(wrong: dict[s
 
 
 def test_members_exchange_their_health() -> None:
-    """As soon as they have agreed that both can."""
+    """They start as soon as both have negotiated a version that supports it."""
 
     async def meet() -> None:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
@@ -241,7 +241,7 @@ def test_members_exchange_their_health() -> None:
 
 
 def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() -> None:
-    """Former versions refuse messages with fields that they do not know."""
+    """Older versions reject messages with unknown fields."""
     refusal = AppendEntriesMismatch(
         term=Term(3), prev_log_index=Index(5), retry_from=Index(4), retry_term=Term(2)
     )
@@ -268,14 +268,14 @@ def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() ->
 
 
 async def end(*members: Peers) -> None:
-    """Close them. A connection that one was still accepting ends when the other side has."""
+    """Close the members, and wait for connections that were still being accepted."""
     for peers in members:
         await peers.close()
     await asyncio.sleep(0.1)
 
 
 def troubles(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
-    """What each of two members says of the other, by the authority that each trusts."""
+    """Return each member's error about the other, given the CA that each trusts."""
 
     async def meet() -> tuple[str, str]:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
@@ -336,7 +336,7 @@ def test_the_cause_of_a_failed_connection_is_named(tmp_path: Path) -> None:
 def test_a_member_that_was_added_or_has_moved_meanwhile_is_answered(
     known_before: dict[ServerId, Address],
 ) -> None:
-    """It may lead, and be the only one from whom this node can hear where it is."""
+    """That peer may be the leader, and the only source of its own new address."""
 
     async def meet() -> None:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
@@ -376,7 +376,7 @@ def test_a_peer_that_never_starts_the_tls_handshake_times_out(tmp_path: Path) ->
     make_development_certificates(tmp_path, "blue", members=1)
     cert, key = tmp_path / "member-1.crt", tmp_path / "member-1.key"
     tls = Contexts(Files(cert=cert, key=key, cacert=tmp_path / "ca.crt")).server
-    assert refusals(b"", tls) == []  # closed before anything was understood
+    assert refusals(b"", tls) == []  # closed before any frame was parsed
 
 
 @pytest.mark.parametrize(
@@ -419,7 +419,7 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
         return await asyncio.gather(answers(b""), answers(b"AUTH sesame\r\n"))
 
     async def answers(greeting: bytes) -> bytes:
-        """All that comes for a greeting, and for a PING that is sent a while later."""
+        """Return the replies to a greeting, and to a PING that follows after the timeout."""
         reader, writer = await asyncio.open_connection("127.0.0.1", 1)
         writer.write(greeting)
         await asyncio.sleep(6)

@@ -30,7 +30,7 @@ def old_root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
 
 
 def use(nodes: Nodes) -> None:
-    """Let every node carry out commands of many kinds: all versions must apply them alike."""
+    """Run varied commands on every node: all versions must apply them identically."""
     for node in nodes.values():
         client = redis.Redis(port=node.clients, socket_timeout=60)
         with client.pipeline() as transaction:
@@ -42,7 +42,7 @@ def use(nodes: Nodes) -> None:
 
 
 def restart_each(nodes: Nodes, members: Iterable[int], root: Path) -> None:
-    """Let one member after the other run the source in ``root``; use all nodes in between."""
+    """Restart the members one by one from the source in ``root``, with commands in between."""
     for node in (nodes[member] for member in members):
         node.signal(signal.SIGTERM)
         assert node.wait() == 0
@@ -63,7 +63,7 @@ def has_one_cluster_id(nodes: Nodes) -> bool:
 
 @pytest.mark.parametrize("old_root", ["256bd4b", "60b23bd"], indirect=True)
 def test_a_cluster_is_upgraded_and_rolled_back_under_load(old_root: Path, tmp_path: Path) -> None:
-    """Snapshots are due all the time, so that they too go from one version to the other."""
+    """Snapshots are frequent, so that they too are transferred between versions."""
     nodes = Nodes(
         tmp_path,
         3,

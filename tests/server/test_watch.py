@@ -29,7 +29,7 @@ CHANGES = st.lists(
 
 
 def read(client: Connection, stream: str, position: str, *options: str) -> list[list[object]]:
-    """The entries that an XREAD finds."""
+    """Return the entries of an XREAD."""
     reply = client.call("XREAD", *options, "STREAMS", stream, position)
     if reply is None:
         return []
@@ -154,7 +154,7 @@ def test_waiting_for_a_change() -> None:
 
 
 def xread(database: int, prefixes: list[bytes], position: bytes = b"$") -> Xread:
-    """What an XREAD with BLOCK asks, after a first look that found nothing."""
+    """Return the request of a blocking XREAD whose first read found nothing."""
     streams = [b"watch:" + prefix for prefix in prefixes]
     found = parse(database, [b"XREAD", b"STREAMS", *streams, *[position] * len(streams)])
     for cursor in found.cursors:
@@ -208,7 +208,7 @@ def test_everybody_is_woken_when_changes_were_missed(monkeypatch: pytest.MonkeyP
 def test_changes_to_other_keys_do_not_trim_a_watchers_position(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Neither from one who waits, nor from one whose time was over, nor from one who looks."""
+    """This holds for a blocked watcher, one that has timed out, and one that only polls."""
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
     server = Server()
     client, watchers = server.connect(), Watchers(server.store)

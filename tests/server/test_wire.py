@@ -36,7 +36,7 @@ NATURAL = st.integers(min_value=0, max_value=2**63 - 1)
 
 
 def values_of(kind: Any) -> st.SearchStrategy[Any]:
-    """Values of a type annotation, drawn from its dataclass fields; so new messages are in."""
+    """Return a strategy for a type annotation, so that new messages are covered too."""
     if hasattr(kind, "__supertype__"):
         return values_of(kind.__supertype__)
     simple: dict[Any, st.SearchStrategy[Any]] = {
@@ -166,7 +166,7 @@ def test_an_offer_is_told_from_every_message(message: PeerMessage, version: int)
     assert offer_in(PEER.value(body)) == Offer(version)
     former = ForwardFailed(request_id=0, unknown=False, reason=f"speaks {version}")
     assert offer_in(former) == Offer(version)
-    assert PEER.value(body).reason.startswith(f"{former.reason} "), "former versions read that"
+    assert PEER.value(body).reason.startswith(f"{former.reason} "), "older versions parse this"
     assume(not isinstance(message, ForwardFailed) or message.request_id)
     assert offer_in(message) is None
 
@@ -175,7 +175,7 @@ RECORDED = [
     line.split("\t")
     for line in (Path(__file__).parent / "data" / "wire-3.tsv").read_text().splitlines()
 ]
-"""Each message as version 256bd4b of the program shows it, and its frame in hexadecimal."""
+"""The repr of each message in version 256bd4b, and its frame in hexadecimal."""
 
 
 @pytest.mark.parametrize(

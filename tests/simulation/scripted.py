@@ -47,7 +47,7 @@ TINY_LIMITS = Limits(
         lost_after_s=0.01,
     ),
 )
-"""Each is reached again and again, so one that is never released stops the cluster."""
+"""Each limit is reached repeatedly, so a leak stalls the cluster."""
 HOP_S = 0.001
 
 open_cluster = ExitStack()
@@ -55,7 +55,7 @@ open_cluster = ExitStack()
 
 
 class ScriptedCluster:
-    """Servers that have a leader. Methods take member numbers."""
+    """A simulated cluster that has elected a leader. Methods take member numbers."""
 
     def __init__(self, size=3, *, seed=0, limits=TINY_LIMITS, prepare=None, **settings) -> None:
         """``prepare(cluster)`` is called before the servers start."""
@@ -88,7 +88,7 @@ class ScriptedCluster:
 
     @property
     def nodes(self):
-        """The Raft nodes that run, by member number."""
+        """The running Raft nodes, by member number."""
         return {node.member: node.raft for node in self.operator.nodes if node.task}
 
     def __getitem__(self, member: int) -> ServerNode:
@@ -238,7 +238,7 @@ class ScriptedCluster:
 
 
 def action(*words: bytes):
-    """Return what the Redis protocol makes of one command."""
+    """Return the action that a client session parses from one command."""
     (parsed,) = Session(dict).feed(encode(words))
     return parsed
 

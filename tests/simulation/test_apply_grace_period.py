@@ -18,7 +18,7 @@ APPLIED_S = 0.9 * len(LARGE) * grace.APPLY_S_PER_BYTE
 
 
 def with_a_large_entry() -> tuple[ScriptedCluster, ServerId]:
-    """The followers have it, and do not know yet that it is committed."""
+    """Return a cluster whose followers have a large entry but not yet its commit index."""
     cluster = ScriptedCluster(limits=Limits())
     leader = cluster.leader
     cluster.write(leader, b"SET", b"k", LARGE)
@@ -35,7 +35,7 @@ def test_a_leader_that_applies_a_large_entry_remains_leader(
         monkeypatch.setattr(grace.ApplyGracePeriod, "left_s", lambda *_: 0.0)
     cluster, leader = with_a_large_entry()
     cluster[leader].machine.pause()
-    cluster.run(APPLIED_S)  # it does nothing else
+    cluster.run(APPLIED_S)  # applying blocks the whole process
     cluster[leader].machine.resume()
     cluster.run(1.0)
     assert (cluster.leader == leader) == is_patient
@@ -89,7 +89,7 @@ def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Applier, "run", observed)
     cluster.start(late)
     cluster.run(0.5)
-    assert max(applied) <= 2, "a large entry, and perhaps the blank one before it"
+    assert max(applied) <= 2, "a large entry, and perhaps the no-op before it"
     assert sum(applied) >= 7
 
 

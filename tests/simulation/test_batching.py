@@ -15,7 +15,7 @@ LONG_AGO = float("inf")
 
 
 class Client:
-    """Keeps what it is answered."""
+    """A client that records its results and failures."""
 
     def __init__(self):
         self.results = []
@@ -29,7 +29,7 @@ class Client:
 
 
 class Asked:
-    """A leader, whose clients ask by a ``Batcher``."""
+    """A leader whose clients write through a ``Batcher``."""
 
     def __init__(self):
         self.cluster = ScriptedCluster(limits=Limits())
@@ -60,14 +60,14 @@ def test_a_batch_waits_for_clients_that_were_just_answered():
         asked.cluster.run(0.0002)
     assert asked.entries == before + 1, "the second waits while the first is served"
     asked.write(first, b"2")
-    assert asked.entries == before + 2, "which asks again: one entry for both"
+    assert asked.entries == before + 2, "the first writes again: one entry holds both"
     asked.cluster.run(0.01)
     assert (first.results, second.results) == (["OK", "OK"], ["OK"])
 
     asked.write(first, b"3")
     assert asked.entries == before + 2
     asked.cluster.run(0.02)
-    assert first.results == ["OK"] * 3, "nobody else asks again: it goes without"
+    assert first.results == ["OK"] * 3, "the batch is sent although no other client writes"
 
 
 def test_a_batch_does_not_wait_for_slow_clients():
@@ -96,7 +96,7 @@ def test_a_batch_does_not_wait_for_mostly_idle_clients():
     asked = Asked()
     asked.write(Client(), b"1", idle_s=LONG_AGO)
     asked.write(Client(), b"2", idle_s=LONG_AGO)
-    assert asked.node.queued == 1, "for the next entry, while the first one is under way"
+    assert asked.node.queued == 1, "queued for the next entry while the first is in flight"
 
 
 def test_long_requests_do_not_wait():

@@ -36,7 +36,7 @@ def ask(cluster, *words, at=None):
 
 
 def check_expiry(cluster, key, at_s) -> None:
-    """Check that a key is there until a time of the loop, within a second."""
+    """Check that a key expires within a second of loop time ``at_s``."""
     cluster.run(at_s - 1 - cluster.loop.now)
     assert ask(cluster, "GET", key) == b"v"
     cluster.run(2)
@@ -135,7 +135,7 @@ def test_cluster_downtime_counts_towards_a_ttl() -> None:
 
 
 def test_the_cluster_clock_resumes_from_the_time_in_a_snapshot() -> None:
-    """All nodes start with nothing else, and their clocks are behind."""
+    """All nodes restart with only a snapshot, and their clocks are behind."""
     cluster = begin()
     ask(cluster, "SET", "a", "v")
     cluster.run(0.2)

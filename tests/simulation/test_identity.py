@@ -185,7 +185,7 @@ def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
         start(*new)
         await asyncio.sleep(3)
         first.kill()
-        for node in new:  # what they have heard survives a restart
+        for node in new:  # their knowledge of the existing cluster survives a restart
             node.lose_power(are_names_durable=False)
             node.start()
         await asyncio.sleep(5)
@@ -355,7 +355,7 @@ def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced)
 def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "old") == b"OK"
-        copy = first.copy()  # of a time when it was a quorum by itself
+        copy = first.copy()  # taken when it was a quorum by itself
         others = [await add(operator, member) for member in (2, 3)]
         assert await first.ask("SET", "k", "new") == b"OK"
         await asyncio.sleep(1)

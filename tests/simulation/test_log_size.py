@@ -43,12 +43,12 @@ LIMITS = Limits(
 
 
 def size(log: Log) -> int:
-    """Bytes of the commands in a log."""
+    """Return the total size of the commands in a log."""
     return sum(len(e.payload.data) for e in log.entries if isinstance(e.payload, Command))
 
 
 def longest_log(cluster: ScriptedCluster, writes: int) -> int:
-    """Overwrite one key with values of 4 KB; the most bytes that a log had."""
+    """Overwrite one key with 4 KB values, and return the largest log size in bytes."""
     leader = next(server for server, node in cluster.nodes.items() if node.leads)
     longest = 0
     for _ in range(writes):
@@ -74,7 +74,7 @@ def test_overwriting_one_key_keeps_the_log_small() -> None:
 
 
 def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> None:
-    """The rules would refuse the snapshot, and the log would be longer than is known."""
+    """The spec would reject the snapshot, and the log size accounting would be wrong."""
     cluster = ScriptedCluster(limits=LIMITS)
     longest_log(cluster, 3)
     new = cluster.simulation.run(cluster.operator.add()).raft
@@ -88,7 +88,7 @@ def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> N
 
 
 def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) -> None:
-    """However much there is; and when most of it is gone, so is what the log has of it."""
+    """This holds for any state size; and after a flush, the log is compacted too."""
     monkeypatch.setattr(database, "MAX_EVENTS", 10)
     cluster = begun()
     (leader, node), *_ = sorted(cluster.nodes.items(), key=lambda item: not item[1].leads)
@@ -115,7 +115,9 @@ def test_the_log_grows_large_without_byte_limits() -> None:
 def test_a_leader_delays_writes_while_a_snapshot_is_slow(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = begun()
     begin = Compaction._begin
-    monkeypatch.setattr(Compaction, "_begin", lambda self, index: None)  # none is ever complete
+    monkeypatch.setattr(
+        Compaction, "_begin", lambda self, index: None
+    )  # no snapshot ever completes
     assert longest_log(cluster, 100) < 270 * KB
     monkeypatch.setattr(Compaction, "_begin", begin)
     cluster.run(1.0)
@@ -135,7 +137,7 @@ def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> Non
     del node._compaction.files.save
     cluster.run(1.0)
     assert node.snapshot_failure == ""
-    assert size(node.server.log) < LIMITS.compaction.bytes, "the next image is complete"
+    assert size(node.server.log) < LIMITS.compaction.bytes, "the next snapshot succeeds"
 
 
 def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
@@ -188,13 +190,13 @@ def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(
         cluster.write(leader, b"SET", b"k", bytes(2 * KB))
         cluster.run(0.01)
         written += 2 * KB
-        assert written < 256 * KB, "it never gets a whole one"
-    assert written > 64 * KB, "a log is this long when a snapshot is due"
+        assert written < 256 * KB, "the transfer never completes"
+    assert written > 64 * KB, "a snapshot became due during the transfer"
 
 
 @pytest.mark.parametrize("then", ["it catches up", "it is removed"])
 def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str) -> None:
-    """It would be sent the next one, and so on."""
+    """Otherwise it would need the next snapshot too, and so on forever."""
     now = [0.0]
     compaction = Compaction(
         files=SimpleNamespace(
@@ -238,7 +240,7 @@ def test_the_log_is_compacted_on_request() -> None:
 
 
 def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(tmp_path) -> None:
-    """The newer one is not here: nothing could be restored from it."""
+    """The newer one has not been downloaded, so it could not be restored."""
     sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
     snapshots = []
     for index in (1, 2):

@@ -14,7 +14,7 @@ from spec.identity import numbers_in
 
 
 def wipe(*nodes: ServerNode) -> None:
-    """Their machines are new."""
+    """Kill the nodes and erase their disks."""
     for node in nodes:
         node.kill()
         node.wipe()
@@ -40,7 +40,7 @@ def members_at(node: ServerNode) -> tuple[int, ...]:
 
 
 async def all_have(operator: Operator, value: bytes) -> None:
-    """Each node is a member by the logs of all, has this value, and no problem."""
+    """Assert that every node is a healthy member in all logs and has this value."""
     nodes, everyone = operator.nodes, tuple(node.member for node in operator.nodes)
     await asyncio.sleep(0.1)
     await until(lambda: all(members_at(n) == everyone and not n.problems() for n in nodes))
@@ -64,7 +64,7 @@ def test_a_member_that_lost_its_disk_rejoins_automatically(live, size: int) -> N
 
 
 def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(live) -> None:
-    """It happens right after the first start, before the log has anybody's address."""
+    """The disk is lost right after the first start, before the log holds any addresses."""
 
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
@@ -73,7 +73,7 @@ def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(liv
         assert await first.ask("SET", "k", "new") == b"OK"
         first.kill()
         wipe(second)
-        start(second, third)  # a quorum, and neither has what was acknowledged
+        start(second, third)  # a quorum, but neither has the acknowledged write
         await asyncio.sleep(5)
         assert not any(node.server.node.leads for node in (second, third))
         assert f"n{second.member} has lost its data" in third.problems()["no-quorum"].text
@@ -155,7 +155,7 @@ def test_a_stale_copy_cannot_elect_a_leader_that_lacks_acknowledged_writes(
         second.kill()
         second.restore(copy)
         third.start()
-        for _ in range(3):  # to start again does not help it
+        for _ in range(3):  # restarting does not lift the fence
             second.start()
             await asyncio.sleep(2)
             assert not any(node.server.node.leads for node in (second, third))
@@ -192,7 +192,7 @@ def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(live)
 
 
 def test_a_cluster_restarts_from_copies_of_all_its_directories(live) -> None:
-    """Copies of different moments are one when nobody remembers the later ones."""
+    """Copies from different moments work together if no node remembers a later state."""
 
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         copies = []
@@ -306,7 +306,7 @@ def test_touched_or_recreatable_files_do_not_disturb_a_node(live) -> None:
 
 
 def given_up(path, flags, *more, real=os.open, **named):
-    """As ext4 opens files after an error: it stays mounted for writing."""
+    """Fail writes as ext4 does after an error, while it still appears mounted read-write."""
     if flags == os.O_WRONLY:
         raise OSError(errno.EROFS, "Read-only file system")
     return real(path, flags, *more, **named)
@@ -316,7 +316,7 @@ def given_up(path, flags, *more, real=os.open, **named):
 def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch, name, call):
     async def scenario(operator: Operator, node: ServerNode) -> None:
         with monkeypatch.context() as patch:
-            patch.setattr(os, name, call)  # no mode keeps root out
+            patch.setattr(os, name, call)  # file modes do not restrict root
             await asyncio.sleep(0.5)
             assert "the next start would fail" in node.problems()["disk-barred"].text
             assert await node.ask("SET", "k", "v") == b"OK"

@@ -161,7 +161,7 @@ def test_a_member_of_unknown_version_is_assumed_to_support_the_original_operatio
         for node in (one, other):
             node.start()
         await agree(operator.loop, [one, other])
-        assert await one.ask("APPEND", "k", "v") == 1, "the leader decides on its length"
+        assert await one.ask("APPEND", "k", "v") == 1, "the leader checks the resulting length"
 
     live(scenario, max_value="1M")
 

@@ -113,7 +113,7 @@ def test_a_deposed_leader_answers_no_read() -> None:
     cluster.lost = cluster.ways(former)
     cluster.run(0.05)
     assert cluster.result(cluster.write(heir, b"SET", b"a", b"1")) == "OK"
-    assert cluster.nodes[former].leads, "it does not know yet"
+    assert cluster.nodes[former].leads, "it does not know yet that it was deposed"
     cluster.read(former, b"GET", b"a")
     cluster.check_recovery()
 
@@ -300,7 +300,7 @@ def test_results_that_are_too_long_to_forward_come_from_the_followers_own_store(
 
 
 def test_a_condition_is_evaluated_after_all_earlier_log_entries() -> None:
-    """One client has seen that there is no b, and another sets it first."""
+    """One client has seen that b is missing, and another sets it first."""
     cluster, leader, *_ = begin()
     unseen = (0, b"b", cluster[leader].state_machine.timeline.revision)
     first, late = (command(b"SET", b"b", value) for value in (b"first", b"late"))
@@ -354,7 +354,7 @@ def test_a_leader_stays_if_all_disks_are_slow() -> None:
     for _ in range(4):
         before = log_end(cluster, leader)
         cluster.write(leader, b"SET", b"a", b"1")
-        assert log_end(cluster, leader) > before, "it takes commands"
+        assert log_end(cluster, leader) > before, "the leader still accepts commands"
         cluster.run(2 * STUCK_S + 0.5)
     assert cluster.leader == leader
 

@@ -22,7 +22,7 @@ from impl.testing import FAULTS, Nemesis, Operator, ReplicaCluster, check_replic
 
 
 class Counter:
-    """Adds numbers, and counts how often."""
+    """A state machine that sums numbers and counts the commands."""
 
     def __init__(self):
         self.total = self.count = 0

@@ -1,4 +1,4 @@
-"""The state machine of ``impl.testing``: the store passes it, and its failures are readable."""
+"""The Hypothesis stateful test of ``impl.testing``: the store passes, and failures are readable."""
 
 from __future__ import annotations
 
