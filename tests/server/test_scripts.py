@@ -145,7 +145,7 @@ def test_bytecode_is_refused(client: Connection) -> None:
     assert "Error compiling" in str(client.call("EVAL", code, "0"))
 
 
-def test_scripts_leave_nothing_behind(client: Connection) -> None:
+def test_script_state_does_not_leak_into_the_next_script(client: Connection) -> None:
     client.call("EVAL", "rawset(getmetatable(_G), 'x', 1); cjson.encode_max_depth(1)", "0")
     found = client.call("EVAL", "return {#KEYS, cjson.encode_max_depth()}", "0")
     assert found == [0, 1000]
@@ -244,7 +244,7 @@ def test_a_script_can_call_only_some_connection_commands(client: Connection) -> 
         assert "not allowed from script" in str(call(*refused.split()))
 
 
-def test_scripts_are_not_part_of_transactions(client: Connection) -> None:
+def test_eval_inside_a_transaction_is_rejected(client: Connection) -> None:
     client.call("MULTI")
     reply = client.call("EVAL", "return 1", "0")
     assert str(reply) == "ERR Command not allowed inside a transaction"
@@ -267,7 +267,7 @@ def test_short_scripts_do_not_wait_for_long_ones() -> None:
             return ScriptResult(b"", [], [], [])
 
     async def run() -> None:
-        lanes = WorkerPool(Fake("quick"), Fake("slow"))
+        pool = WorkerPool(Fake("quick"), Fake("slow"))
         for source, took_s in (
             (b"a", b"9"),
             (b"a", b"9"),
@@ -275,7 +275,7 @@ def test_short_scripts_do_not_wait_for_long_ones() -> None:
             (b"a", b"0"),
             (b"a", b"0"),
         ):
-            await lanes.compute(Job(source, [], [took_s], True, 9), lambda _: None)
+            await pool.compute(Job(source, [], [took_s], True, 9), lambda _: None)
 
     asyncio.run(run())
     assert [name for name, _ in asked] == ["quick", "slow", "quick", "slow", "quick"]
@@ -293,7 +293,7 @@ class Interfering(Server):
         super().write(commands, answer)
 
 
-def test_a_script_is_run_again_if_others_change_what_it_uses() -> None:
+def test_script_is_retried_if_another_client_changes_its_keys() -> None:
     server = Interfering()
     client = server.connect()
     server.times = 3
@@ -313,21 +313,23 @@ return sum
 """
 
 
-class Hasty(Server):
+class WritesDuringScript(Server):
     """A server on which another client changes two keys while a script is reading."""
 
-    looks = 0
+    queries = 0
 
     def query(self, query: object) -> Result:
-        self.looks += 1
-        if self.looks == 100:
+        self.queries += 1
+        if self.queries == 100:
             self.connect().call("MSET", "count:1", "5", "count:300", "5")
         return super().query(query)
 
 
 @pytest.mark.parametrize("writes", [(), ("yes",)], ids=["reads", "writes"])
-def test_a_script_may_use_any_number_of_keys_that_it_computes(writes: tuple[str, ...]) -> None:
-    for server, sum_of_all in ((Server(), 300), (Hasty(), 308)):
+def test_script_reads_many_undeclared_keys_from_one_consistent_state(
+    writes: tuple[str, ...],
+) -> None:
+    for server, sum_of_all in ((Server(), 300), (WritesDuringScript(), 308)):
         client = server.connect()
         client.call("MSET", *(word for n in range(1, 301) for word in (f"count:{n}", "1")))
         assert client.call("EVAL", COMPUTED_KEYS, "0", *writes) == sum_of_all, "consistent"

@@ -26,7 +26,7 @@ def configured(
     return configure({**NEEDED, **(flags or {})}, environment or {}, file)
 
 
-def complaint(
+def error_for(
     flags: dict[str, str] | None = None,
     environment: dict[str, str] | None = None,
     file: Path | None = None,
@@ -54,16 +54,16 @@ def test_flags_override_the_environment_which_overrides_the_file(tmp_path: Path)
 
 
 @pytest.mark.parametrize(
-    ("texts", "meant"),
+    ("texts", "expected"),
     [
         (("90", "90s", "90 s", "1.5m", "1.5min", "90000ms", "90000000us", "0.025h"), 90.0),
         (("2097152", "2048K", "2M", "2m", "2MB", "2mb", "2Mi", "2MiB", "2 MB"), 2 << 20),
     ],
 )
-def test_times_and_sizes_accept_common_spellings(texts: tuple[str, ...], meant: float) -> None:
-    name = "max_value" if isinstance(meant, int) else "request_timeout"
+def test_times_and_sizes_accept_common_spellings(texts: tuple[str, ...], expected: float) -> None:
+    name = "max_value" if isinstance(expected, int) else "request_timeout"
     for text in texts:
-        assert getattr(configured({name: text}).settings, name) == pytest.approx(meant), text
+        assert getattr(configured({name: text}).settings, name) == pytest.approx(expected), text
 
 
 def test_leftover_quotes_are_stripped_from_a_value(
@@ -86,7 +86,7 @@ def test_leftover_quotes_are_stripped_from_a_value(
 
 
 @pytest.mark.parametrize("text", ["{}/data\r", " {}/data ", '"{}/data"\r', "~/data", "'~/data'"])
-def test_a_path_means_what_it_would_in_a_shell(
+def test_paths_are_trimmed_unquoted_and_tilde_expanded(
     text: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("HOME", str(tmp_path))
@@ -104,11 +104,11 @@ def test_a_path_that_only_a_shell_understands_is_refused(text: str) -> None:
 def test_a_setting_below_the_members_table_is_reported_as_misplaced(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text('[members]\n1 = "127.0.0.1:7101"\nlisten-http = "127.0.0.1:8001"\n')
-    assert "listen-http" in complaint(file=file)
-    assert "is below [members]" in complaint(file=file)
+    assert "listen-http" in error_for(file=file)
+    assert "is below [members]" in error_for(file=file)
 
 
-def test_the_environment_may_name_the_file(tmp_path: Path) -> None:
+def test_raft_config_variable_selects_the_settings_file(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text('[members]\n1 = "127.0.0.1:9001"\n')
     found = configure({"member": "1", "data_dir": "/d"}, {"RAFT_CONFIG": str(file)})
@@ -118,11 +118,11 @@ def test_the_environment_may_name_the_file(tmp_path: Path) -> None:
 def test_an_unknown_setting_is_an_error_with_a_suggestion(tmp_path: Path) -> None:
     file = tmp_path / "raft.toml"
     file.write_text("hartbeat = 1\n")
-    assert "did you mean heartbeat?" in complaint(file=file)
-    assert "did you mean RAFT_DATA_DIR?" in complaint(environment={"RAFT_DATADIR": "x"})
+    assert "did you mean heartbeat?" in error_for(file=file)
+    assert "did you mean RAFT_DATA_DIR?" in error_for(environment={"RAFT_DATADIR": "x"})
     file.write_text("= 1\n")
-    assert str(file) in complaint(file=file)
-    assert "No such file" in complaint(file=tmp_path / "missing")
+    assert str(file) in error_for(file=file)
+    assert "No such file" in error_for(file=tmp_path / "missing")
 
 
 KUBERNETES_VARIABLE = {
@@ -149,7 +149,7 @@ def test_kubernetes_service_variables_are_ignored() -> None:
 
 @pytest.mark.parametrize("name", ["RAFT_PORT", "RAFT_LISTEN_PORT", "RAFT_SERVICE", "RAFT_HOST"])
 def test_a_misspelled_environment_variable_is_still_reported(name: str) -> None:
-    assert f"unknown setting: environment variable {name}" in complaint(environment={name: "7001"})
+    assert f"unknown setting: environment variable {name}" in error_for(environment={name: "7001"})
 
 
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
@@ -163,7 +163,7 @@ def test_files_may_begin_with_a_byte_order_mark(tmp_path: Path, encoding: str, e
 
 
 @pytest.mark.parametrize(
-    ("encoding", "said"),
+    ("encoding", "message"),
     [
         ("utf-16", "saved as UTF-16"),
         ("utf-16-le", "saved as UTF-16"),
@@ -171,17 +171,17 @@ def test_files_may_begin_with_a_byte_order_mark(tmp_path: Path, encoding: str, e
     ],
 )
 def test_other_encodings_are_rejected_naming_the_expected_one(
-    tmp_path: Path, encoding: str, said: str
+    tmp_path: Path, encoding: str, message: str
 ) -> None:
     file = tmp_path / "written"
     file.write_bytes("\n# caf\u00e9\n".encode(encoding))
     for read in (lambda: configured(file=file), lambda: read_password(file)):
-        with pytest.raises(ConfigError, match=f"{said}.*: save it as UTF-8$"):
+        with pytest.raises(ConfigError, match=f"{message}.*: save it as UTF-8$"):
             read()
 
 
 @pytest.mark.parametrize(
-    ("flags", "said"),
+    ("flags", "message"),
     [
         ({"member": "0"}, "'0' is not a member number"),
         ({"cluster": "a/b"}, "is not a cluster name"),
@@ -219,17 +219,17 @@ def test_other_encodings_are_rejected_naming_the_expected_one(
         ({"members": "1=10.0.0.1:7001"}, "--insecure-peers"),
     ],
 )
-def test_a_setting_that_does_not_fit_is_named(flags: dict[str, str], said: str) -> None:
-    assert said in complaint(flags)
+def test_invalid_setting_gets_a_specific_error(flags: dict[str, str], message: str) -> None:
+    assert message in error_for(flags)
 
 
-def test_a_missing_setting_says_where_it_may_be_given() -> None:
+def test_error_for_a_missing_setting_lists_flag_variable_and_file_key() -> None:
     with pytest.raises(ConfigError, match="give --data-dir, RAFT_DATA_DIR or data-dir in the file"):
         configure({"member": "1"}, {})
 
 
 @pytest.mark.parametrize(
-    ("given", "told"),
+    ("given", "advertised"),
     [
         ({"listen_clients": "127.0.0.1:6379"}, "127.0.0.1:6379"),
         ({"listen_clients": "0.0.0.0:6379"}, "node-1.local:6379"),
@@ -237,11 +237,11 @@ def test_a_missing_setting_says_where_it_may_be_given() -> None:
         ({"listen_clients": "0.0.0.0:6379", "advertise_clients": "1.2.3.4:5"}, "1.2.3.4:5"),
     ],
 )
-def test_others_are_told_an_address_that_they_can_connect_to(
-    given: dict[str, str], told: str
+def test_advertised_client_address_is_never_a_wildcard(
+    given: dict[str, str], advertised: str
 ) -> None:
     at = {"members": "1=node-1.local:7001", "insecure_clients": "true", "insecure_peers": "true"}
-    assert str(configured({**at, **given}).settings.client_address) == told
+    assert str(configured({**at, **given}).settings.client_address) == advertised
 
 
 def test_insecure_mode_requires_an_explicit_setting() -> None:
@@ -250,7 +250,7 @@ def test_insecure_mode_requires_an_explicit_setting() -> None:
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1:7001", "[::1]:7001", "db.example:1"])
-def test_addresses_are_shown_as_they_are_read(text: str) -> None:
+def test_address_round_trips_through_parse_and_str(text: str) -> None:
     assert str(Address.parse(text)) == text
 
 
@@ -282,7 +282,9 @@ def test_changed_initial_members_are_detected_in_an_unused_directory() -> None:
         (socket.gaierror(socket.EAI_NONAME, "Name or service not known"), "Name or service not"),
     ],
 )
-def test_a_node_need_not_have_the_address_that_others_use(error: OSError, cause: str) -> None:
+def test_bind_error_for_a_foreign_address_suggests_listening_on_all_interfaces(
+    error: OSError, cause: str
+) -> None:
     with pytest.raises(ConfigError) as raised, listening("listen-peers", Address("node-1", 7001)):
         raise error
     assert str(raised.value).startswith(f"listen-peers node-1:7001: {cause}")

@@ -14,7 +14,7 @@ from tests.soak.clients import load, save
 from tests.support.processes import ROOT
 
 
-def test_histories_are_saved_whole(tmp_path: Path) -> None:
+def test_soak_history_round_trips_through_a_file(tmp_path: Path) -> None:
     answers = [b"1,", 3, None, UnknownOutcome(), NotExecuted()]
 
     async def ask(words: Words) -> object:

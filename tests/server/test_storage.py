@@ -146,7 +146,7 @@ def expected_after(*effects: Persist) -> PersistentState:
 
 @settings(max_examples=30)
 @given(batches())
-def test_a_new_process_loads_what_was_written(written: list[list[Persist]]) -> None:
+def test_reopened_storage_loads_everything_that_was_written(written: list[list[Persist]]) -> None:
     with TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as name:
         directory = Path(name)
         done: list[Persist] = []
@@ -206,7 +206,7 @@ def test_entries_after_a_gap_are_refused_before_they_are_written(directory: Path
     assert (found.current_term, [e.term for e in found.entries]) == (0, [1, 2])
 
 
-def test_a_snapshot_that_was_taken_is_read_in_its_chunks(directory: Path) -> None:
+def test_snapshot_file_preserves_chunk_boundaries(directory: Path) -> None:
     storage = opened(directory)
     storage.load()
     data = take(storage, b"one", b"", b"three" * 100_000)
@@ -338,7 +338,7 @@ def test_an_error_names_the_path_that_cannot_be_opened(directory: Path, name: st
         opened(directory)
 
 
-def test_an_unfinished_last_write_is_undone(directory: Path) -> None:
+def test_torn_last_write_is_rolled_back(directory: Path) -> None:
     storage = opened(directory, wal_bytes=1 << 16)
     storage.load()
     wal = directory / "store" / "journal.db-wal"
@@ -379,7 +379,9 @@ def test_an_interrupted_creation_starts_over(directory: Path) -> None:
 
 
 @pytest.mark.parametrize("other", [("red", 2), ("blue", 3)], ids=["cluster", "server"])
-def test_somebody_elses_files_are_refused(directory: Path, other: tuple[str, int]) -> None:
+def test_directory_of_another_cluster_or_member_is_rejected(
+    directory: Path, other: tuple[str, int]
+) -> None:
     filled(directory)
     cluster_id, server_id = other
     with pytest.raises(
@@ -390,7 +392,7 @@ def test_somebody_elses_files_are_refused(directory: Path, other: tuple[str, int
         )
 
 
-def test_a_directory_of_an_older_format_is_refused_naming_both(directory: Path) -> None:
+def test_older_format_is_rejected_with_both_format_numbers(directory: Path) -> None:
     """The fixture was written by a version with format 1, and must stay unmodified."""
     shutil.copytree(Path(__file__).parent / "data" / "format-1", directory)
     before = {path: path.read_bytes() for path in stored_files(directory)}
@@ -400,7 +402,7 @@ def test_a_directory_of_an_older_format_is_refused_naming_both(directory: Path) 
     assert {path: path.read_bytes() for path in before} == before
 
 
-def test_a_directory_of_a_newer_format_is_refused_too(directory: Path) -> None:
+def test_newer_format_is_rejected_with_both_format_numbers(directory: Path) -> None:
     filled(directory)
     watermark = directory / "store" / "watermark"
     content = watermark.read_bytes()
@@ -409,7 +411,7 @@ def test_a_directory_of_a_newer_format_is_refused_too(directory: Path) -> None:
         opened(directory)
 
 
-def test_somebody_elses_journal_is_refused(directory: Path) -> None:
+def test_journal_of_another_member_is_rejected(directory: Path) -> None:
     filled(directory)
     other = directory.with_name("other")
     open_storage(other, cluster_id="blue", server_id=ServerId(3), configuration=FIRST).close()
@@ -430,13 +432,13 @@ def test_a_directory_cannot_be_opened_twice(directory: Path) -> None:
     opened(directory).close()
 
 
-def test_nobody_else_may_read_the_directory(directory: Path) -> None:
+def test_data_directory_is_accessible_only_to_its_owner(directory: Path) -> None:
     directory.mkdir(mode=0o755)
     opened(directory).close()
     assert directory.stat().st_mode & 0o777 == 0o700
 
 
-def test_the_first_configuration_is_kept(directory: Path) -> None:
+def test_initial_configuration_is_not_replaced_on_reopening(directory: Path) -> None:
     opened(directory).close()
     storage = open_storage(
         directory,
@@ -456,7 +458,7 @@ class FaultyDisk(apsw.VFS):
 
     def __init__(self) -> None:
         self.fails_to_sync = False
-        self.room: int | None = None
+        self.free_bytes: int | None = None
         super().__init__("faulty", BASE_VFS, makedefault=True)
 
     def xOpen(self, name: object, flags: list[int]) -> apsw.VFSFile:
@@ -476,9 +478,9 @@ class FaultyFile(apsw.VFSFile):
         super().xSync(flags)
 
     def xWrite(self, data: bytes, offset: int) -> None:
-        if self._disk.room is not None:
-            self._disk.room -= len(data)
-            if self._disk.room < 0:
+        if self._disk.free_bytes is not None:
+            self._disk.free_bytes -= len(data)
+            if self._disk.free_bytes < 0:
                 raise apsw.FullError("no room")
         super().xWrite(data, offset)
 
@@ -490,7 +492,7 @@ def disk() -> Iterator[FaultyDisk]:
     disk.unregister()
 
 
-def test_a_sync_error_is_final(directory: Path, disk: FaultyDisk) -> None:
+def test_fsync_error_fails_all_later_writes(directory: Path, disk: FaultyDisk) -> None:
     storage = opened(directory)
     storage.load()
     storage.write([vote(1)])
@@ -504,7 +506,7 @@ def test_a_sync_error_is_final(directory: Path, disk: FaultyDisk) -> None:
     assert loaded(directory).current_term in {1, 2}
 
 
-def test_a_sync_error_of_a_checkpoint_is_final(directory: Path, disk: FaultyDisk) -> None:
+def test_fsync_error_during_a_checkpoint_fails_the_write(directory: Path, disk: FaultyDisk) -> None:
     storage = opened(directory, wal_bytes=4096)
     storage.load()
     storage.write([vote(1)])
@@ -518,13 +520,13 @@ def test_a_sync_error_of_a_checkpoint_is_final(directory: Path, disk: FaultyDisk
 
 @settings(max_examples=40)
 @given(st.integers(0, 90_000), st.integers(1, 40_000))
-def test_a_full_disk_loses_nothing(room: int, size: int) -> None:
+def test_a_full_disk_loses_nothing(free_bytes: int, size: int) -> None:
     disk = FaultyDisk()
     with TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as name:
         directory = Path(name) / "node"
         storage = opened(directory)
         storage.load()
-        disk.room = room
+        disk.free_bytes = free_bytes
         written = []
         for number in range(1, 12):
             taken = entries(number, entry(1, bytes([number]) * size))
@@ -532,7 +534,7 @@ def test_a_full_disk_loses_nothing(room: int, size: int) -> None:
             try:
                 storage.write(batch)
             except DiskFull:
-                disk.room = None  # space is freed, and the same batch succeeds
+                disk.free_bytes = None  # space is freed, and the same batch succeeds
                 storage.write(batch)
             written.append(taken)
         shutil.copytree(directory, Path(name) / "killed")
@@ -547,13 +549,13 @@ def test_a_full_disk_loses_nothing(room: int, size: int) -> None:
 def test_a_full_disk_during_a_watermark_update_does_not_fail_the_write(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def has_no_room(*_: object) -> None:
+    def raise_enospc(*_: object) -> None:
         raise OSError(ENOSPC, "No space left on device")
 
     storage = opened(directory)
     storage.load()
     storage.write([vote(1)])
-    monkeypatch.setattr(os, "pwrite", has_no_room)
+    monkeypatch.setattr(os, "pwrite", raise_enospc)
     storage.write([vote(2)])
     storage.close()
     monkeypatch.undo()

@@ -94,7 +94,7 @@ def test_replies_match_redis(tmp_path: Path) -> None:
 
 
 @needs_redis
-def test_keys_live_as_long_as_in_redis_after_every_command(tmp_path: Path) -> None:
+def test_ttls_match_redis_after_every_command(tmp_path: Path) -> None:
     """Each command runs on missing keys, persistent keys and keys with a TTL."""
     befores = [
         [*a, *b]
@@ -118,7 +118,7 @@ def test_keys_live_as_long_as_in_redis_after_every_command(tmp_path: Path) -> No
                 assert -2 < ours - theirs < passed_ms + 2, (before, words, key, ours, theirs)
 
 
-def test_every_command_on_data_is_compared() -> None:
+def test_redis_comparison_covers_every_data_command() -> None:
     only_here, other_each_time = {"delex", "revision", "revisions"}, {"randomkey", "time"}
     of_times = {"pttl", "expiretime", "pexpiretime"}
     compared = {words[0].decode().lower() for words in ON_TWO_KEYS}
@@ -132,7 +132,7 @@ class Model:
         self.values: dict[bytes, bytes] = {}
         self.times: dict[bytes, int] = {}
 
-    def tell_time(self, now: int) -> None:
+    def expire(self, now: int) -> None:
         """Remove what has expired."""
         for key in [key for key, at in self.times.items() if at <= now]:
             del self.values[key], self.times[key]
@@ -159,7 +159,9 @@ STEPS = st.one_of(
 
 
 @given(st.lists(STEPS, max_size=40))
-def test_a_plain_dictionary_says_the_same(steps: list[tuple[str, object, object]]) -> None:
+def test_store_matches_a_dictionary_model_with_expiry(
+    steps: list[tuple[str, object, object]],
+) -> None:
     server, models = Server(), {0: Model(), 2: Model()}
     model = models[0]
     connection = server.connect()
@@ -171,7 +173,7 @@ def test_a_plain_dictionary_says_the_same(steps: list[tuple[str, object, object]
                 server.time_ms += milliseconds
                 server.store.apply(server.time_ms, [])
                 for each in models.values():
-                    each.tell_time(server.time_ms)
+                    each.expire(server.time_ms)
             case ("select", int(number), _):
                 connection.call(b"SELECT", b"%d" % number)
                 model = models[number]
@@ -193,7 +195,7 @@ def test_a_plain_dictionary_says_the_same(steps: list[tuple[str, object, object]
                 )
                 if key in model.values:
                     model.times[key] = now + milliseconds
-                    model.tell_time(now)
+                    model.expire(now)
             case ("persist", bytes(key), _):
                 was = model.times.pop(key, None)
                 assert connection.call(b"PERSIST", key) == (was is not None)
@@ -226,7 +228,7 @@ def execute(machine: KeyValueStore, commands: Iterable[Words], time_ms: int = 1)
 SOME_COMMANDS = st.lists(DATA_COMMANDS | SELECT, min_size=1, max_size=15)
 
 
-def some_command(random: Random) -> Words:
+def random_command(random: Random) -> Words:
     """Return a random command, which is often part of a session and sometimes long."""
     words = random.choice([*ON_TWO_KEYS, (b"SET", b"a", bytes(random.randint(100, 200)))])
     serial, waits_for = random.randint(1, 8), random.choice([1, 1, 1, 4])
@@ -235,7 +237,7 @@ def some_command(random: Random) -> Words:
 
 
 @pytest.mark.parametrize("events", [3, 200])
-def test_a_replica_from_a_snapshot_is_the_same_in_everything(
+def test_store_restored_from_a_snapshot_behaves_identically(
     monkeypatch: pytest.MonkeyPatch, events: int
 ) -> None:
     """Compares replies and internal state, with every limit low enough to be reached."""
@@ -249,7 +251,7 @@ def test_a_replica_from_a_snapshot_is_the_same_in_everything(
                 image, new = image_of(new), KeyValueStore(3000)
                 execute(new, [(b"SET", b"z", b"is forgotten"), (b"SESSION", b"OPEN")])
                 restore_at_once(new, image)
-            commands = [some_command(random) for _ in range(random.randint(0, 8))]
+            commands = [random_command(random) for _ in range(random.randint(0, 8))]
             if random.random() < 0.3:
                 commands.insert(0, (b"SELECT", b"2"))
             assert execute(new, commands, time_ms) == execute(old, commands, time_ms)
@@ -261,7 +263,7 @@ def test_a_replica_from_a_snapshot_is_the_same_in_everything(
     SOME_COMMANDS,
     st.lists(st.lists(DATA_COMMANDS | SELECT, max_size=3), min_size=1, max_size=8),
 )
-def test_a_snapshot_is_of_the_moment_it_was_taken(
+def test_snapshot_is_unaffected_by_later_writes(
     before: list[Words], meanwhile: list[list[Words]]
 ) -> None:
     machine = KeyValueStore()
@@ -285,7 +287,7 @@ def test_a_snapshot_is_of_the_moment_it_was_taken(
 @given(
     st.lists(DATA_COMMANDS, max_size=20), st.lists(st.integers(0, 10**15), min_size=1, max_size=20)
 )
-def test_questions_and_clocks_of_a_node_change_nothing(
+def test_queries_and_local_clocks_do_not_affect_replicated_state(
     commands: list[Words], clocks: list[int]
 ) -> None:
     here, there = KeyValueStore(), KeyValueStore()
@@ -323,14 +325,14 @@ def test_an_invalid_command_gets_a_reply_and_changes_nothing(command: bytes) -> 
     "command",
     [["new", b"k"], ["in", 1, ["new", b"k"]], ["exec", [], [["get", b"k"], ["new", b"k"]]]],
 )
-def test_a_replica_stops_at_an_operation_that_it_does_not_know(command: list[object]) -> None:
+def test_unknown_operation_stops_the_replica_and_asks_for_an_upgrade(command: list[object]) -> None:
     with pytest.raises(
         NotImplementedError, match="'new' is from a later version: upgrade this node"
     ):
         KeyValueStore().apply(1, [pack(command)])
 
 
-def test_until_it_is_restored_a_store_answers_as_before() -> None:
+def test_store_serves_its_old_state_until_a_restore_completes() -> None:
     old, new = KeyValueStore(), KeyValueStore()
     old.apply(1, [pack(["set", b"k", b"old"])])
     new.apply(1, [pack(["set", b"%d" % number, b"x" * 100]) for number in range(3000)])
@@ -383,14 +385,14 @@ RESULTS: st.SearchStrategy[Result] = st.recursive(
 
 @settings(max_examples=50)
 @given(RESULTS)
-def test_results_travel(result: Result) -> None:
+def test_results_round_trip_through_their_encoding(result: Result) -> None:
     assert decode_result(encode_result(result)) == result
 
 
 # --- Time ---------------------------------------------------------------------------------------
 
 
-def test_a_key_expires_in_the_log_not_by_a_clock() -> None:
+def test_key_expires_by_log_time_not_by_the_local_clock() -> None:
     server = Server()
     connection = server.connect()
     connection.call("SET", "k", "v", "PX", "50")
@@ -418,7 +420,7 @@ def test_many_keys_that_expire_at_once_are_removed_incrementally() -> None:
     assert connection.call("DBSIZE") == 0
 
 
-def test_the_time_never_goes_back() -> None:
+def test_store_time_ignores_earlier_timestamps() -> None:
     machine = KeyValueStore()
     set_px = pack(["set_with", b"k", b"v", "", False, ("in", 10)])
     machine.apply(1000, [])
@@ -431,7 +433,9 @@ def test_the_time_never_goes_back() -> None:
 
 @settings(max_examples=40)
 @given(st.lists(DATA_COMMANDS, max_size=20), st.data())
-def test_events_rebuild_the_data(commands: list[Words], data: st.DataObject) -> None:
+def test_replaying_change_events_reproduces_the_data(
+    commands: list[Words], data: st.DataObject
+) -> None:
     machine = KeyValueStore()
     revisions = [0]
     states: list[dict[bytes, bytes]] = [{}]
@@ -462,7 +466,7 @@ def values_of(machine: KeyValueStore) -> dict[bytes, bytes]:
 
 
 @pytest.mark.parametrize(("most", "max_bytes"), [(4, 1 << 20), (10_000, 60)])
-def test_events_are_bounded_and_say_when_some_are_missing(
+def test_change_history_is_bounded_and_reports_trimming(
     most: int, max_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", most)
@@ -500,7 +504,7 @@ def test_a_transaction_is_one_revision() -> None:
     ]
 
 
-def test_a_store_of_many_keys_is_emptied_at_once_and_watchers_read_again(
+def test_flushing_many_keys_trims_the_change_history(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(database, "MAX_EVENTS", 5)
@@ -523,7 +527,7 @@ def test_a_store_of_many_keys_is_emptied_at_once_and_watchers_read_again(
     assert len(values_of(before)) == 9, "a snapshot in progress still has the old keys"
 
 
-def test_all_keys_are_listed_unless_that_would_take_long(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_keys_command_is_rejected_above_a_key_count_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     client = Server().connect()
     client.call("MSET", "a1", "", "a2", "", "b1", "")
     found = client.call("KEYS", "a*")
@@ -550,7 +554,7 @@ def test_only_its_holder_can_release_or_extend_a_lock() -> None:
     assert str(client.call("DELEX", "a", "IFNE", "c")) == "ERR syntax error"
 
 
-def test_answers_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_replies_are_replaced_by_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "MAX_RESULT_BYTES", 25)
     client = Server().connect()
     client.call("SET", "k", "v" * 10)
@@ -594,17 +598,19 @@ def call(machine: KeyValueStore, client: Result, serial: int, oldest: int = 0) -
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 6)), max_size=40), st.booleans())
-def test_a_request_is_carried_out_once(requests: list[tuple[int, int]], restarts: bool) -> None:
+def test_session_request_is_applied_exactly_once(
+    requests: list[tuple[int, int]], restarts: bool
+) -> None:
     machine = KeyValueStore()
     clients = machine.apply(1, [pack(["session_open"])] * 2)
     done: dict[tuple[int, int], Result] = {}
-    for who, serial in requests:
-        result = call(machine, clients[who], serial)
-        if (who, serial) in done:
-            assert result == done[who, serial]
+    for index, serial in requests:
+        result = call(machine, clients[index], serial)
+        if (index, serial) in done:
+            assert result == done[index, serial]
         else:
             assert result == len(done) + 1
-            done[who, serial] = result
+            done[index, serial] = result
         if restarts:
             restored = KeyValueStore()
             restore_at_once(restored, image_of(machine))
@@ -612,16 +618,16 @@ def test_a_request_is_carried_out_once(requests: list[tuple[int, int]], restarts
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(1, 5)), max_size=40))
-def test_with_one_request_at_a_time_it_is_the_rule_that_is_checked(
+def test_sessions_match_the_spec_with_one_outstanding_request(
     requests: list[tuple[int, int]],
 ) -> None:
     """The spec's clients have one request outstanding; ours have many, and name the oldest."""
     machine, model = KeyValueStore(), StateMachine()
     clients = machine.apply(1, [pack(["session_open"])] * 2)
-    for who, serial in requests:
-        request_id = RequestId(client_id=ClientId(who), serial_number=serial)
+    for index, serial in requests:
+        request_id = RequestId(client_id=ClientId(index), serial_number=serial)
         model, expected = apply_command(model, ClientCommand(data=b"", request_id=request_id))
-        result = call(machine, clients[who], serial, oldest=serial)
+        result = call(machine, clients[index], serial, oldest=serial)
         assert result == (sessions.ACKNOWLEDGED if expected is None else expected)
 
 
@@ -641,7 +647,7 @@ def test_a_request_in_an_ended_session_gets_an_error() -> None:
     assert machine.query(1, ("get", b"n")) is None
 
 
-class PlainSessions:
+class ReferenceSessions:
     """A reference for ``Sessions``: a list in LRU order, with no cached totals."""
 
     def __init__(self) -> None:
@@ -685,7 +691,7 @@ def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPa
     shrink_store_limits(monkeypatch)
     for seed in range(100):
         random, now = Random(seed), 0
-        ours, plain = sessions.Sessions(), PlainSessions()
+        ours, plain = sessions.Sessions(), ReferenceSessions()
         for _ in range(100):
             now += random.choice([0, 0, 0, 1, sessions.IDLE_MS // 2])
             if random.random() < 0.2:
@@ -703,7 +709,7 @@ SMALL = st.text("ab*?", max_size=8)
 
 
 @given(SMALL, st.text("ab", max_size=8))
-def test_stars_and_question_marks_are_those_of_the_library(pattern: str, text: str) -> None:
+def test_glob_wildcards_match_fnmatch(pattern: str, text: str) -> None:
     assert matches(pattern.encode(), text.encode()) == fnmatchcase(text, pattern)
     assert bool(matcher(pattern.encode())(text.encode())) == fnmatchcase(text, pattern)
 
@@ -712,7 +718,9 @@ def test_stars_and_question_marks_are_those_of_the_library(pattern: str, text: s
     st.lists(st.sampled_from([b"*", b"?", b"[a-b", b"[^a]", b"]", b"\\", b"a", b"\n", b"\xff"])),
     st.lists(st.sampled_from(b"ab]\\\n\xff"), max_size=9).map(bytes),
 )
-def test_the_quick_way_to_match_finds_the_same(pattern: list[bytes], text: bytes) -> None:
+def test_compiled_glob_matcher_agrees_with_the_simple_one(
+    pattern: list[bytes], text: bytes
+) -> None:
     assert bool(matcher(b"".join(pattern))(text)) == matches(b"".join(pattern), text)
 
 
@@ -743,7 +751,7 @@ def test_glob_patterns_support_classes_and_escapes(
     st.lists(st.tuples(st.integers(0, 30), st.booleans()), max_size=30),
     st.lists(st.tuples(st.integers(0, 30), st.booleans(), st.integers(0, 3)), max_size=30),
 )
-def test_an_image_is_of_the_moment_it_was_made(
+def test_map_image_is_unaffected_by_later_changes(
     before: list[tuple[int, bool]], after: list[tuple[int, bool, int]]
 ) -> None:
     found: ShardedMap[int] = ShardedMap()
@@ -815,7 +823,7 @@ def test_a_flushed_store_is_freed_incrementally(
     assert left == [*range(shards.SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]
 
 
-def test_a_number_that_is_too_large_is_refused_on_every_node() -> None:
+def test_incrbyfloat_limit_does_not_depend_on_pythons_int_digit_limit() -> None:
     usual = sys.get_int_max_str_digits()
     try:
         for most in (usual, 0):

@@ -12,7 +12,7 @@ from impl.storage.threads import DiskThread
 
 
 @pytest.mark.parametrize(
-    ("errors", "ends"),
+    ("errors", "outcome"),
     [
         ([], "durable"),
         ([DiskFull("no room"), DiskFull("no room")], "durable"),
@@ -21,11 +21,11 @@ from impl.storage.threads import DiskThread
     ],
     ids=str,
 )
-def test_a_batch_is_durable_once_it_is_written(
-    errors: list[StorageError], ends: str, monkeypatch: pytest.MonkeyPatch
+def test_disk_thread_retries_a_full_disk_and_reports_other_errors(
+    errors: list[StorageError], outcome: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(DiskThread, "RETRY_S", 0.0)
-    written, told = [], []
+    written, reports = [], []
 
     def write(batch: list[str]) -> None:
         if errors:
@@ -35,15 +35,15 @@ def test_a_batch_is_durable_once_it_is_written(
     async def run() -> None:
         ended = asyncio.Event()
 
-        def tell(text: str = "durable") -> None:
-            told.append((text, len(written)))
+        def report(text: str = "durable") -> None:
+            reports.append((text, len(written)))
             ended.set()
 
-        disk = DiskThread(SimpleNamespace(write=write, gone=None), lambda: 0.0, failed=tell)
-        disk.write(["entry"], tell)
+        disk = DiskThread(SimpleNamespace(write=write, gone=None), lambda: 0.0, failed=report)
+        disk.write(["entry"], report)
         await ended.wait()
-        assert not disk.is_refusing or ends != "durable"
+        assert not disk.is_refusing or outcome != "durable"
         disk.close()
 
     asyncio.run(run())
-    assert told == [(ends, ends == "durable")]
+    assert reports == [(outcome, outcome == "durable")]

@@ -44,7 +44,7 @@ def files(directory: Path, name: str) -> Files:
     )
 
 
-async def meet(server: ssl.SSLContext, client: ssl.SSLContext, name: str = ""):
+async def connect(server: ssl.SSLContext, client: ssl.SSLContext, name: str = ""):
     """Connect over loopback, and return the certificates that the server and the client see."""
     seen = asyncio.get_running_loop().create_future()
 
@@ -75,7 +75,7 @@ REFUSED = (ssl.SSLError, asyncio.IncompleteReadError, ConnectionError)
 def test_members_identify_each_other_by_certificate(certificates: Path) -> None:
     one = Contexts(files(certificates, "member-1"), ("c", ONE))
     two = Contexts(files(certificates, "member-2"), ("c", TWO))
-    at_server, at_client = asyncio.run(meet(one.server, two.client))
+    at_server, at_client = asyncio.run(connect(one.server, two.client))
     assert names_member(at_server, "c", TWO)
     assert not names_member(at_server, "c", ONE)
     assert not names_member(at_server, "another cluster", TWO)
@@ -85,17 +85,17 @@ def test_members_identify_each_other_by_certificate(certificates: Path) -> None:
 def test_a_client_certificate_of_the_same_ca_is_not_a_member(certificates: Path) -> None:
     member = Contexts(files(certificates, "member-1"))
     client = Contexts(files(certificates, "client"))
-    at_server, _ = asyncio.run(meet(member.server, client.client))
+    at_server, _ = asyncio.run(connect(member.server, client.client))
     assert not any(names_member(at_server, "c", m) for m in (ONE, TWO))
     assert not names_member(None, "c", ONE)
 
 
-def test_another_authority_is_refused(certificates: Path, tmp_path: Path) -> None:
+def test_certificate_from_another_ca_is_rejected(certificates: Path, tmp_path: Path) -> None:
     make_development_certificates(tmp_path, "c", members=1)
     member = Contexts(files(certificates, "member-1"))
     stranger = Contexts(files(tmp_path, "member-1"))
     with pytest.raises(ssl.SSLError):
-        asyncio.run(meet(member.server, stranger.client))
+        asyncio.run(connect(member.server, stranger.client))
 
 
 def test_a_peer_without_a_certificate_is_rejected(certificates: Path) -> None:
@@ -103,7 +103,7 @@ def test_a_peer_without_a_certificate_is_rejected(certificates: Path) -> None:
     nobody = ssl.create_default_context(cafile=certificates / "ca.crt")
     nobody.check_hostname = False
     with pytest.raises(REFUSED):
-        asyncio.run(meet(member.server, nobody))
+        asyncio.run(connect(member.server, nobody))
 
 
 @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
@@ -153,35 +153,35 @@ def test_certificates_are_rotated_while_a_port_is_open(certificates: Path, tmp_p
     other = Contexts(files(certificates, "member-2"))
     copied(certificates, tmp_path, "member-2")
     member.reload()
-    _, at_client = asyncio.run(meet(member.server, other.client))
+    _, at_client = asyncio.run(connect(member.server, other.client))
     assert names_member(at_client, "c", TWO)
     (tmp_path / "own.key").write_text("nonsense")
     with pytest.raises(ConfigError):
         member.reload()
-    asyncio.run(meet(member.server, other.client))  # the previous certificates still work
+    asyncio.run(connect(member.server, other.client))  # the previous certificates still work
 
 
 @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
 @pytest.mark.parametrize("name", ["", "localhost"], ids=["no name", "name"])
-def test_an_authority_that_was_withdrawn_is_not_trusted(
+def test_removed_ca_is_no_longer_trusted_after_a_reload(
     certificates: Path, tmp_path: Path, loop, name: str
 ) -> None:
     make_development_certificates(tmp_path / "new", "c", members=2)
     member = Contexts(copied(certificates, tmp_path, "member-1"))
     former = Contexts(files(certificates, "member-2")).client
-    present = Contexts(replace(files(tmp_path / "new", "member-2"))).client
+    current = Contexts(replace(files(tmp_path / "new", "member-2"))).client
     with asyncio.Runner(loop_factory=loop) as runner:
-        runner.run(meet(member.server, former, name))
+        runner.run(connect(member.server, former, name))
         copied(tmp_path / "new", tmp_path, "member-1")
         member.reload()
-        runner.run(meet(member.server, present, name))
+        runner.run(connect(member.server, current, name))
         with pytest.raises(REFUSED):
-            runner.run(meet(member.server, former, name))
+            runner.run(connect(member.server, former, name))
         with pytest.raises(REFUSED):  # outgoing connections reject the old CA too
-            runner.run(meet(Contexts(files(certificates, "member-2")).server, member.client))
+            runner.run(connect(Contexts(files(certificates, "member-2")).server, member.client))
 
 
-def shake(server: ssl.SSLContext, client: ssl.SSLContext, session: ssl.SSLSession | None):
+def handshake(server: ssl.SSLContext, client: ssl.SSLContext, session: ssl.SSLSession | None):
     """Do a handshake in memory; return the client's session and whether it was resumed."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     accepting = server.wrap_bio(to_server, to_client, server_side=True)
@@ -207,17 +207,17 @@ def test_an_old_tls_session_cannot_be_resumed_after_a_ca_change(
     client.maximum_version = version
     if not tickets:
         client.options |= ssl.OP_NO_TICKET
-    session, _ = shake(member.server, client, None)
-    session, is_resumed = shake(member.server, client, session)
+    session, _ = handshake(member.server, client, None)
+    session, is_resumed = handshake(member.server, client, session)
     assert is_resumed or not tickets
     make_development_certificates(tmp_path / "new", "c", members=1)
     copied(tmp_path / "new", tmp_path, "member-1")
     member.reload()
     with pytest.raises(ssl.SSLError):
-        shake(member.server, client, session)
+        handshake(member.server, client, session)
 
 
-def test_private_keys_are_private(certificates: Path) -> None:
+def test_development_ca_key_is_owner_only_and_never_overwritten(certificates: Path) -> None:
     assert stat.S_IMODE((certificates / "ca.key").stat().st_mode) == 0o600
     with pytest.raises(ConfigError, match="File exists"):
         make_development_certificates(certificates, "c", members=1)
@@ -229,13 +229,15 @@ def test_development_certificates_pass_the_strict_rules_of_python_3_13(certifica
     client.load_cert_chain(certificates / "client.crt", certificates / "client.key")
     server = Contexts(files(certificates, "member-1")).server
     server.verify_flags |= ssl.VERIFY_X509_STRICT
-    asyncio.run(meet(server, client, "localhost"))
+    asyncio.run(connect(server, client, "localhost"))
 
 
-class Authority:
+class CertificateAuthority:
     """A test CA that signs anything."""
 
-    def __init__(self, name: str, signer: Authority | None = None, days: float = 1) -> None:
+    def __init__(
+        self, name: str, signer: CertificateAuthority | None = None, days: float = 1
+    ) -> None:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         self.certificate = (signer or self).sign(self.name, self.key, ca=True, days=days)
@@ -284,56 +286,58 @@ def issued(directory: Path, trusted, between=(), signer=None, **leaf) -> Files:
 
 def test_cas_can_be_rotated_one_after_the_other(tmp_path: Path) -> None:
     """Both are trusted during the rotation, in either order in the file."""
-    former, present = Authority("former"), Authority("present")
-    for signer in (former, present):
-        Contexts(issued(tmp_path, (former, present), signer=signer), ("c", ONE))
+    former, current = CertificateAuthority("former"), CertificateAuthority("present")
+    for signer in (former, current):
+        Contexts(issued(tmp_path, (former, current), signer=signer), ("c", ONE))
 
 
 def test_an_intermediate_ca_is_accepted(tmp_path: Path) -> None:
-    root = Authority("root")
-    middle = Authority("middle", root)
+    root = CertificateAuthority("root")
+    middle = CertificateAuthority("middle", root)
     member = Contexts(issued(tmp_path, [root], [middle], middle), ("c", ONE))
-    asyncio.run(meet(member.server, member.client))
+    asyncio.run(connect(member.server, member.client))
     with pytest.raises(ConfigError, match="or lacks an intermediate certificate"):
         Contexts(issued(tmp_path, [root], [], middle), ("c", ONE))
 
 
 @pytest.mark.parametrize(
-    ("leaf", "said"),
+    ("leaf", "message"),
     [
         ({"usages": [Usage.SERVER_AUTH]}, "lacks clientAuth"),
         ({"usages": [Usage.CLIENT_AUTH]}, "lacks serverAuth"),
         ({"days": -1}, "has expired"),
         ({"uri": "raft:c/member/2"}, "must have the URI raft:c/member/1"),
-        ({"signer": Authority("stranger")}, "is not signed by the CA"),
+        ({"signer": CertificateAuthority("stranger")}, "is not signed by the CA"),
     ],
     ids=lambda value: value if isinstance(value, str) else next(iter(value)),
 )
 def test_a_certificate_that_peers_would_reject_fails_at_startup(
-    tmp_path: Path, leaf, said: str
+    tmp_path: Path, leaf, message: str
 ) -> None:
-    authority = Authority("the right one")
-    with pytest.raises(ConfigError, match=said) as raised:
+    authority = CertificateAuthority("the right one")
+    with pytest.raises(ConfigError, match=message) as raised:
         Contexts(issued(tmp_path, [authority], **leaf), ("c", ONE))
     assert "\n" not in str(raised.value)
     Contexts(issued(tmp_path, [authority], usages=BOTH), ("c", ONE))
 
 
-def ends_first(contexts: Contexts) -> Validity:
+def earliest_expiry(contexts: Contexts) -> Validity:
     return min(contexts.validities, key=lambda validity: validity.replace_by)
 
 
-def test_a_certificate_is_replaced_when_a_tenth_of_its_time_is_left(tmp_path: Path) -> None:
-    authority = Authority("the right one")
-    between = Authority("between", authority)  # valid from two days ago until tomorrow
+def test_certificate_is_due_for_replacement_with_a_tenth_of_its_lifetime_left(
+    tmp_path: Path,
+) -> None:
+    authority = CertificateAuthority("the right one")
+    between = CertificateAuthority("between", authority)  # valid from two days ago until tomorrow
     leaf = issued(tmp_path, [authority], [between], between, days=18)
-    first = ends_first(Contexts(leaf, ("c", ONE)))
+    first = earliest_expiry(Contexts(leaf, ("c", ONE)))
     left = first.not_after - datetime.datetime.now(datetime.UTC)
     assert 0.99 < left / datetime.timedelta(days=1) <= 1
     assert first.not_after - first.replace_by == datetime.timedelta(days=0.3)
 
 
-def revoked_by(authority: Authority, days: float) -> bytes:
+def revoked_by(authority: CertificateAuthority, days: float) -> bytes:
     """Return an empty revocation list that the CA issued two days ago."""
     now = datetime.datetime.now(datetime.UTC)
     builder = (
@@ -347,29 +351,33 @@ def revoked_by(authority: Authority, days: float) -> bytes:
 
 
 def test_the_expiry_check_covers_certificates_cas_and_revocation_lists(tmp_path: Path) -> None:
-    former, present = Authority("former"), Authority("present", days=30)
-    own = issued(tmp_path, [former, present], signer=present, days=60)
+    former, current = CertificateAuthority("former"), CertificateAuthority("present", days=30)
+    own = issued(tmp_path, [former, current], signer=current, days=60)
     member = "c", ONE
-    assert "CN=present in" in ends_first(Contexts(own, member)).description, "the old CA may expire"
-    former_one = ends_first(Contexts(own))
+    assert "CN=present in" in earliest_expiry(Contexts(own, member)).description, (
+        "the old CA may expire"
+    )
+    former_one = earliest_expiry(Contexts(own))
     assert "CN=former in" in former_one.description, "it may sign for some clients"
     assert not former_one.is_needed_by_clients
     with own.cacert.open("ab") as file:
-        file.write(revoked_by(present, 9))
-    assert ends_first(Contexts(own, member)).description == f"revocation list in {own.cacert}"
-    short = issued(tmp_path, [present], signer=present, days=3)
-    assert ends_first(Contexts(short)).description == f"certificate {own.cert}"
-    assert ends_first(Contexts(short)).is_needed_by_clients
+        file.write(revoked_by(current, 9))
+    assert earliest_expiry(Contexts(own, member)).description == f"revocation list in {own.cacert}"
+    short = issued(tmp_path, [current], signer=current, days=3)
+    assert earliest_expiry(Contexts(short)).description == f"certificate {own.cert}"
+    assert earliest_expiry(Contexts(short)).is_needed_by_clients
 
 
 def test_the_expiry_check_covers_the_root_above_an_intermediate_ca(tmp_path: Path) -> None:
-    root = Authority("root")
-    between = Authority("between", root, days=30)
+    root = CertificateAuthority("root")
+    between = CertificateAuthority("between", root, days=30)
     own = issued(tmp_path, [root, between], signer=between, days=60)
-    assert "CN=root in" in ends_first(Contexts(own, ("c", ONE))).description
+    assert "CN=root in" in earliest_expiry(Contexts(own, ("c", ONE))).description
 
 
-def test_invalid_files_are_named(certificates: Path, tmp_path: Path) -> None:
+def test_unusable_certificate_and_key_files_get_specific_errors(
+    certificates: Path, tmp_path: Path
+) -> None:
     own = files(certificates, "member-1")
     with pytest.raises(ConfigError, match="the key belongs to another certificate"):
         Contexts(replace(own, key=certificates / "member-2.key"))

@@ -55,7 +55,7 @@ NOBODY = Address("127.0.0.1", 1)
 def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[RejectReason]:
     """Return the reasons for which a member closes a connection that sends ``data``."""
 
-    async def speak() -> list[RejectReason]:
+    async def scenario() -> list[RejectReason]:
         address = Address("127.0.0.1", free_port())
         peers = Peers(
             cluster="blue",
@@ -70,12 +70,12 @@ def refusals(data: bytes, tls: ssl.SSLContext | None = None) -> list[RejectReaso
         peers.deliver = contradict
         await peers.start()
         try:
-            await asyncio.to_thread(_say, address, data)
+            await asyncio.to_thread(_send, address, data)
         finally:
             await peers.close()
         return found
 
-    return asyncio.run(speak())
+    return asyncio.run(scenario())
 
 
 def contradict(peer: ServerId, message: PeerMessage) -> None:
@@ -83,7 +83,7 @@ def contradict(peer: ServerId, message: PeerMessage) -> None:
     raise Impossible(f"no {type(message).__name__} can come from n{peer}")
 
 
-def _say(address: Address, data: bytes) -> None:
+def _send(address: Address, data: bytes) -> None:
     """Send the data, and wait until the connection is closed."""
     with (
         socket.create_connection((address.host, address.port), timeout=60) as connection,
@@ -103,7 +103,7 @@ WELCOME = HANDSHAKE.frame(HELLO)
 
 
 @pytest.mark.parametrize(
-    ("data", "why", "said"),
+    ("data", "reason", "message"),
     [
         (
             HANDSHAKE.frame(replace(HELLO, version=VERSION + 1)),
@@ -147,12 +147,12 @@ WELCOME = HANDSHAKE.frame(HELLO)
         (b"", RejectReason.LATE, "no handshake in time"),
     ],
 )
-def test_a_foreign_peer_is_rejected_with_the_reason(
-    data: bytes, why: RejectReason, said: str, caplog: pytest.LogCaptureFixture
+def test_invalid_handshake_or_frame_is_rejected_and_logged_with_its_reason(
+    data: bytes, reason: RejectReason, message: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    assert refusals(data) == [why]
+    assert refusals(data) == [reason]
     (line,) = [r.getMessage() for r in caplog.records if r.levelname == "WARNING"]
-    assert said in line
+    assert message in line
 
 
 async def first_frames(*frames: bytes) -> list[object]:
@@ -183,7 +183,7 @@ async def first_frames(*frames: bytes) -> list[object]:
     return found
 
 
-def test_a_peer_of_version_3_gets_nothing_that_it_does_not_know() -> None:
+def test_version_3_peer_receives_only_the_handshake() -> None:
     (hello,) = asyncio.run(first_frames(WELCOME, KEEP_ALIVE))
     assert isinstance(hello, Hello)
     assert hello.version == VERSION
@@ -204,7 +204,7 @@ def test_a_peer_that_expects_another_node_gets_this_nodes_identity(wrong: dict[s
 def test_members_exchange_their_health() -> None:
     """They start as soon as both have negotiated a version that supports it."""
 
-    async def meet() -> None:
+    async def scenario() -> None:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
         both = [
             Peers(
@@ -231,13 +231,13 @@ def test_members_exchange_their_health() -> None:
                 await asyncio.sleep(0.01)
             assert 0 <= heard.round_trip_s < 60
             assert one.versions() == {TWO: NEWEST}
-            for two.is_cut_off, trouble in ((True, "silent"), (False, None)):
-                while (one.failures().get(TWO), two.failures().get(ONE)) != (trouble, trouble):
+            for two.is_cut_off, failure in ((True, "silent"), (False, None)):
+                while (one.failures().get(TWO), two.failures().get(ONE)) != (failure, failure):
                     await asyncio.sleep(0.01)
         finally:
-            await end(*both)
+            await close_all(*both)
 
-    asyncio.run(meet())
+    asyncio.run(scenario())
 
 
 def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() -> None:
@@ -267,17 +267,17 @@ def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() ->
     assert len(msgspec.msgpack.decode(former[LENGTH.size :])[1]) == 4
 
 
-async def end(*members: Peers) -> None:
+async def close_all(*members: Peers) -> None:
     """Close the members, and wait for connections that were still being accepted."""
     for peers in members:
         await peers.close()
     await asyncio.sleep(0.1)
 
 
-def troubles(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
+def connection_errors(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
     """Return each member's error about the other, given the CA that each trusts."""
 
-    async def meet() -> tuple[str, str]:
+    async def scenario() -> tuple[str, str]:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
         both = []
         for me, other, tls in ((ONE, TWO, one_tls), (TWO, ONE, two_tls)):
@@ -313,32 +313,32 @@ def troubles(tmp_path: Path, one_tls: str, two_tls: str) -> tuple[str, str]:
             one, two = both
             return one.failures().get(TWO, ""), two.failures().get(ONE, "")
         finally:
-            await end(*both)
+            await close_all(*both)
 
     with warnings.catch_warnings():  # asyncio forgets to close what fails in the TLS handshake
         warnings.simplefilter("ignore", ResourceWarning)
-        found = asyncio.run(meet())
+        found = asyncio.run(scenario())
         gc.collect()
     return found
 
 
-def test_the_cause_of_a_failed_connection_is_named(tmp_path: Path) -> None:
-    one, two = troubles(tmp_path, "x", "y")
+def test_tls_mismatch_between_peers_is_diagnosed(tmp_path: Path) -> None:
+    one, two = connection_errors(tmp_path, "x", "y")
     assert "has a certificate that this node does not accept" in one
     assert "has a certificate that this node does not accept" in two
-    one, two = troubles(tmp_path, "x", "")
+    one, two = connection_errors(tmp_path, "x", "")
     assert one == "closed the connection at once: do both nodes use TLS, or neither?"
     assert two == "did not answer the handshake: does it use TLS?"
-    assert troubles(tmp_path, "x", "x") == ("", "")
+    assert connection_errors(tmp_path, "x", "x") == ("", "")
 
 
 @pytest.mark.parametrize("known_before", [{}, {TWO: NOBODY}], ids=["added", "moved"])
-def test_a_member_that_was_added_or_has_moved_meanwhile_is_answered(
+def test_node_connects_back_to_a_peer_with_an_unknown_or_changed_address(
     known_before: dict[ServerId, Address],
 ) -> None:
     """That peer may be the leader, and the only source of its own new address."""
 
-    async def meet() -> None:
+    async def scenario() -> None:
         places = {member: Address("127.0.0.1", free_port()) for member in (ONE, TWO)}
         heard: asyncio.Future[ServerId] = asyncio.get_running_loop().create_future()
         both = [
@@ -367,9 +367,9 @@ def test_a_member_that_was_added_or_has_moved_meanwhile_is_answered(
                 assert await heard == ONE
             assert one.addresses == (known_before or {TWO: places[TWO]})
         finally:
-            await end(*both)
+            await close_all(*both)
 
-    asyncio.run(meet())
+    asyncio.run(scenario())
 
 
 def test_a_peer_that_never_starts_the_tls_handshake_times_out(tmp_path: Path) -> None:

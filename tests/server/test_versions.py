@@ -29,7 +29,7 @@ def old_root(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     return root
 
 
-def use(nodes: Nodes) -> None:
+def exercise(nodes: Nodes) -> None:
     """Run varied commands on every node: all versions must apply them identically."""
     for node in nodes.values():
         client = redis.Redis(port=node.clients, socket_timeout=60)
@@ -49,7 +49,7 @@ def restart_each(nodes: Nodes, members: Iterable[int], root: Path) -> None:
         node.root = root
         node.start(nodes.first)
         eventually(partial(is_ready, nodes, node.member), "it is back")
-        use(nodes)
+        exercise(nodes)
 
 
 def is_ready(nodes: Nodes, member: int) -> bool:

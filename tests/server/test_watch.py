@@ -41,12 +41,12 @@ def read(client: Connection, stream: str, position: str, *options: str) -> list[
 
 
 @given(CHANGES, CHANGES, st.sampled_from(["", "a", "b1", "c"]), st.integers(1, 4), st.booleans())
-def test_all_changes_come_once_and_in_order(
+def test_watcher_gets_every_change_once_and_in_order(
     before: list[tuple[str, ...]],
     after: list[tuple[str, ...]],
     prefix: str,
     count: int,
-    goes_elsewhere: bool,
+    switches_node: bool,
 ) -> None:
     server = Server()
     client = server.connect()
@@ -73,7 +73,7 @@ def test_all_changes_come_once_and_in_order(
             seen.append((named[b"op"], named[b"key"], named.get(b"value")))
             assert isinstance(place, bytes)
             position = place.decode()
-        if goes_elsewhere:
+        if switches_node:
             restored = Server()
             restore_at_once(restored.store, list(server.store.snapshot()))
             client = restored.connect()
@@ -119,11 +119,11 @@ def test_reading_trimmed_changes_is_an_error(monkeypatch: pytest.MonkeyPatch) ->
         "COUNT 1 BLOCK 1",
     ],
 )
-def test_invalid_requests_are_rejected(words: str) -> None:
+def test_invalid_xread_requests_are_rejected(words: str) -> None:
     assert isinstance(Server().connect().call("XREAD", *words.split()), hiredis.ReplyError)
 
 
-def test_several_streams_in_both_versions_of_the_protocol() -> None:
+def test_xread_of_several_streams_in_resp2_and_resp3() -> None:
     client = Server().connect()
     client.call("SET", "a", "1")
     client.call("SET", "b", "2")
@@ -135,7 +135,7 @@ def test_several_streams_in_both_versions_of_the_protocol() -> None:
     assert client.send(encoded(b"XREAD", b"STREAMS", b"watch:c", b"0")) == b"_\r\n"
 
 
-def test_waiting_for_a_change() -> None:
+def test_blocked_xread_returns_only_when_a_watched_key_changes() -> None:
     server = Server()
     client, other = server.connect(), server.connect()
     other.call("SET", "a", "old")
@@ -170,7 +170,7 @@ STREAMS = st.tuples(
 
 @settings(max_examples=60)
 @given(st.lists(STREAMS, max_size=5), CHANGES, st.sets(st.integers(0, 4)))
-def test_those_are_woken_for_whom_something_changed(
+def test_only_watchers_of_changed_keys_are_woken(
     waiting: list[tuple[int, list[bytes]]], changes: list[tuple[str, ...]], cancelled: set[int]
 ) -> None:
     server = Server()
@@ -196,7 +196,9 @@ def test_those_are_woken_for_whom_something_changed(
         assert sorted(woken) == sorted(expected), "each of them once"
 
 
-def test_everybody_is_woken_when_changes_were_missed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_watchers_are_woken_when_changes_are_trimmed_before_they_are_seen(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(timeline, "MAX_EVENTS", 1)
     machine = KeyValueStore()
     watchers, woken = Watchers(machine), []
@@ -208,7 +210,7 @@ def test_everybody_is_woken_when_changes_were_missed(monkeypatch: pytest.MonkeyP
 def test_changes_to_other_keys_do_not_trim_a_watchers_position(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """This holds for a blocked watcher, one that has timed out, and one that only polls."""
+    """Covers a blocked watcher, one that has timed out, and one that only polls."""
     monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
     server = Server()
     client, watchers = server.connect(), Watchers(server.store)
@@ -238,21 +240,21 @@ def test_changes_to_other_keys_do_not_trim_a_watchers_position(
 
 @settings(max_examples=50)
 @given(CHANGES, st.data())
-def test_a_watcher_that_was_spared_old_changes_gets_what_others_get(
+def test_trimmed_store_gives_a_watcher_an_error_or_the_same_reply_as_a_full_history(
     changes: list[tuple[str, ...]], data: st.DataObject
 ) -> None:
-    few, all_of_them = Server(), Server()
-    watchers, cancel = Watchers(few.store), []
+    trimmed, untrimmed = Server(), Server()
+    watchers, cancel = Watchers(trimmed.store), []
     for words in changes:
-        for server, most in ((few, 2), (all_of_them, 100)):
+        for server, most in ((trimmed, 2), (untrimmed, 100)):
             with pytest.MonkeyPatch.context() as patch:
                 patch.setattr(timeline, "MAX_EVENTS", most)
                 server.connect().call(*words)
         prefix, place = data.draw(st.sampled_from(["a", "b"])), data.draw(st.integers(1, 4))
         ask = ("XREAD", "COUNT", "1", "STREAMS", f"watch:{prefix}", f"{place}-0")
-        reply = few.connect().call(*ask)
+        reply = trimmed.connect().call(*ask)
         if not isinstance(reply, hiredis.ReplyError):
-            assert reply == all_of_them.connect().call(*ask)
+            assert reply == untrimmed.connect().call(*ask)
             if reply is None:
                 waits = xread(0, [prefix.encode()], b"%d-0" % place)
                 cancel.append(watchers.add(waits, lambda: None))

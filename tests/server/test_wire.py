@@ -64,19 +64,19 @@ EACH_MESSAGE = pytest.mark.parametrize("kind", get_args(PeerMessage), ids=lambda
 
 @EACH_MESSAGE
 @given(data=st.data())
-def test_every_message_comes_out_as_it_went_in(kind: type, data: st.DataObject) -> None:
+def test_every_message_round_trips(kind: type, data: st.DataObject) -> None:
     message = data.draw(values_of(kind))
     (body,) = Frames(LIMIT).feed(PEER.frame(message))
     assert PEER.value(body) == message
     assert type(PEER.value(body)) is kind
 
 
-def test_all_messages_of_spec_are_on_the_wire() -> None:
+def test_codec_covers_every_message_of_the_spec() -> None:
     assert set(get_args(PeerMessage)) == {*get_args(Message), *get_args(NodeMessage)}
 
 
 @given(messages=st.lists(values_of(PeerMessage), max_size=5), data=st.data())
-def test_frames_are_found_however_the_stream_is_cut(
+def test_frames_are_reassembled_from_any_fragmentation(
     messages: list[object], data: st.DataObject
 ) -> None:
     stream = b"".join(map(PEER.frame, messages))
@@ -89,14 +89,14 @@ def test_frames_are_found_however_the_stream_is_cut(
     assert [PEER.value(body) for body in found] == messages
 
 
-def test_a_frame_that_is_too_long_is_refused_before_its_bytes_come() -> None:
+def test_oversized_frame_is_rejected_from_its_length_prefix() -> None:
     with pytest.raises(Malformed, match=f"{LIMIT + 1} bytes"):
         Frames(LIMIT).feed(LENGTH.pack(LIMIT + 1))
     assert Frames(LIMIT).feed(LENGTH.pack(LIMIT)) == []
 
 
 @given(body=st.binary(max_size=200))
-def test_hostile_bytes_are_malformed_or_a_message(body: bytes) -> None:
+def test_random_bytes_raise_malformed_or_decode_to_a_message(body: bytes) -> None:
     try:
         message = PEER.value(body)
     except Malformed:
@@ -105,7 +105,7 @@ def test_hostile_bytes_are_malformed_or_a_message(body: bytes) -> None:
 
 
 @given(message=values_of(PeerMessage), data=st.data())
-def test_a_damaged_message_is_malformed_or_another_message(
+def test_corrupted_message_raises_malformed_or_decodes_to_a_message(
     message: object, data: st.DataObject
 ) -> None:
     body = bytearray(PEER.frame(message)[LENGTH.size :])
@@ -151,7 +151,7 @@ def test_a_malformed_message_is_rejected_with_the_reason(body: bytes, reason: st
 
 
 @given(hello=values_of(Hello), appended=st.lists(st.integers(0, 9) | st.text(), max_size=2))
-def test_what_later_versions_append_to_a_handshake_is_ignored(
+def test_extra_handshake_fields_of_later_versions_are_ignored(
     hello: Hello, appended: list[object]
 ) -> None:
     (body,) = Frames(LIMIT).feed(HANDSHAKE.frame(hello))
@@ -161,7 +161,9 @@ def test_what_later_versions_append_to_a_handshake_is_ignored(
 
 
 @given(message=values_of(PeerMessage), version=st.integers(3, 99))
-def test_an_offer_is_told_from_every_message(message: PeerMessage, version: int) -> None:
+def test_version_offer_is_distinguished_from_every_other_message(
+    message: PeerMessage, version: int
+) -> None:
     (body,) = Frames(LIMIT).feed(Offer(version).frame())
     assert offer_in(PEER.value(body)) == Offer(version)
     former = ForwardFailed(request_id=0, unknown=False, reason=f"speaks {version}")
@@ -181,7 +183,7 @@ RECORDED = [
 @pytest.mark.parametrize(
     ("shown", "frame"), RECORDED, ids=[s.partition("(")[0] for s, _ in RECORDED]
 )
-def test_messages_of_256bd4b_are_read_and_written_as_it_does(shown: str, frame: str) -> None:
+def test_wire_format_matches_frames_recorded_from_256bd4b(shown: str, frame: str) -> None:
     wire = HANDSHAKE if shown.startswith("Hello") else PEER
     value = wire.value(bytes.fromhex(frame)[LENGTH.size :])
     assert repr(value) == shown
@@ -194,7 +196,7 @@ def test_every_message_of_version_3_was_recorded() -> None:
     assert names | later == {"Hello", *(kind.__name__ for kind in get_args(PeerMessage))}
 
 
-def test_entries_are_on_the_wire_as_they_were() -> None:
+def test_wire_format_of_log_entries_is_unchanged() -> None:
     entries = (
         Entry(term=Term(2), payload=Command(data=b"x")),
         Entry(term=Term(3), payload=NoOp()),

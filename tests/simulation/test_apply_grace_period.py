@@ -27,18 +27,18 @@ def with_a_large_entry() -> tuple[ScriptedCluster, ServerId]:
     return cluster, leader
 
 
-@pytest.mark.parametrize("is_patient", [True, False])
+@pytest.mark.parametrize("has_grace_period", [True, False])
 def test_a_leader_that_applies_a_large_entry_remains_leader(
-    is_patient: bool, monkeypatch: pytest.MonkeyPatch
+    has_grace_period: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if not is_patient:
+    if not has_grace_period:
         monkeypatch.setattr(grace.ApplyGracePeriod, "left_s", lambda *_: 0.0)
     cluster, leader = with_a_large_entry()
     cluster[leader].machine.pause()
     cluster.run(APPLIED_S)  # applying blocks the whole process
     cluster[leader].machine.resume()
     cluster.run(1.0)
-    assert (cluster.leader == leader) == is_patient
+    assert (cluster.leader == leader) == has_grace_period
 
 
 def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
@@ -48,7 +48,7 @@ def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
     assert cluster.leader is not None
 
 
-def test_a_leader_waits_for_followers_that_apply_what_it_has_applied() -> None:
+def test_grace_period_is_proportional_to_the_leaders_own_apply_time() -> None:
     now = [0.0]
     waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: now[0]))
     cluster = ScriptedCluster()
@@ -60,7 +60,7 @@ def test_a_leader_waits_for_followers_that_apply_what_it_has_applied() -> None:
     assert waiting.left_s(server, 0) == pytest.approx(0.5)
 
 
-def test_a_leader_sends_heartbeats_while_it_waits_for_the_others() -> None:
+def test_leader_keeps_sending_heartbeats_during_the_grace_period() -> None:
     cluster = ScriptedCluster()
     leader = cluster.leader
     cluster.nodes[leader]._grace.applied_in(0.2)
@@ -78,11 +78,11 @@ def test_a_node_applies_a_backlog_in_small_steps(monkeypatch: pytest.MonkeyPatch
         cluster.write(cluster.leader, b"SET", b"k", bytes(30_000))
         cluster.run(0.01)
     applied: list[int] = []
-    go_on = Applier.run
+    original_run = Applier.run
 
     def observed(applying: Applier, server: Server) -> None:
         before = applying.index
-        go_on(applying, server)
+        original_run(applying, server)
         if before >= applied_before:
             applied.append(applying.index - before)
 

@@ -28,7 +28,7 @@ class Client:
         self.failures.append(outcome)
 
 
-class Asked:
+class BatchingLeader:
     """A leader whose clients write through a ``Batcher``."""
 
     def __init__(self):
@@ -46,63 +46,63 @@ class Asked:
 
 
 def test_a_batch_waits_for_clients_that_were_just_answered():
-    asked = Asked()
+    leader = BatchingLeader()
     first, second = Client(), Client()
-    ways = asked.cluster.ways(asked.leader)
-    asked.cluster.loop.slow_s = {(f"n{a}", f"n{b}"): 0.002 for a, b in ways}
-    asked.write(Client(), b"0", idle_s=LONG_AGO)  # a client waits as long as the last request took
-    asked.cluster.run(0.02)
-    asked.cluster.loop.slow_s.clear()
-    before = asked.entries
-    asked.write(first, b"1")
-    asked.write(second, b"1")
+    ways = leader.cluster.ways(leader.leader)
+    leader.cluster.loop.slow_s = {(f"n{a}", f"n{b}"): 0.002 for a, b in ways}
+    leader.write(Client(), b"0", idle_s=LONG_AGO)  # a client waits as long as the last request took
+    leader.cluster.run(0.02)
+    leader.cluster.loop.slow_s.clear()
+    before = leader.entries
+    leader.write(first, b"1")
+    leader.write(second, b"1")
     while not first.results:
-        asked.cluster.run(0.0002)
-    assert asked.entries == before + 1, "the second waits while the first is served"
-    asked.write(first, b"2")
-    assert asked.entries == before + 2, "the first writes again: one entry holds both"
-    asked.cluster.run(0.01)
+        leader.cluster.run(0.0002)
+    assert leader.entries == before + 1, "the second waits while the first is served"
+    leader.write(first, b"2")
+    assert leader.entries == before + 2, "the first writes again: one entry holds both"
+    leader.cluster.run(0.01)
     assert (first.results, second.results) == (["OK", "OK"], ["OK"])
 
-    asked.write(first, b"3")
-    assert asked.entries == before + 2
-    asked.cluster.run(0.02)
+    leader.write(first, b"3")
+    assert leader.entries == before + 2
+    leader.cluster.run(0.02)
     assert first.results == ["OK"] * 3, "the batch is sent although no other client writes"
 
 
 def test_a_batch_does_not_wait_for_slow_clients():
-    asked = Asked()
+    leader = BatchingLeader()
     client = Client()
-    asked.write(client, b"1", idle_s=1.0)
-    asked.cluster.run(0.02)
-    before = asked.entries
-    asked.write(Client(), b"2")
-    assert asked.entries == before + 1
+    leader.write(client, b"1", idle_s=1.0)
+    leader.cluster.run(0.02)
+    before = leader.entries
+    leader.write(Client(), b"2")
+    assert leader.entries == before + 1
 
 
 def test_an_unanswered_request_delays_no_other():
-    asked = Asked()
-    others = set(asked.cluster.nodes) - {asked.leader}
-    asked.cluster.lost = {(asked.leader, other) for other in others}
-    asked.write(Client(), b"1")
-    taken = asked.entries + asked.node.queued
-    asked.write(Client(), b"2")
-    assert asked.entries + asked.node.queued == taken
-    asked.cluster.run(0.02)
-    assert asked.entries + asked.node.queued == taken + 1, "though the first is not answered"
+    leader = BatchingLeader()
+    others = set(leader.cluster.nodes) - {leader.leader}
+    leader.cluster.lost = {(leader.leader, other) for other in others}
+    leader.write(Client(), b"1")
+    taken = leader.entries + leader.node.queued
+    leader.write(Client(), b"2")
+    assert leader.entries + leader.node.queued == taken
+    leader.cluster.run(0.02)
+    assert leader.entries + leader.node.queued == taken + 1, "though the first is not answered"
 
 
 def test_a_batch_does_not_wait_for_mostly_idle_clients():
-    asked = Asked()
-    asked.write(Client(), b"1", idle_s=LONG_AGO)
-    asked.write(Client(), b"2", idle_s=LONG_AGO)
-    assert asked.node.queued == 1, "queued for the next entry while the first is in flight"
+    leader = BatchingLeader()
+    leader.write(Client(), b"1", idle_s=LONG_AGO)
+    leader.write(Client(), b"2", idle_s=LONG_AGO)
+    assert leader.node.queued == 1, "queued for the next entry while the first is in flight"
 
 
-def test_long_requests_do_not_wait():
+def test_large_request_flushes_the_batch_immediately():
     requests = []
-    asked = Asked()
-    writes = Batcher(lambda commands, answer: requests.append(commands), asked.node.clock)
+    leader = BatchingLeader()
+    writes = Batcher(lambda commands, answer: requests.append(commands), leader.node.clock)
     writes.add(Client(), [b"a"], cost=1, idle_s=0.0)
     assert requests == []
     writes.add(Client(), [b"b"], cost=LARGE, idle_s=0.0)
@@ -111,17 +111,17 @@ def test_long_requests_do_not_wait():
 
 def test_each_client_gets_its_own_results():
     requests = []
-    asked = Asked()
-    writes = Batcher(lambda commands, answer: requests.append(answer), asked.node.clock)
+    leader = BatchingLeader()
+    writes = Batcher(lambda commands, answer: requests.append(answer), leader.node.clock)
     clients = [Client() for _ in range(FULL_BATCH)]
     for number, client in enumerate(clients):
         writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)
-    asked.cluster.run(1e-9)
+    leader.cluster.run(1e-9)
     (answer,) = requests
     answer(Done([n for n in range(FULL_BATCH) for _ in range(n % 3)], 1))
     assert [client.results for client in clients] == [[n] * (n % 3) for n in range(FULL_BATCH)]
 
     writes.add(clients[0], [b"a"], idle_s=LONG_AGO)
-    asked.cluster.run(0.02)
+    leader.cluster.run(0.02)
     requests[1](NotDone("nobody leads"))
     assert clients[0].failures == [NotDone("nobody leads")]

@@ -97,7 +97,7 @@ def all_restart_and_one_clock_is_wrong(cluster, clock_offset_ms) -> None:
         all_restart_and_one_clock_is_wrong,
     ],
 )
-def test_a_lock_lasts_for_its_ttl(fault, wrong_s) -> None:
+def test_lock_lasts_for_its_ttl_despite_clock_faults(fault, wrong_s) -> None:
     cluster = begin()
     first = cluster.loop.now
     assert ask(cluster, "SET", "before", "v", "NX", "EX", 4) == b"OK"

@@ -18,7 +18,7 @@ def test_a_seeded_run_passes_and_is_reproducible() -> None:
     assert (str(one), one.events, one.failure) == (str(other), other.events, "")
 
 
-def test_shrinking_keeps_only_what_a_failure_needs() -> None:
+def test_shrinking_keeps_only_the_steps_needed_for_the_failure() -> None:
     assert minimize(range(20), lambda numbers: {3, 4, 17} <= set(numbers)) == [3, 4, 17]
 
 
@@ -33,7 +33,7 @@ def test_a_lasting_fault_is_reported(live, fault: str) -> None:
     live(lambda operator, node, *_: check_reported(operator, fault, node, lasts_s=REPORT_S))
 
 
-def test_every_fault_has_a_report_or_a_reason_for_none() -> None:
+def test_every_fault_is_listed_as_reported_or_unreported() -> None:
     assert FAULTS.keys() <= REPORTS.keys() | UNREPORTED.keys()
 
 

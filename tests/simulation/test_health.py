@@ -53,7 +53,7 @@ def test_leader_is_not_ready_while_proposals_are_not_committed(live, fault: str)
     live(scenario)
 
 
-def test_follower_that_has_lost_only_its_leader_reports_it(live) -> None:
+def test_follower_cut_off_from_only_the_leader_reports_no_leader(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, near, far = operator.by_role()
         await asyncio.sleep(1)
@@ -66,7 +66,7 @@ def test_follower_that_has_lost_only_its_leader_reports_it(live) -> None:
     live(scenario)
 
 
-def test_client_of_a_node_with_a_full_disk_gets_the_condition(live) -> None:
+def test_diskfull_error_includes_the_health_condition(live) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         node.disk.is_full = True
         replies = await asyncio.gather(*(write_later(node, pause) for pause in range(16)))
@@ -122,7 +122,7 @@ def test_sentinel_and_info_show_members_that_are_down(live) -> None:
 
 @pytest.mark.parametrize(("size", "missed"), [(3, 1), (5, 2)])
 @pytest.mark.parametrize("fault", ["is_full", "hangs"])
-def test_leader_that_cannot_write_yields_even_if_it_misses_followers(
+def test_leader_that_cannot_write_steps_down_even_if_some_followers_are_unreachable(
     live, fault: str, size: int, missed: int
 ) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
@@ -138,7 +138,7 @@ def test_leader_that_cannot_write_yields_even_if_it_misses_followers(
     live(scenario, size=size)
 
 
-def test_leader_of_two_stays_because_nobody_could_be_elected_without_its_disk(live) -> None:
+def test_leader_of_two_with_a_full_disk_remains_leader_and_serves_reads(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other = operator.by_role()
         assert await leader.ask("SET", "old", "1") == b"OK"
@@ -151,7 +151,7 @@ def test_leader_of_two_stays_because_nobody_could_be_elected_without_its_disk(li
     live(scenario, size=2)
 
 
-def test_node_that_never_was_a_member_is_not_called_removed(live) -> None:
+def test_node_that_was_never_a_member_is_not_reported_as_removed(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         new = operator.prepare(4, joins=False)
         new.start()

@@ -77,7 +77,7 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has
 
 @pytest.mark.parametrize("size", [2, 3, 5])
 @pytest.mark.parametrize("seed", [1, 2])
-def test_disks_can_be_replaced_in_turn_by_trusting_readyz(live, size, seed) -> None:
+def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(live, size, seed) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:
@@ -95,7 +95,7 @@ def test_disks_can_be_replaced_in_turn_by_trusting_readyz(live, size, seed) -> N
     live(scenario, size, seed)
 
 
-def test_a_pair_recovers_if_the_emptied_follower_is_back_before_it_is_missed(live) -> None:
+def test_two_node_cluster_recovers_if_the_wiped_follower_returns_within_the_timeout(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, follower = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -140,7 +140,7 @@ def test_a_replacement_with_a_full_disk_does_not_delay_another_replacement(live)
     live(scenario, 5)
 
 
-def test_a_new_member_that_dies_while_catching_up_is_given_up(live) -> None:
+def test_member_add_is_aborted_if_the_new_node_dies_while_catching_up(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, new = operator.by_role()[0], operator.prepare(4)
         new.start()
@@ -195,7 +195,7 @@ def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
     live(scenario, 1)
 
 
-def test_first_members_with_different_lists_do_not_bootstrap(live) -> None:
+def test_initial_members_with_different_member_lists_do_not_bootstrap(live) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         wipe(first)
         nodes = [first, *(operator.prepare(member, joins=False) for member in (2, 3))]
@@ -247,7 +247,7 @@ def test_an_empty_majority_creates_a_separate_cluster_only_if_bootstrap_is_on(
     live(scenario)
 
 
-def test_a_node_of_another_cluster_is_refused_and_leaves_no_trace(live) -> None:
+def test_node_of_another_cluster_is_rejected_without_changing_identity_files(live) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         third = nodes[2]
         assert await third.ask("SET", "k", "other") == b"OK"
@@ -275,7 +275,7 @@ def test_a_node_of_another_cluster_is_refused_and_leaves_no_trace(live) -> None:
     live(scenario)
 
 
-def test_a_replaced_directory_does_not_come_back(live) -> None:
+def test_old_directory_of_a_replaced_disk_is_fenced(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -352,7 +352,7 @@ def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced)
     live(scenario)
 
 
-def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
+def test_fenced_stale_copy_serves_no_reads_even_as_a_single_member(live) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "old") == b"OK"
         copy = first.copy()  # taken when it was a quorum by itself
@@ -377,7 +377,7 @@ def test_a_fenced_node_serves_nobody_even_alone(live) -> None:
     live(scenario, 1)
 
 
-def test_copies_that_are_started_elsewhere_leave_the_original_alone(live) -> None:
+def test_cloned_cluster_at_other_addresses_does_not_affect_the_original(live) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         await asyncio.sleep(1)
         copies = [operator.twin(node) for node in nodes]

@@ -64,13 +64,13 @@ def _short_history(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("impl.server.server.KeyValueStore", lambda *_: KeyValueStore(4 * KB))
 
 
-def begun() -> ScriptedCluster:
+def start_cluster() -> ScriptedCluster:
     cluster = ScriptedCluster(limits=LIMITS)
     return cluster
 
 
 def test_overwriting_one_key_keeps_the_log_small() -> None:
-    assert longest_log(begun(), 100) < 112 * KB
+    assert longest_log(start_cluster(), 100) < 112 * KB
 
 
 def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> None:
@@ -87,10 +87,12 @@ def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> N
     assert base_index(new.server.log) == new.applied_index
 
 
-def test_snapshots_cost_no_more_than_the_log(monkeypatch: pytest.MonkeyPatch) -> None:
-    """This holds for any state size; and after a flush, the log is compacted too."""
+def test_total_snapshot_bytes_are_proportional_to_the_bytes_written(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The state keeps growing; after a flush, the log is compacted too."""
     monkeypatch.setattr(database, "MAX_EVENTS", 10)
-    cluster = begun()
+    cluster = start_cluster()
     (leader, node), *_ = sorted(cluster.nodes.items(), key=lambda item: not item[1].leads)
     images = set()
     for number in range(100):
@@ -113,7 +115,7 @@ def test_the_log_grows_large_without_byte_limits() -> None:
 
 
 def test_a_leader_delays_writes_while_a_snapshot_is_slow(monkeypatch: pytest.MonkeyPatch) -> None:
-    cluster = begun()
+    cluster = start_cluster()
     begin = Compaction._begin
     monkeypatch.setattr(
         Compaction, "_begin", lambda self, index: None
@@ -126,7 +128,7 @@ def test_a_leader_delays_writes_while_a_snapshot_is_slow(monkeypatch: pytest.Mon
 
 
 def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> None:
-    cluster = begun()
+    cluster = start_cluster()
     leader = next(server for server, node in cluster.nodes.items() if node.leads)
     node = cluster.nodes[leader]
     node._compaction.files.save = lambda chunks, done: done(StorageError("the disk is full"))
@@ -141,10 +143,10 @@ def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> Non
 
 
 def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
-    cluster = begun()
+    cluster = start_cluster()
     longest_log(cluster, 3)
-    away, node = next((server, node) for server, node in cluster.nodes.items() if not node.leads)
-    cluster.lost = {way for other in cluster.nodes for way in ((other, away), (away, other))}
+    lagging, node = next((server, node) for server, node in cluster.nodes.items() if not node.leads)
+    cluster.lost = {way for other in cluster.nodes for way in ((other, lagging), (lagging, other))}
     longest_log(cluster, 50)
     cluster.lost.clear()
     receive, asked = node._fetching.receive, []
@@ -179,14 +181,14 @@ def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(
     cluster = ScriptedCluster(
         limits=Limits(compaction=replace(LIMITS.compaction, piece_bytes=160)),
     )
-    leader, away = sorted(cluster.nodes, key=lambda server: not cluster.nodes[server].leads)[:2]
-    cluster.crash(away)
+    leader, lagging = sorted(cluster.nodes, key=lambda server: not cluster.nodes[server].leads)[:2]
+    cluster.crash(lagging)
     for number in range(200):
         cluster.write(leader, b"SET", b"k%d" % (number % 40), bytes(KB))
         cluster.run(0.01)
-    cluster.start(away)
+    cluster.start(lagging)
     written = 0
-    while "received a snapshot" not in cluster[away].logged():
+    while "received a snapshot" not in cluster[lagging].logged():
         cluster.write(leader, b"SET", b"k", bytes(2 * KB))
         cluster.run(0.01)
         written += 2 * KB
@@ -225,7 +227,7 @@ def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str)
 
 
 def test_the_log_is_compacted_on_request() -> None:
-    cluster = begun()
+    cluster = start_cluster()
     longest_log(cluster, 3)
     cluster.run(0.1)
     for member, node in cluster.nodes.items():
@@ -239,7 +241,7 @@ def test_the_log_is_compacted_on_request() -> None:
     assert cluster.operations[-1].result == 4 * KB
 
 
-def test_the_snapshot_that_was_fetched_is_installed_though_there_is_a_newer_one(tmp_path) -> None:
+def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_path) -> None:
     """The newer one has not been downloaded, so it could not be restored."""
     sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
     snapshots = []

@@ -105,14 +105,14 @@ def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_conf
 
 def test_a_node_that_was_down_accepts_a_member_that_rejoined_meanwhile(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
-        leader, away, emptied, *_ = operator.by_role()
+        leader, absent, emptied, *_ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
-        await away.stop()
+        await absent.stop()
         wipe(emptied)
         emptied.start()
         await asyncio.sleep(0.1)
         await operator.recover(emptied)
-        away.start()
+        absent.start()
         await all_have(operator, b"v")
 
     live(scenario, 5)
@@ -255,16 +255,16 @@ def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
     live(scenario)
 
 
-def test_no_write_is_acknowledged_into_a_directory_that_is_gone(live) -> None:
+def test_no_write_is_acknowledged_after_the_data_directory_is_removed(live) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
-        away = node.data.rename(node.place / "away")
+        absent = node.data.rename(node.place / "away")
         await asyncio.sleep(0.5)
         assert await node.ask("SET", "other", "v") != b"OK"
         assert "was removed or changed" in lost_data(node)
         assert b'"keys":1' in await node.ask("RAFT", "SNAPSHOT", "TAKE"), "its data can be rescued"
         node.server.exports.close()
-        away.rename(node.data)
+        absent.rename(node.data)
         await all_have(operator, b"v")
 
     live(scenario, 1)
@@ -305,15 +305,19 @@ def test_touched_or_recreatable_files_do_not_disturb_a_node(live) -> None:
     live(scenario, 1)
 
 
-def given_up(path, flags, *more, real=os.open, **named):
+def open_after_ext4_error(path, flags, *more, real=os.open, **named):
     """Fail writes as ext4 does after an error, while it still appears mounted read-write."""
     if flags == os.O_WRONLY:
         raise OSError(errno.EROFS, "Read-only file system")
     return real(path, flags, *more, **named)
 
 
-@pytest.mark.parametrize(("name", "call"), [("access", lambda *_: False), ("open", given_up)])
-def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeypatch, name, call):
+@pytest.mark.parametrize(
+    ("name", "call"), [("access", lambda *_: False), ("open", open_after_ext4_error)]
+)
+def test_node_warns_but_keeps_serving_if_its_files_could_not_be_reopened(
+    live, monkeypatch, name, call
+):
     async def scenario(operator: Operator, node: ServerNode) -> None:
         with monkeypatch.context() as patch:
             patch.setattr(os, name, call)  # file modes do not restrict root
@@ -325,7 +329,7 @@ def test_files_that_could_not_be_opened_again_are_told_of_and_used(live, monkeyp
     live(scenario, 1)
 
 
-def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> None:
+def test_touched_journal_that_cannot_be_reopened_is_reported_and_recovers(live) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         node.disk.is_full = True
@@ -338,8 +342,8 @@ def test_a_touched_journal_that_cannot_be_opened_says_why_and_recovers(live) -> 
     live(scenario, 1)
 
 
-@pytest.mark.parametrize("what", ["the folder", "the file", "a byte"])
-def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
+@pytest.mark.parametrize("lost", ["the folder", "the file", "a byte"])
+def test_a_snapshot_that_is_removed_is_taken_again(live, lost: str) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
@@ -348,12 +352,12 @@ def test_a_snapshot_that_is_removed_is_taken_again(live, what: str) -> None:
         await asyncio.sleep(0.5)
         for node in nodes:
             (file,) = (node.data / "snapshots").iterdir()
-            if what == "a byte":
+            if lost == "a byte":
                 file.write_bytes(b"?" + file.read_bytes()[1:])
                 node.settle()
                 os.utime(file)
             else:
-                node.remove("snapshots" if what == "the folder" else f"snapshots/{file.name}")
+                node.remove("snapshots" if lost == "the folder" else f"snapshots/{file.name}")
         await asyncio.sleep(2)
         for node in nodes:
             node.lose_power(are_names_durable=False)

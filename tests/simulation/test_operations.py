@@ -50,7 +50,7 @@ def test_saving_the_addresses_is_retried_after_a_failure(live) -> None:
     live(scenario)
 
 
-def test_a_node_that_was_away_is_caught_up_by_a_snapshot(live) -> None:
+def test_lagging_node_catches_up_from_a_snapshot(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, _ = operator.by_role()
         away.kill()
@@ -65,14 +65,14 @@ def test_a_node_that_was_away_is_caught_up_by_a_snapshot(live) -> None:
     live(scenario)
 
 
-def test_without_a_quorum_the_error_says_who_is_missing(live) -> None:
+def test_no_quorum_error_lists_the_unreachable_members(live) -> None:
     async def scenario(
         operator: Operator, last: ServerNode, second: ServerNode, third: ServerNode
     ) -> None:
         second.kill()
         third.kill()
-        said = "TRYAGAIN NOLEADER no quorum: reached 1 of 3 (n2 refused, n3 refused)"
-        assert await last.ask("GET", "a") == said
+        reply = "TRYAGAIN NOLEADER no quorum: reached 1 of 3 (n2 refused, n3 refused)"
+        assert await last.ask("GET", "a") == reply
         second.start()
         await agree(operator.loop, [last, second])
         assert await last.ask("SET", "a", "1") == b"OK"
@@ -83,15 +83,15 @@ def test_without_a_quorum_the_error_says_who_is_missing(live) -> None:
 def test_a_member_at_a_wrong_address_is_not_added(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *_ = operator.by_role()
-        said = await leader.ask("RAFT", "MEMBER", "ADD", "4=127.0.0.1:1")
-        assert said.startswith("REFUSED n4 refused")
-        assert said.endswith("nothing was changed")
+        reply = await leader.ask("RAFT", "MEMBER", "ADD", "4=127.0.0.1:1")
+        assert reply.startswith("REFUSED n4 refused")
+        assert reply.endswith("nothing was changed")
         assert leader.server.status().members == (1, 2, 3)
 
     live(scenario)
 
 
-def test_a_removed_node_says_so_at_once_and_sends_clients_to_the_next_sentinel(live) -> None:
+def test_removed_node_rejects_commands_immediately_and_redirects_sentinel_clients(live) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, removed = operator.by_role()
         await asyncio.sleep(1)
@@ -113,7 +113,7 @@ def test_a_removed_node_says_so_at_once_and_sends_clients_to_the_next_sentinel(l
     live(scenario, 2, request_timeout="60s")
 
 
-def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
+def test_wrong_clock_is_reported_and_does_not_affect_expiry(live) -> None:
     def now_s() -> int:
         return EPOCH_MS // 1000 + int(asyncio.get_running_loop().time())
 
@@ -132,8 +132,8 @@ def test_a_wrong_clock_is_reported_and_changes_nothing(live) -> None:
         assert await wrong.ask("EXPIRETIME", "named") == named
         assert abs(int((await wrong.ask("TIME"))[0]) - now_s()) <= 1
         script = "return {redis.call('TIME')[1], redis.call('EXPIREAT', KEYS[1], ARGV[1])}"
-        told, is_set = await wrong.ask("EVAL", script, "1", "lock", f"{named + 540}")
-        assert (abs(int(told) - now_s()) <= 1, is_set) == (True, 1)
+        seconds, is_set = await wrong.ask("EVAL", script, "1", "lock", f"{named + 540}")
+        assert (abs(int(seconds) - now_s()) <= 1, is_set) == (True, 1)
         await asyncio.sleep(3)
         assert await wrong.ask("MGET", "short", "lock", "named") == [None, b"mine", b"v"]
         assert 590 < await wrong.ask("TTL", "lock") <= 600

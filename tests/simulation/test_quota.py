@@ -43,7 +43,7 @@ def test_concurrent_pipelines_exceed_the_quota_by_one_command(live, place, write
     live(scenario, maxmemory="1M")
 
 
-def test_a_full_store_warns_reads_and_deletes(live) -> None:
+def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(live) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[1]
         await pipeline(node, *(f"SET k{n} {VALUE}" for n in range(8)), "GET k0")
@@ -103,7 +103,7 @@ def test_a_repeated_request_gets_its_first_result_from_a_full_store(live) -> Non
     live(scenario, 1)
 
 
-def test_a_setting_that_would_have_no_effect_is_refused(live) -> None:
+def test_config_set_rejects_unsupported_values(live) -> None:
     async def scenario(operator, node):
         for setting in ("maxmemory-policy allkeys-lru", "notify-keyspace-events Ex", "timeout 9"):
             assert "CONFIG SET failed" in await node.ask("CONFIG", "SET", *setting.split())
@@ -125,7 +125,7 @@ def test_an_embedded_member_refuses_a_quota() -> None:
         ("5:cpu:/\n4:memory:/on/the/host", {"memory/memory.limit_in_bytes": 640 * MB}),
     ],
 )
-def test_the_default_follows_the_limit_of_the_container(tmp_path, group, files) -> None:
+def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> None:
     assert default_maxmemory(tmp_path) > 128 * MB
     files = {f"sys/fs/cgroup/{name}": limit for name, limit in files.items()}
     for name, content in {"proc/self/cgroup": group, **files}.items():
@@ -134,7 +134,7 @@ def test_the_default_follows_the_limit_of_the_container(tmp_path, group, files) 
     assert default_maxmemory(tmp_path) == 128 * MB
 
 
-def test_the_log_shrinks_with_the_quota(live, monkeypatch) -> None:
+def test_small_maxmemory_also_limits_the_log_size(live, monkeypatch) -> None:
     monkeypatch.setattr("impl.node.compaction.SMALLEST_LOG", 0)
 
     async def scenario(operator, node):

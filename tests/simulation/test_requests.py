@@ -35,7 +35,7 @@ def log_end(cluster, member):
 
 
 @pytest.mark.parametrize("durable", [0, 1])
-def test_power_fails_while_entries_wait_for_the_disks(durable) -> None:
+def test_cluster_recovers_from_power_loss_with_unsynced_entries(durable) -> None:
     cluster, leader, *_ = begin(limits=Limits())
     cluster.hang(1, 2, 3)
     for _ in range(2):
@@ -48,7 +48,7 @@ def test_power_fails_while_entries_wait_for_the_disks(durable) -> None:
     cluster.check_recovery()
 
 
-def test_a_snapshot_covers_only_what_is_applied() -> None:
+def test_snapshot_covers_only_applied_entries() -> None:
     cluster, leader, slow, _ = begin()
     for _ in range(3):
         cluster.nodes[slow]._apply_soon = lambda: None  # it is busy
@@ -93,7 +93,7 @@ def test_reaching_a_limit_never_stalls_the_cluster_permanently() -> None:
     cluster.check_recovery()
 
 
-def test_a_snapshot_arrives_although_newer_ones_are_taken() -> None:
+def test_snapshot_transfer_completes_while_newer_snapshots_are_taken() -> None:
     cluster, leader, away, _ = begin()
     for number in range(120):
         if number in (30, 60):
@@ -107,12 +107,12 @@ def test_a_snapshot_arrives_although_newer_ones_are_taken() -> None:
 
 
 def test_a_deposed_leader_answers_no_read() -> None:
-    cluster, former, heir, _ = begin()
-    cluster.transfer(heir)
+    cluster, former, successor, _ = begin()
+    cluster.transfer(successor)
     cluster.until(lambda: any(isinstance(m, TimeoutNow) for *_, m in cluster.delivered))
     cluster.lost = cluster.ways(former)
     cluster.run(0.05)
-    assert cluster.result(cluster.write(heir, b"SET", b"a", b"1")) == "OK"
+    assert cluster.result(cluster.write(successor, b"SET", b"a", b"1")) == "OK"
     assert cluster.nodes[former].leads, "it does not know yet that it was deposed"
     cluster.read(former, b"GET", b"a")
     cluster.check_recovery()
@@ -185,7 +185,7 @@ def test_a_pipeline_keeps_its_order_across_repeated_leader_changes() -> None:
     assert pipeline.acknowledged
 
 
-def test_a_late_forward_is_refused_although_its_leader_leads_again() -> None:
+def test_delayed_forwarded_write_is_rejected_by_a_reelected_leader() -> None:
     cluster, leader, one, other = begin()
     pipeline = cluster.connect(one)
     cluster.stall((one, leader))
@@ -202,7 +202,7 @@ def test_a_late_forward_is_refused_although_its_leader_leads_again() -> None:
 
 
 @pytest.mark.parametrize("then", ["the connection breaks", "the request times out"])
-def test_the_reply_to_a_forwarded_write_is_lost(then) -> None:
+def test_lost_reply_to_a_forwarded_write_keeps_the_pipeline_consistent(then) -> None:
     cluster, leader, follower, _ = begin()
     pipeline = cluster.connect(follower)
     cluster.lost = {(leader, follower)}
@@ -239,7 +239,7 @@ def test_a_forwarded_write_is_not_sent_again_after_its_leader_stops() -> None:
     cluster.check_recovery()
 
 
-def test_a_write_that_times_out_on_all_disks_is_not_reported_as_refused() -> None:
+def test_replicated_write_that_times_out_is_not_reported_as_rejected() -> None:
     cluster, leader, *_ = begin(election_timeout_min="1s", election_timeout_max="1200ms")
     pipeline = cluster.connect(leader)
     cluster.lost = cluster.ways(leader, out=False)
@@ -270,10 +270,10 @@ def test_a_write_that_a_snapshot_covers_is_not_reported_as_refused() -> None:
 
 
 def test_writes_wait_for_the_next_leader() -> None:
-    cluster, leader, heir, other = begin()
-    cluster.transfer(heir)
+    cluster, leader, successor, other = begin()
+    cluster.transfer(successor)
     assert cluster.result(cluster.write(leader, b"SET", b"a", b"1")) == "OK"
-    cluster.crash(heir)
+    cluster.crash(successor)
     cluster.run(0.01)
     assert cluster.result(cluster.write(other, b"SET", b"a", b"2")) == "OK"
 
@@ -347,7 +347,7 @@ def test_clients_get_the_cause_when_no_disk_can_write(fault, code, reason) -> No
     cluster.check_recovery()
 
 
-def test_a_leader_stays_if_all_disks_are_slow() -> None:
+def test_leader_keeps_its_role_if_all_disks_are_slow() -> None:
     cluster, leader, *_ = begin(limits=Limits())
     for member in cluster.members:
         cluster[member].disk.takes_s = STUCK_S + 0.1, STUCK_S + 0.1
@@ -392,17 +392,17 @@ def test_entries_that_are_late_on_a_slow_link_are_not_sent_again() -> None:
 
 
 def test_lost_requests_for_votes_are_repeated_before_any_election_timeout() -> None:
-    cluster, _, heir, _ = begin(election_timeout_min="2s", election_timeout_max="3s")
-    cluster.lost = cluster.ways(heir, back=False)
-    term = cluster.nodes[heir].server.current_term
-    cluster.transfer(heir)
+    cluster, _, successor, _ = begin(election_timeout_min="2s", election_timeout_max="3s")
+    cluster.lost = cluster.ways(successor, back=False)
+    term = cluster.nodes[successor].server.current_term
+    cluster.transfer(successor)
     cluster.run(0.25)
-    assert cluster.nodes[heir].server.current_term > term
+    assert cluster.nodes[successor].server.current_term > term
     cluster.lost.clear()
-    cluster.until(lambda: cluster.leader == heir, 150)
+    cluster.until(lambda: cluster.leader == successor, 150)
 
 
-def test_an_impossible_message_changes_nothing() -> None:
+def test_message_from_a_second_leader_of_the_same_term_is_rejected() -> None:
     cluster, leader, follower, _ = begin()
     node, before = cluster.nodes[leader], cluster.nodes[leader].server
     forged = append_entries(term=before.current_term, leader=follower)

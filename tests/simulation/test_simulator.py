@@ -80,7 +80,7 @@ def test_embedded_replicas_survive_each_fault(fault) -> None:
         simulation.run(count_through(cluster, fault))
 
 
-def test_an_incomplete_snapshot_makes_replicas_differ() -> None:
+def test_simulator_detects_divergence_caused_by_an_incomplete_snapshot() -> None:
     with simulate(1) as simulation:
         cluster = ReplicaCluster(*simulation, 3, ForgetfulCounter, snapshot_entries="4")
         with pytest.raises(AssertionError, match=r"replicas differ.*\.count"):
@@ -110,7 +110,7 @@ def host_state():
     )
 
 
-def test_files_that_dead_processes_have_left_open_are_closed() -> None:
+def test_simulator_closes_files_left_open_by_dead_nodes() -> None:
     with simulate(1) as simulation:
         cluster = Operator(*simulation, 1)
         simulation.run(cluster.start())

@@ -97,7 +97,7 @@ def test_invalidations_surround_a_reply_as_in_redis(live, place) -> None:
         ("CLIENT TRACKING ON", "XREAD BLOCK 0 STREAMS watch:other $"),
     ],
 )
-def test_tracking_stays_on(live, commands) -> None:
+def test_client_tracking_stays_enabled_after_related_commands(live, commands) -> None:
     async def scenario(operator, node):
         cache = await Peer().open(node, *commands)
         await node.ask("SET", "a", "1")
@@ -106,7 +106,7 @@ def test_tracking_stays_on(live, commands) -> None:
     live(scenario, 1)
 
 
-def test_a_client_learns_that_the_target_of_its_redirection_is_gone(live) -> None:
+def test_tracking_client_is_notified_when_its_redirect_target_disconnects(live) -> None:
     async def scenario(operator, node):
         target = await Peer().open(node)
         cache = await Peer().open(node, f"CLIENT TRACKING ON REDIRECT {target.id}")

@@ -16,11 +16,11 @@ from tests.support.mutant_server import AppliesTwice, install
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
-def test_the_store_passes_seeded_examples(seed) -> None:
+def test_store_passes_seeded_stateful_runs(seed) -> None:
     check(examples=25, steps=10, seed=seed)
 
 
-def test_a_failure_is_a_short_test_with_the_history_of_its_key(monkeypatch) -> None:
+def test_stateful_failure_prints_a_short_reproducer_and_the_keys_history(monkeypatch) -> None:
     with monkeypatch.context() as patch:
         install(AppliesTwice, patch.setattr)
         with pytest.raises(AssertionError, match="not linearizable") as failure:
@@ -57,7 +57,7 @@ class Toy(RuleBasedStateMachine):
         assert self.pushes < 2, "pushed twice"
 
 
-def test_the_command_shrinks_a_failure_and_respects_preconditions() -> None:
+def test_stateful_cli_shrinks_a_failure_and_respects_preconditions() -> None:
     result = CliRunner().invoke(main, ["--machine", f"{__name__}:Toy", "--seed", "1"])
     assert result.exit_code == 1
     steps = [line.strip() for line in result.output.splitlines() if "state." in line]
@@ -73,12 +73,12 @@ def test_the_programs_in_the_manual_run() -> None:
     names["test_scripts"]()
 
 
-def test_the_command_refuses_an_unknown_machine() -> None:
+def test_stateful_cli_rejects_an_unknown_machine() -> None:
     result = CliRunner().invoke(main, ["--machine", "nowhere:Nothing"])
     assert (result.exit_code, "No module named 'nowhere'" in result.output) == (2, True)
 
 
-def test_the_survivor_of_a_pair_replaces_its_partner() -> None:
+def test_two_node_cluster_survives_replacing_both_disks_in_turn() -> None:
     with replay(StoreMachine) as state:
         state.start(size=2, seed=0)
         state.replace_disk(node=1, downtime=0, wait=0.01)
@@ -86,14 +86,14 @@ def test_the_survivor_of_a_pair_replaces_its_partner() -> None:
         state.replace_disk(node=2, downtime=0, wait=0.8)
 
 
-def test_the_founder_of_a_grown_cluster_gets_a_new_disk() -> None:
+def test_grown_cluster_survives_replacing_its_first_members_disk() -> None:
     with replay(StoreMachine) as state:
         state.start(size=1, seed=0)
         state.add_member(as_learner=False, wait=0.8)
         state.replace_disk(node=1, downtime=2, wait=0.8)
 
 
-def test_removed_founders_restart_empty() -> None:
+def test_removed_initial_members_that_restart_empty_violate_no_invariant() -> None:
     with replay(StoreMachine) as state:
         state.start(size=3, seed=0)
         state.remove_member(node=1, replace=False, wait=0.8)
