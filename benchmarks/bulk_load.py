@@ -65,7 +65,7 @@ def writing(port: int) -> Iterator[list[float]]:
         connection = Connection(port)
         while not ended.wait(0.1):
             began = time.monotonic()
-            assert not load(connection, 0, PIPELINE), "it is refused"
+            assert not load(connection, 0, PIPELINE), "a write was rejected"
             took.append(time.monotonic() - began)
 
     thread = threading.Thread(target=go_on)
@@ -93,11 +93,11 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
         print(f"{seconds[-1]:.1f} s", file=sys.stderr)
     sent = values * (len(VALUE) + len(KEY % 0)) / 1e6
     wrote = max(map(written, pids.values())) / sent
-    yield f"| to load it takes | {sum(seconds):.0f} s, {errors} errors |"
-    yield f"| the last tenth takes, the second one being 1 | {seconds[-1] / seconds[1]:.2f} |"
-    yield f"| a node writes, of what clients have sent | {wrote:.1f} times |"
-    yield f"| a node's memory | {max(megabytes(i, 'VmHWM') for i in pids.values()):,.0f} MB |"
-    yield f"| a node's disk | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
+    yield f"| load time | {sum(seconds):.0f} s, {errors} errors |"
+    yield f"| time of the last tenth, relative to the second tenth | {seconds[-1] / seconds[1]:.2f} |"
+    yield f"| write amplification of a node | {wrote:.1f} times |"
+    yield f"| peak memory of a node | {max(megabytes(i, 'VmHWM') for i in pids.values()):,.0f} MB |"
+    yield f"| disk usage of a node | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
 
     away = next(i for i in ports if ports[i] != port)
     nodes.kill_node(away)
@@ -106,7 +106,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     nodes.restart_node(away)
     last = KEY % (values - 1)
     until(lambda: soon(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
-    yield f"| a node is back after | {time.monotonic() - began:.1f} s |"
+    yield f"| restart of a killed node, until it serves reads | {time.monotonic() - began:.1f} s |"
 
     new, free = 4, 30104
     flags = ["--member", f"{new}", "--join", "true", "--cluster", nodes.cluster_id]
@@ -126,13 +126,13 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
         finally:
             added.kill()
             added.wait()
-    yield f"| a new member has it after | {took_s:.1f} s |"
-    yield f"| a client that writes meanwhile waits at most | {max(waits):.1f} s |"
+    yield f"| adding a member, until it serves reads | {took_s:.1f} s |"
+    yield f"| longest latency of a write pipeline meanwhile | {max(waits):.1f} s |"
     assert Connection(port).call(b"FLUSHALL") == b"OK"
     time.sleep(RESTS_S)
     pids = {i: process.pid for i, process in nodes.processes.items()}
     left = max(megabytes(pid, "VmRSS") for pid in pids.values())
-    yield f"| {RESTS_S:.0f} s after `FLUSHALL` a node has | {left:,.0f} MB of memory |"
+    yield f"| memory of a node {RESTS_S:.0f} s after `FLUSHALL` | {left:,.0f} MB |"
 
 
 def table(folder: Path, values: int = VALUES) -> list[str]:

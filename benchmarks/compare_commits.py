@@ -83,7 +83,7 @@ def main() -> None:
     other = options.other.resolve()
     name = subprocess.check_output(["git", "rev-parse", "--short=7", "HEAD"], cwd=other, text=True)
     lines = [machine()]
-    tables = {"seconds": checker_rows, "requests a second, by connections": server_rows}
+    tables = {"seconds": checker_rows, "requests per second, by connections": server_rows}
     for what, rows in tables.items():
         lines.append(f"\n| {what} | `{name.strip()}` | now | ratio |\n|---|---|---|---|")
         for row in rows(other):

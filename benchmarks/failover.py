@@ -170,7 +170,7 @@ def main() -> None:
     lines = [
         machine(),
         "",
-        "| election timeouts | trials | least | median | 9 of 10 | most (ms) | the paper reports |",
+        "| election timeouts | trials | min | median | p90 | max (ms) | the paper reports |",
         "|---|---|---|---|---|---|---|",
     ]
     print("\n".join(lines))

@@ -180,7 +180,7 @@ class Grpc(Loop):
         elif kind in (_SETTINGS, _PING) and not flags & _ACK:
             self.transport.write(_frame(kind, _ACK, 0, payload if kind == _PING else b""))
         elif kind == _GOAWAY:
-            raise ConnectionError(f"the server gives up: {payload[8:]!r}")
+            raise ConnectionError(f"the server sent GOAWAY: {payload[8:]!r}")
         elif kind == _HEADERS and flags & _END_STREAM:
             self.answered(is_error=not self.got_message)
 

@@ -92,10 +92,10 @@ def table(folder: Path) -> list[str]:
     finally:
         nodes.stop()
     return [
-        f"| kill -9 of the leader, {CLIENTS} clients | trials | least | median | most (ms) "
-        "| clients that lost or doubled a write |",
+        f"| kill -9 of the leader, {CLIENTS} clients | trials | min | median | max (ms) "
+        "| clients with a lost or duplicated write |",
         "|---|---|---|---|---|---|",
-        row("until a new write ends well", found, wrong),
+        row("time until a new write succeeds", found, wrong),
     ]
 
 

@@ -179,7 +179,7 @@ class Nodes:
         command = [sys.executable, "-m", "benchmarks.pauses", "--node", json.dumps(flags)]
         with (self.folder / f"n{i}.log").open("ab") as log:
             self.processes[i] = subprocess.Popen(
-                [*command, "--tell", str(self.folder / f"n{i}.txt")],
+                [*command, "--delays", str(self.folder / f"n{i}.txt")],
                 cwd=ROOT,
                 stdout=log,
                 stderr=log,
@@ -260,7 +260,7 @@ def until(what: Callable[[], bool], patience_s: float = PATIENCE_S) -> None:
     deadline = time.monotonic() + patience_s
     while not what():
         if time.monotonic() > deadline:
-            raise TimeoutError("it does not come to be")
+            raise TimeoutError("the condition did not become true in time")
         time.sleep(0.1)
 
 
@@ -292,14 +292,16 @@ def pauses(folder: Path) -> list[str]:
             until(lambda: cluster.status(away)["snapshot_index"] > end)
             until(lambda: cluster.status(away)["applied_index"] > end)
             time.sleep(1.0)
-            rows.append(row("while one is sent", *cluster.longest([leader], began)))
-            rows.append(row("while one is received and installed", *cluster.longest([away], began)))
+            rows.append(row("while a snapshot is sent", *cluster.longest([leader], began)))
+            rows.append(
+                row("while a snapshot is received and installed", *cluster.longest([away], began))
+            )
     return rows
 
 
 def row(what: str, late: float, worked: float) -> str:
     """Format one table row."""
-    return f"| the loop stands still {what}, at most | {late:.0f} ms | {worked:.0f} ms |"
+    return f"| event loop stall {what} | {late:.0f} ms | {worked:.0f} ms |"
 
 
 # --- Starting with a long log -------------------------------------------------------------------
@@ -370,7 +372,7 @@ def starts(folder: Path) -> list[str]:
     for name, has_snapshot in (("950,000 of them in a snapshot", True), ("no snapshot", False)):
         place = folder / f"start-{has_snapshot}"
         write_log(place, has_snapshot=has_snapshot)
-        rows.append(f"| a node with 10^6 entries starts, {name} | {start_s(place):.1f} s | |")
+        rows.append(f"| startup with 10^6 entries, {name} | {start_s(place):.1f} s | |")
     return rows
 
 
@@ -411,7 +413,7 @@ def steps() -> list[str]:
     """Measure the cost of steps, and return it as a table row."""
     short, long = step_us(1000), step_us(1_000_000)
     return [
-        f"| to take, write and commit an entry, three steps | {short:.0f} µs after 10^3 entries "
+        f"| append, persist and commit an entry (3 steps) | {short:.0f} µs after 10^3 entries "
         f"| {long:.0f} µs after 10^6 |"
     ]
 
@@ -420,7 +422,7 @@ def table(folder: Path) -> list[str]:
     """Run all measurements, and return the lines of the table."""
     place = folder / "pauses"
     place.mkdir()
-    heading = ["| | longest wait for the loop | longest work of its thread |", "|---|---|---|"]
+    heading = ["| | longest wall time | longest CPU time |", "|---|---|---|"]
     return [*heading, *pauses(place), *starts(place), *steps()]
 
 
@@ -428,10 +430,10 @@ def main() -> None:
     """Print the table, or run one node."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.pauses", description=__doc__)
     parser.add_argument("--node", help="settings of a node to run, as JSON")
-    parser.add_argument("--tell", type=Path, help="file for the node's loop lateness")
+    parser.add_argument("--delays", type=Path, help="file for the node's loop lateness")
     options = parser.parse_args()
     if options.node is not None:
-        run_node(json.loads(options.node), options.tell)
+        run_node(json.loads(options.node), options.delays)
     with tempfile.TemporaryDirectory(dir=ROOT) as folder:
         print("\n".join(table(Path(folder))))
 

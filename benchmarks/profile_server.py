@@ -38,14 +38,14 @@ from spec.state import Configuration, Log, ServerId, Term
 LEADER, *FOLLOWERS = EVERYONE = [ServerId(i) for i in (1, 2, 3)]
 CONFIGURATION = Configuration(old=frozenset(EVERYONE))
 KEYS, VALUE = 10_000, b"x" * 128
-REST, TOGETHER = "the rest of the node", "together"
+REST, TOGETHER = "rest of the node", "total"
 STAGES: list[tuple[str, object, Sequence[str]]] = [
-    ("bytes to commands", Session, ["feed"]),
-    ("connection, and replies to bytes", Client, ["data_received", "proceed"]),
-    ("rules of Raft", impl.node.node, ["step"]),
-    ("messages to bytes and back", Wire, ["frame", "value"]),
-    ("record for the disk", journal, ["_pack", "_encode", "_chain"]),
-    ("keys and values", KeyValueStore, ["apply", "query"]),
+    ("command parsing", Session, ["feed"]),
+    ("connection and reply encoding", Client, ["data_received", "proceed"]),
+    ("Raft step function", impl.node.node, ["step"]),
+    ("peer message codec", Wire, ["frame", "value"]),
+    ("journal record encoding", journal, ["_pack", "_encode", "_chain"]),
+    ("key-value store", KeyValueStore, ["apply", "query"]),
 ]
 """The name of each stage, and the functions that belong to it."""
 
@@ -265,7 +265,7 @@ def main() -> None:
         run = partial(profile, clients=clients, rounds=args.rounds, watch=watch)
         tables = [asyncio.run(run(name)) for name in ("SET", "GET")]
         columns = [(table, by_leader) for table in tables for by_leader in (True, False)]
-        print(f"\nMicroseconds a command, when {clients} are sent at once")
+        print(f"\nMicroseconds per command, with {clients} concurrent clients")
         print(
             f"{'':34}{'SET: leader':>12}{'2 followers':>12}{'GET: leader':>13}{'2 followers':>12}"
         )

@@ -281,14 +281,14 @@ def main() -> None:
     systems: list[tuple[str, str, Callable[[Path], AbstractContextManager[Served]]]] = [
         ("ours", "this server", ours),
         ("etcd", "etcd, gRPC", etcd),
-        ("pysyncobj", "PySyncObj, nothing synchronised", lambda f: pysyncobj(f, has_journal=False)),
+        ("pysyncobj", "PySyncObj, no journal", lambda f: pysyncobj(f, has_journal=False)),
         ("pysyncobj", "PySyncObj with its journal", lambda f: pysyncobj(f, has_journal=True)),
     ]
     found: dict[tuple[str, str], list[Cell]] = {}
     redis: list[str] = []
     with tempfile.TemporaryDirectory(dir=ROOT) as name:
         folder = Path(name)
-        say(f"{machine()}; 4 KiB are durable in {sync_us(folder):,.0f} µs\n")
+        say(f"{machine()}; an fsync of 4 KiB takes {sync_us(folder):,.0f} µs\n")
         say(*heading("128 bytes", ["µs of CPU, nodes + load (64)"]))
         for key, title, start in systems:
             if options.only not in (None, key):
@@ -316,7 +316,7 @@ def main() -> None:
                 f"{a.per_second / b.per_second:.1f}" for a, b in zip(own, others, strict=False)
             ]
             if times:
-                say(f"| **times etcd's {operation.upper()}/s** | {' | '.join(times)} | |")
+                say(f"| **{operation.upper()}/s relative to etcd** | {' | '.join(times)} | |")
     if redis:
         say("", *heading("redis-benchmark, this server"), *redis)
     if options.only in (None, "ours"):

@@ -29,9 +29,9 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
 @pytest.mark.parametrize(
     ("test", "noticed", "said"),
     [
-        ("test_answer", True, "noticed: two is three: FAILED test_it.py::test_answer - assert 3"),
-        ("test_nothing", False, "NOT NOTICED: two is three: 1 passed"),
-        ("test_never_green", False, "the test is red without the sabotage: FAILED"),
+        ("test_answer", True, "killed: two is three: FAILED test_it.py::test_answer - assert 3"),
+        ("test_nothing", False, "SURVIVED: two is three: 1 passed"),
+        ("test_never_green", False, "the test fails without the mutant: FAILED"),
     ],
 )
 def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(

@@ -10,7 +10,7 @@ from checked_raft import command, now
 
 
 class OutOfStock(Exception):
-    """Its constructor takes other arguments than it stores."""
+    """An exception whose constructor arguments differ from its ``args``."""
 
     def __init__(self, sku: str, *, left: int) -> None:
         super().__init__(f"only {left} of {sku}")
@@ -54,7 +54,7 @@ class Shop:
 
 @dataclass
 class NewShop(Shop):
-    """Its next version."""
+    """The next version of ``Shop``, with a new field and a new command."""
 
     notes: list[str] = field(default_factory=list)
 

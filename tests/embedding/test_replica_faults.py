@@ -1,4 +1,4 @@
-"""The mistakes of a ``Replica``'s state machine, on simulated members."""
+"""Bugs in the state machine of a ``Replica``, on simulated members."""
 
 from __future__ import annotations
 

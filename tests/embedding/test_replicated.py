@@ -95,7 +95,7 @@ def test_reads_return_copies_and_until_waits():
 
 @dataclass
 class Odd:
-    """Its commands end in unusual ways."""
+    """An object whose commands fail in unusual ways."""
 
     value: int = 0
 
@@ -240,7 +240,7 @@ def test_only_the_member_that_diverges_stops():
 
 @dataclass
 class Careless:
-    """It stores what its type does not allow."""
+    """An object that stores a value of the wrong type."""
 
     values: dict[str, int] = field(default_factory=dict)
 

@@ -1,4 +1,4 @@
-"""Mistakes in a user's class are named: at the start, or by the first command in a simulation."""
+"""Mistakes in a user's class are reported at startup, or by the first command in a simulation."""
 
 from __future__ import annotations
 

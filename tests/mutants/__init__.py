@@ -1,13 +1,13 @@
-"""Mistakes that were put into the checker and the store, each with the test that notices it.
+"""Mutation testing of the checker and the store: each mutant names the test that kills it.
 
-Each is a file of this folder:
+Each mutant is a TOML file in this directory:
 
-* ``title``: what is wrong;
-* ``noticed_by``: the test that fails then, as pytest names it;
+* ``title``: the injected bug;
+* ``noticed_by``: the pytest ID of the test that must fail;
 * any number of ``[[patch]]``: in ``file``, ``new`` replaces ``old``, which must occur exactly once.
 
-``python -m tests.mutants`` tries all of them, or those that it is given by name. Known bugs of
-the rules stand in ``model_check/mutants``.
+``python -m tests.mutants`` runs all of them, or those named as arguments. The mutants of
+the specification are in ``model_check/mutants``.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Patch(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Mutant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One mistake, as its file describes it."""
+    """One mutant, as its file describes it."""
 
     title: str
     noticed_by: str
@@ -45,12 +45,12 @@ class Mutant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def names() -> list[str]:
-    """The names of all sabotages, in order."""
+    """Return the names of all mutants, sorted."""
     return sorted(path.stem for path in FILES.glob("*.toml"))
 
 
 def find(name: str) -> Mutant:
-    """The sabotage of this name."""
+    """Load the mutant with this name."""
     return msgspec.toml.decode((FILES / f"{name}.toml").read_bytes(), type=Mutant)
 
 
@@ -65,14 +65,16 @@ def apply(patches: tuple[Patch, ...], root: Path) -> None:
 
 @functools.cache
 def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
-    """Run a test in a patched copy of everything: pytest's exit code, and its last words."""
+    """Run a test in a patched copy of the tree; return pytest's exit code and summary line."""
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder, "copy")
         shutil.copytree(ROOT, root, ignore=LEFT_OUT)
         apply(patches, root)
-        # Without the path, tests that run elsewhere import what is installed.
+        # Without PYTHONPATH, tests that change directory would import the installed package.
         environment = {**os.environ, "PYTHONPATH": str(root), "COLUMNS": "200"}
-        if any(patch.file.endswith(".c") for patch in patches):  # else any test fails
+        if any(
+            patch.file.endswith(".c") for patch in patches
+        ):  # build first: a compile error kills nothing
             build = [
                 sys.executable,
                 "-c",
@@ -98,11 +100,11 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
 
 
 def judge(name: str) -> tuple[bool, str]:
-    """Is the sabotage noticed, and nothing else? And what happened, in a line."""
+    """Return whether its test passes without the mutant and fails with it, and a report line."""
     mutant = find(name)
     code, said = outcome(mutant.noticed_by)
     if code:
-        return False, f"{name}: the test is red without the sabotage: {said}"
+        return False, f"{name}: the test fails without the mutant: {said}"
     code, said = outcome(mutant.noticed_by, mutant.patches)
     noticed = code == 1 and said.startswith("FAILED")
-    return noticed, f"{name}: {'noticed' if noticed else 'NOT NOTICED'}: {mutant.title}: {said}"
+    return noticed, f"{name}: {'killed' if noticed else 'SURVIVED'}: {mutant.title}: {said}"

@@ -1,4 +1,4 @@
-"""``python -m tests.mutants [NAME ...]``: is each of them noticed?"""
+"""``python -m tests.mutants [NAME ...]``: check that each mutant is killed by its test."""
 
 from __future__ import annotations
 

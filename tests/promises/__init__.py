@@ -1,1 +1,1 @@
-"""What programs, scripts and operators rely on: written down once, and compared with today."""
+"""Backward compatibility: the interfaces of earlier releases, pinned and compared with today's."""

@@ -70,7 +70,7 @@ def ask(node: Node, command: str) -> Any:
 
 
 def succeeds(node: Node, command: str) -> bool:
-    """Tell whether the reply to a command is not an error."""
+    """Return whether the reply to a command is not an error."""
     try:
         ask(node, command)
     except redis.ResponseError:

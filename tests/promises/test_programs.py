@@ -1,4 +1,4 @@
-"""Small programs as users have written them, against each thing that is promised to stay."""
+"""Small user programs that exercise each stable interface."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ OUTPUT = {
     "snapshot save FILE": "cluster node index term members joining keys saved_at version bytes "
     "sha256",
 }
-"""The columns of commands; new ones come last, since scripts count them."""
+"""The columns of each command. New ones come last, since scripts use their positions."""
 STATUS = (
     "member cluster version uptime_s role term leader members joint learners commit_index "
     "applied_index last_index snapshot_index log_bytes clients queued quorum_contact_s stopped "
@@ -86,7 +86,7 @@ def test_the_checker_explores_a_model_of_a_user() -> None:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
-    """A cluster of one."""
+    """Start a single-node cluster."""
     nodes = Nodes(tmp_path_factory.mktemp("node"), 1)
     try:
         nodes.start()

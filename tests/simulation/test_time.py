@@ -31,7 +31,7 @@ async def lock_lifetime(node, seconds: int) -> float:
 
 
 async def suspend(node, seconds: float, *, wall_clock_too: bool) -> None:
-    """Stop a virtual machine: its monotonic clock stands still."""
+    """Suspend a node's virtual machine, which stops its monotonic clock."""
     clock = node.raft.clock
     clock.now()
     node.machine.pause()

@@ -23,7 +23,7 @@ MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
 
 
 class Versioned(ServerNode):
-    """A node that knows TURN, or one of the version before."""
+    """A node that knows the new command TURN, or a node of the previous version."""
 
     knows_it = True
 
@@ -37,7 +37,7 @@ class Versioned(ServerNode):
 
 @pytest.fixture
 def turn(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Add a command as ``CONTRIBUTING.md`` says: it turns a value round."""
+    """Add a command that reverses a value, following ``CONTRIBUTING.md``."""
 
     def _turn(self: database.Database, key: bytes) -> object:
         return self._put(key, (self._get(key) or b"")[::-1])
@@ -66,7 +66,7 @@ def test_the_advertised_version_covers_every_operation() -> None:
 
 
 async def ask(node: ServerNode, *commands: list[str]) -> object:
-    """The reply of a node to the last command; an error as its text."""
+    """Return a node's reply to the last command, with an error as its text."""
     connection = await Connection.open(f"127.0.0.1:{node.clients}")
     for words in commands:
         reply = await connection.request(encode(words))[0]
@@ -75,7 +75,7 @@ async def ask(node: ServerNode, *commands: list[str]) -> object:
 
 
 async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
-    """n3 is older at first, then upgraded, and at last taken back too late."""
+    """Start n3 on the older version, upgrade it, and then roll it back too late."""
     one, _, three = nodes
     three.knows_it = False
     for node in nodes:
@@ -94,7 +94,7 @@ async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
         assert await ask(node, ["TURN", "k"]) == b"OK"
     assert await ask(one, ["GET", "k"]) == b"cba"
     three.kill()
-    assert await ask(one, ["TURN", "k"]) == b"OK", "all have understood it before"
+    assert await ask(one, ["TURN", "k"]) == b"OK", "all members have supported it before"
     three.knows_it = False
     three.start()
     await asyncio.sleep(5)

@@ -1,1 +1,1 @@
-"""A long search for faults of the server."""
+"""The soak test: long runs of the server under fault injection."""

@@ -1,4 +1,4 @@
-"""Clients that do not wait for answers: what they send must take effect in that order."""
+"""Pipelining clients, whose commands must take effect in the order sent."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, result_of
 from tests.support.redis_commands import encoded
 
 LONGEST = 200
-"""Commands on one connection. Each makes the value longer, and nodes keep a bounded history of all
-changes for those that watch others."""
+"""Commands per connection. Each makes the value longer, and the nodes' change history is bounded."""
 AT_ONCE = 50
 PAUSE_S = 0.02
 REST_S = 0.3
@@ -30,10 +29,10 @@ class Sent:
     key: bytes
     acknowledged: list[int] = field(default_factory=list)
     refused: list[int] = field(default_factory=list)
-    """Those that were certainly not carried out."""
+    """The commands that were certainly not executed."""
 
     def check(self, value: bytes) -> None:
-        """Each command took effect once or not at all, in the order in which they were sent."""
+        """Check that each command took effect at most once, in the order sent."""
         found = [int(number) for number in value.split(b",")[:-1]]
         assert found == sorted(set(found)), f"{self.key!r} is not in the order sent: {found}"
         lost = set(self.acknowledged) - set(found)
@@ -43,7 +42,7 @@ class Sent:
 
 
 class Pipelines:
-    """One connection after the other, each with a key of its own."""
+    """A sequence of connections, each with its own key."""
 
     def __init__(
         self, ports: Sequence[int], prefix: bytes, random: Random, rest_s: float = REST_S
@@ -55,7 +54,7 @@ class Pipelines:
         self.sent: list[Sent] = []
 
     async def run(self, ended: asyncio.Event) -> None:
-        """Go on until it ends."""
+        """Run until ``ended`` is set."""
         for number in count():
             if ended.is_set():
                 return
@@ -86,7 +85,7 @@ class Pipelines:
             writer.transport.abort()
 
     async def _hear(self, reader: asyncio.StreamReader, sent: Sent) -> None:
-        """Note the answers, which come in the order of the commands, up to that of PING."""
+        """Record the replies, which arrive in command order, up to that of PING."""
         parser = hiredis.Reader()
         number = 0
         while True:

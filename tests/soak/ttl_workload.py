@@ -1,4 +1,4 @@
-"""Keys that expire: their time lasts as long as it says, whatever befalls nodes and clocks."""
+"""Keys with a TTL, which must expire on time despite node and clock faults."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TOLERANCE_MS = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Life:
-    """It began after the command was sent, and before the answer was there."""
+    """A key whose TTL started between ``asked`` and ``answered``."""
 
     key: bytes
     ms: int
@@ -24,7 +24,7 @@ class Life:
 
 
 class Lives:
-    """Some keys of one client."""
+    """The expiring keys of one client."""
 
     def __init__(self, client: PlainClient, prefix: bytes) -> None:
         self._client = client
@@ -36,16 +36,18 @@ class Lives:
         """Write the keys."""
         for ms in LIVES_MS:
             while True:
-                key = next(self._keys)  # another for each attempt: the one before may come late
+                key = next(
+                    self._keys
+                )  # a new key for each attempt, since an earlier one may arrive late
                 asked = self._now()
                 if await self._ask((b"PSETEX", key, b"%d" % ms, b"x")) == "OK":
                     self._begun.append(Life(key, ms, asked, self._now()))
                     break
 
     async def check(self, behind_s: float = 0) -> None:
-        """Raises ``AssertionError``: a key has gone too early, or stays too long.
+        """Raise ``AssertionError`` if a key has expired too early or too late.
 
-        The cluster's clock may rightly be so far behind.
+        The cluster clock may legitimately be behind by ``behind_s``.
         """
         for life in self._begun:
             told = None
@@ -59,7 +61,7 @@ class Lives:
             assert least <= max(0, told) <= most, f"{told} ms are left: {least=} {most=} {life}"
 
     async def _ask(self, words: Words) -> object:
-        """The answer, or nothing if there is none."""
+        """Return the reply, or None if there is none."""
         with suppress(NotExecuted, UnknownOutcome):
             return await self._client.ask(words)
         return None
