@@ -61,14 +61,14 @@ def writing(port: int) -> Iterator[list[float]]:
     """Write 5 MB a second in the background; yield a list of each pipeline's duration."""
     ended, took = threading.Event(), list[float]()
 
-    def go_on() -> None:
+    def write_repeatedly() -> None:
         connection = Connection(port)
         while not ended.wait(0.1):
             began = time.monotonic()
             assert not load(connection, 0, PIPELINE), "a write was rejected"
             took.append(time.monotonic() - began)
 
-    thread = threading.Thread(target=go_on)
+    thread = threading.Thread(target=write_repeatedly)
     thread.start()
     try:
         yield took

@@ -20,7 +20,7 @@ from pathlib import Path
 
 from benchmarks.checker import machine, replace_between
 from benchmarks.checkers import MOST_STATES
-from benchmarks.naive_search import Dumb
+from benchmarks.naive_search import NaiveSearch
 from benchmarks.peers import SPIN_BUILD, Failed, run_process
 from examples.alternating_bit import AlternatingBit
 from examples.filter_lock import Filter
@@ -83,7 +83,7 @@ def with_minicheck(model: AnyModel) -> Search | None:
     with suppress(ImportError):
         from minicheck import Protocol, check_safety
 
-        dumb = Dumb(model)
+        dumb = NaiveSearch(model)
         protocol = Protocol(
             name=model.name,
             candidate=True,
@@ -118,7 +118,7 @@ def with_spin(flag: str, folder: Path) -> Search | None:
 def row(name: str, model: AnyModel, flag: str, runs: int) -> str:
     """Return one table row, with the medians of interleaved runs."""
     with tempfile.TemporaryDirectory() as folder:
-        searches = [partial(timed, partial(ours, model)), partial(timed, Dumb(model).explore)]
+        searches = [partial(timed, partial(ours, model)), partial(timed, NaiveSearch(model).explore)]
         every = [*searches, with_minicheck(model), with_spin(flag, Path(folder))]
         found = [[search() if search else None for search in every] for _ in range(runs)]
     counts = {run[0] for turn in found for run in turn if run}

@@ -26,12 +26,12 @@ State = tuple[tuple[Any, ...], tuple[tuple[tuple[int, int], tuple[int, ...]], ..
 """The process states, the non-empty channels, and the facts (history variables)."""
 
 
-class Dumb:
+class NaiveSearch:
     """A model as a function from a state to its successors."""
 
     def __init__(self, model: AnyModel) -> None:
         self.model = model
-        self.channels = {way: model.channel(*way) for way in permutations(model.processes, 2)}
+        self.channels = {pair: model.channel(*pair) for pair in permutations(model.processes, 2)}
         self.properties = [prop for prop in model.properties() if not prop.speaks_of(AnyStep)]
         self.initial: list[State] = [(tuple(s), (), frozenset()) for s in model.initial_states()]
         self._numbers: dict[Any, int] = {}
@@ -39,34 +39,36 @@ class Dumb:
 
     def successors(self, now: State) -> Iterator[State]:
         """Yield the successors by each action, each delivery and each message loss."""
-        (states, lines, facts), model = now, self.model
+        (states, channels, facts), model = now, self.model
         for i, (process, own) in enumerate(zip(model.processes, states, strict=True)):
             for action in model.actions(process, own):
                 yield from self._after(now, i, model.act(process, own, action))
-        for place, (way, line) in enumerate(lines):
-            i, others = model.processes.index(way[1]), (*lines[:place], *lines[place + 1 :])
-            for number, rest in arrivals(self.channels[way], line):
-                left = (*others[:place], (way, rest), *others[place:]) if rest else others
-                found = model.deliver(way[1], states[i], way[0], self._messages[number])
+        for place, (pair, contents) in enumerate(channels):
+            i, others = model.processes.index(pair[1]), (*channels[:place], *channels[place + 1 :])
+            for number, rest in arrivals(self.channels[pair], contents):
+                left = (*others[:place], (pair, rest), *others[place:]) if rest else others
+                found = model.deliver(pair[1], states[i], pair[0], self._messages[number])
                 yield from self._after((states, left, facts), i, found)
-            for rest in losses(self.channels[way], line):
-                left = (*others[:place], (way, rest), *others[place:]) if rest else others
+            for rest in losses(self.channels[pair], contents):
+                left = (*others[:place], (pair, rest), *others[place:]) if rest else others
                 yield states, left, facts
 
     def _after(self, now: State, i: int, found: Any) -> Iterator[State]:
         for outcome in [found] if isinstance(found, Outcome) else found:
-            states, lines, facts = now
+            states, channels, facts = now
             for target, message in outcome.sends:
-                way, held = (self.model.processes[i], target), dict(lines)
+                pair, held = (self.model.processes[i], target), dict(channels)
                 if self._numbers.setdefault(message, len(self._numbers)) == len(self._messages):
                     self._messages.append(message)
-                line = with_sent(self.channels[way], held.get(way, ()), self._numbers[message])
-                if line is None:
+                contents = with_sent(
+                    self.channels[pair], held.get(pair, ()), self._numbers[message]
+                )
+                if contents is None:
                     break
-                lines = tuple(sorted({**held, way: line}.items()))
+                channels = tuple(sorted({**held, pair: contents}.items()))
             else:
                 after = (*states[:i], outcome.state, *states[i + 1 :])
-                yield after, lines, facts.union(outcome.facts) if outcome.facts else facts
+                yield after, channels, facts.union(outcome.facts) if outcome.facts else facts
 
     def holds(self, state: State) -> bool:
         """Return whether all invariants hold in a state."""
@@ -76,7 +78,7 @@ class Dumb:
         )
 
     def _values(
-        self, over: Sequence[Quantifier], states: Any, lines: Any, facts: Any
+        self, over: Sequence[Quantifier], states: Any, channels: Any, facts: Any
     ) -> Iterable[Any]:
         """Return a predicate's argument tuples, for the quantifiers that the examples use."""
         match over:
@@ -85,7 +87,9 @@ class Dumb:
             case [AllStates()]:
                 return [(states,)]
             case AllStates(), AllMessages():
-                sent = [Sent(p, q, self._messages[n]) for (p, q), line in lines for n in line]
+                sent = [
+                    Sent(p, q, self._messages[n]) for (p, q), contents in channels for n in contents
+                ]
                 return [(states, tuple(sent))]
             case _:
                 return Now(
@@ -94,11 +98,11 @@ class Dumb:
 
     def explore(self) -> int:
         """Search all states, and return their number."""
-        met, waiting = {*self.initial}, [*self.initial]
+        visited, waiting = {*self.initial}, [*self.initial]
         for state in waiting:
             assert self.holds(state)
             for after in self.successors(state):
-                if after not in met:
-                    met.add(after)
+                if after not in visited:
+                    visited.add(after)
                     waiting.append(after)
-        return len(met)
+        return len(visited)

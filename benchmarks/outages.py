@@ -24,26 +24,26 @@ TRIALS = 15
 CLIENTS = 16
 
 
-class Counting:
+class CounterClient:
     """One client that increments a counter until it is stopped."""
 
     def __init__(self, client: Client, number: int) -> None:
         self._client = client
         self._key = f"count:{number}"
-        self.told = self.unknown = 0
+        self.acknowledged = self.unknown = 0
 
     async def run(self, ended: asyncio.Event) -> None:
         """Increment until ``ended`` is set, counting the writes with an unknown outcome."""
         while not ended.is_set():
             try:
-                self.told = await self._client.increment(self._key)
+                self.acknowledged = await self._client.increment(self._key)
             except OutcomeUnknown:
                 self.unknown += 1
 
     async def lost(self) -> bool:
         """Return whether an acknowledged write was lost or applied twice."""
         value = int(await self._client.get(self._key) or b"0")
-        return not self.told <= value <= self.told + self.unknown
+        return not self.acknowledged <= value <= self.acknowledged + self.unknown
 
 
 def kill_leader(nodes: LocalCluster) -> int:
@@ -55,7 +55,7 @@ def kill_leader(nodes: LocalCluster) -> int:
     return leader
 
 
-def come_back(nodes: LocalCluster, member: int) -> None:
+def restart_node(nodes: LocalCluster, member: int) -> None:
     """Restart a node, and wait until it listens."""
     nodes.start_node(member)
     wait_until_listening(nodes.processes[member], nodes.ports[member].clients)
@@ -66,7 +66,7 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
     places = [f"127.0.0.1:{ports.clients}" for ports in nodes.ports.values()]
     found = []
     async with Client(places, timeout_s=20) as probe, Client(places, timeout_s=20) as client:
-        counting = [Counting(client, number) for number in range(CLIENTS)]
+        counting = [CounterClient(client, number) for number in range(CLIENTS)]
         ended = asyncio.Event()
         running = [asyncio.ensure_future(each.run(ended)) for each in counting]
         for trial in range(TRIALS):
@@ -75,7 +75,7 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
             began = time.perf_counter()
             await probe.set("probe", trial)
             found.append(time.perf_counter() - began)
-            await asyncio.to_thread(come_back, nodes, killed)
+            await asyncio.to_thread(restart_node, nodes, killed)
         ended.set()
         await asyncio.gather(*running)
         wrong = sum([await each.lost() for each in counting])

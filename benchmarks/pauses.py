@@ -77,7 +77,7 @@ ONE = Configuration(old=frozenset({ALONE}))
 # --- One node that reports its delays -----------------------------------------------------------
 
 
-async def tell(file: Path) -> None:
+async def log_loop_delays(file: Path) -> None:
     """Every half second, log the time, and the loop's longest delay and longest CPU use (ms)."""
     with file.open("a", encoding="ascii") as output:
         while True:
@@ -99,9 +99,9 @@ def run_node(flags: dict[str, str], file: Path) -> None:
         return configure(flags, {}, None).settings
 
     async def both() -> str | None:
-        telling = asyncio.create_task(tell(file))
+        logging_task = asyncio.create_task(log_loop_delays(file))
         failure = await serve(settings(), settings)
-        telling.cancel()
+        logging_task.cancel()
         return failure
 
     prepare_process()
@@ -192,7 +192,7 @@ class Nodes:
 
     def connect(self, i: int) -> Connection:
         """Connect to a node as soon as it listens."""
-        return soon(lambda: Connection(self.ports[i].clients))
+        return retry(lambda: Connection(self.ports[i].clients))
 
     def status(self, i: int) -> dict[str, int]:
         """Return the node's ``RAFT STATUS``."""
@@ -201,10 +201,10 @@ class Nodes:
         found: dict[str, int] = json.loads(text)
         return found
 
-    def longest(self, who: Sequence[int], since: float) -> tuple[float, float]:
+    def longest(self, members: Sequence[int], since: float) -> tuple[float, float]:
         """Return the longest delay and the longest CPU use of these nodes' loops (ms)."""
         late = worked = 0.0
-        for i in who:
+        for i in members:
             for line in (self.folder / f"n{i}.txt").read_text(encoding="ascii").splitlines():
                 at, *found = map(float, line.split())
                 if at > since + 0.5:
@@ -217,7 +217,7 @@ def pack(words: Sequence[bytes]) -> bytes:
     return b"*%d\r\n%b" % (len(words), b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in words))
 
 
-def soon(what: Callable[[], T]) -> T:
+def retry(what: Callable[[], T]) -> T:
     """Retry ``what`` until it succeeds, and return its result."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
@@ -268,7 +268,7 @@ def pauses(folder: Path) -> list[str]:
     """Measure the longest pauses, and return them as table rows."""
     rows = []
     with nodes(folder, 3, snapshot_entries="300") as cluster:
-        leader = soon(lambda: cluster.status(1)["leader"] or int("no leader yet"))
+        leader = retry(lambda: cluster.status(1)["leader"] or int("no leader yet"))
         everyone = list(cluster.ports)
         away = next(i for i in everyone if i != leader)
         fill(cluster.connect(leader))
@@ -357,7 +357,7 @@ def start_s(folder: Path) -> float:
         command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
     )
     try:
-        connection = soon(lambda: Connection(ports.clients))
+        connection = retry(lambda: Connection(ports.clients))
         while connection.call(b"GET", b"key:%012d" % (ENTRIES % KEYS)) != VALUE:
             time.sleep(0.01)
         return time.monotonic() - began

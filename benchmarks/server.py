@@ -274,7 +274,7 @@ def main() -> None:
     options = parser.parse_args()
     lines: list[str] = []
 
-    def say(*new: str) -> None:
+    def emit(*new: str) -> None:
         lines.extend(new)
         print("\n".join(new), flush=True)
 
@@ -288,8 +288,8 @@ def main() -> None:
     redis: list[str] = []
     with tempfile.TemporaryDirectory(dir=ROOT) as name:
         folder = Path(name)
-        say(f"{machine()}; an fsync of 4 KiB takes {sync_us(folder):,.0f} µs\n")
-        say(*heading("128 bytes", ["µs of CPU, nodes + load (64)"]))
+        emit(f"{machine()}; an fsync of 4 KiB takes {sync_us(folder):,.0f} µs\n")
+        emit(*heading("128 bytes", ["µs of CPU, nodes + load (64)"]))
         for key, title, start in systems:
             if options.only not in (None, key):
                 continue
@@ -303,12 +303,12 @@ def main() -> None:
                             f"{title}: {operation.upper()}", served, operation, options.seconds
                         )
                         found[title, operation] = cells
-                        say(line)
+                        emit(line)
                     if key == "ours":
                         mine = {operation: found[title, operation] for operation in ("set", "get")}
                         redis = redis_benchmark(served, mine, options.seconds)
             except NotInstalled as missing:
-                say(f"| {title} | {missing} | | | | |")
+                emit(f"| {title} | {missing} | | | | |")
         for operation in ("set", "get"):
             own = found.get(("this server", operation), [])
             others = found.get(("etcd, gRPC", operation), [])
@@ -316,13 +316,13 @@ def main() -> None:
                 f"{a.per_second / b.per_second:.1f}" for a, b in zip(own, others, strict=False)
             ]
             if times:
-                say(f"| **{operation.upper()}/s relative to etcd** | {' | '.join(times)} | |")
+                emit(f"| **{operation.upper()}/s relative to etcd** | {' | '.join(times)} | |")
     if redis:
-        say("", *heading("redis-benchmark, this server"), *redis)
+        emit("", *heading("redis-benchmark, this server"), *redis)
     if options.only in (None, "ours"):
         for table in (outages.table, pauses.table, bulk_load.table):
             with tempfile.TemporaryDirectory(dir=ROOT) as name:
-                say("", *table(Path(name)))
+                emit("", *table(Path(name)))
     if options.write:
         replace_between(BEGIN, END, "\n".join(lines))
 

@@ -27,7 +27,7 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
 
 
 @pytest.mark.parametrize(
-    ("test", "noticed", "said"),
+    ("test", "killed", "message"),
     [
         ("test_answer", True, "killed: two is three: FAILED test_it.py::test_answer - assert 3"),
         ("test_nothing", False, "SURVIVED: two is three: 1 passed"),
@@ -35,7 +35,7 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
     ],
 )
 def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
-    test: str, noticed: bool, said: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    test: str, killed: bool, message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "it.py").write_text("TWO = 2\n")
     (tmp_path / "test_it.py").write_text(
@@ -51,5 +51,5 @@ def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
     monkeypatch.setattr(mutants, "ROOT", tmp_path)
     monkeypatch.setattr(mutants, "FILES", tmp_path)
     found, line = judge("bad")
-    assert (found, said in line) == (noticed, True), line
+    assert (found, message in line) == (killed, True), line
     assert (tmp_path / "it.py").read_text() == "TWO = 2\n"

@@ -53,12 +53,12 @@ async def exercise(locks):
             raise TimeoutError("its own")
 
 
-def test_the_locks_of_a_replicated_object():
+def test_locks_semaphores_and_elections_work_on_a_replicated_object():
     with Simulation(Shop) as simulation:
         simulation.run(2, exercise)
 
 
-def test_the_locks_of_a_client():
+def test_locks_semaphores_and_elections_work_on_a_store_client():
     async def run(operator):
         await operator.start()
         async with Client([f"127.0.0.1:{port}" for port in operator.ports]) as client:
@@ -97,7 +97,7 @@ def test_a_lease_survives_the_crash_of_the_raft_leader():
         simulation.result(holding)
 
 
-def test_a_block_that_swallows_its_cancellation_still_raises():
+def test_lock_raises_lock_lost_even_if_its_block_swallows_the_cancellation():
     async def stubborn(shop):
         async with shop.lock("x", ttl_s=1):
             with suppress(asyncio.CancelledError):

@@ -40,7 +40,7 @@ def place(tmp_path):
     return {"member": 1, "members": addresses(1), "data_dir": tmp_path / "data"}
 
 
-def test_misuse_of_a_replica_is_named(place, caplog):
+def test_misuse_of_a_replica_raises_a_specific_error(place, caplog):
     async def run():
         replica = Replica(machine := Counter(), **place, listen_http="127.0.0.1:1")
         assert "listen_http is a setting of the server" in caplog.text
@@ -63,7 +63,7 @@ def test_misuse_of_a_replica_is_named(place, caplog):
 
 
 @pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
-def test_the_blocking_api_serves_threads_and_names_misuse(place):
+def test_blocking_api_is_thread_safe_and_reports_misuse(place):
     with Blocking(Shop, **place) as shop, ThreadPoolExecutor(4) as pool:
         assert sorted(pool.map(lambda _: shop.call(Shop.add, "tea"), range(9))) == [*range(1, 10)]
         with pytest.raises(OutOfStock):
@@ -89,7 +89,7 @@ def test_the_blocking_api_serves_threads_and_names_misuse(place):
         shop.status()
 
 
-def test_a_call_in_doubt_is_reported_so_when_its_member_closes(tmp_path):
+def test_pending_call_raises_stopped_at_close_only_if_it_was_not_applied(tmp_path):
     two = {"member": [1, 2], "members": addresses(2), "data_dir": tmp_path}
     with Blocking(Shop, **two) as one, Blocking(Shop, **two) as other:
         one.call(Shop.add, "tea"), other.call(Shop.add, "tea")
@@ -105,7 +105,7 @@ def test_a_call_in_doubt_is_reported_so_when_its_member_closes(tmp_path):
         assert shop.read(lambda s: s.stock["tea"]) == 2 or raised.type is not Stopped
 
 
-def test_backups_restore_running_and_stopped_members(place, tmp_path):
+def test_backups_of_running_and_stopped_members_can_be_restored(place, tmp_path):
     with Blocking(Shop, **place) as shop:
         shop.call(Shop.add, "tea")
         shop.backup(tmp_path / "1")
@@ -139,7 +139,7 @@ def test_raftctl_refuses_the_directory_of_a_replica(place, tmp_path, compacts):
     assert asyncio.run(add(**new)) == 6
 
 
-def test_without_a_majority_the_operator_chooses_the_copy(place, tmp_path):
+def test_diverged_members_all_stop_and_any_dump_can_be_restored(place, tmp_path):
     three = {"member": [1, 2, 3], "members": addresses(3), "data_dir": tmp_path}
     with ExitStack() as stack:
         shops = [stack.enter_context(Blocking(RandomShop, **three)) for _ in range(3)]
@@ -185,7 +185,7 @@ def example(name):
     return (ROOT / "examples" / "embedding" / f"{name}.py").read_text()
 
 
-def test_the_first_program_of_the_page_survives_the_death_of_each_process(launch):
+def test_first_program_of_the_guide_survives_killing_each_process(launch):
     program = blocks(PAGE, "python")[0]
     assert len(program.splitlines()) <= 30
     processes = [launch(program, "program.py", n) for n in (1, 2, 3)]
@@ -211,7 +211,7 @@ def ask(port, path, method="POST"):
         return None
 
 
-def test_the_web_service_outlives_a_process(launch):
+def test_web_service_example_survives_the_loss_of_a_process(launch):
     ports = {n: free_port() for n in (1, 2, 3)}
     program = example("web_service").replace("8080 + number", f"{ports}[number]")
     first, *_ = [launch(program, "program.py", n) for n in ports]
@@ -222,7 +222,7 @@ def test_the_web_service_outlives_a_process(launch):
     assert [ask(ports[2], "take/tea/3"), ask(ports[3], "take/tea/3")] == [2, "status 409"]
 
 
-def test_another_scheduler_takes_over_with_a_greater_token(launch):
+def test_scheduler_example_fails_over_with_a_greater_fencing_token(launch):
     processes = [launch(example("scheduler"), "program.py", n) for n in (1, 2, 3)]
     first, *_ = eventually(lambda: [p for p in processes if p.lines()], "one schedules")
     first.kill()
@@ -241,7 +241,7 @@ def test_the_stateful_example_passes(tmp_path):
     subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, check=True)
 
 
-def test_gunicorn_runs_the_flask_program_of_the_page(launch, tmp_path):
+def test_flask_program_of_the_guide_runs_under_gunicorn(launch, tmp_path):
     pytest.importorskip("flask"), pytest.importorskip("gunicorn")
     (program,) = (block for block in blocks(PAGE, "python") if "Flask" in block)
     (tmp_path / "inventory.py").write_text(example("web_service"))
@@ -257,7 +257,7 @@ def test_gunicorn_runs_the_flask_program_of_the_page(launch, tmp_path):
     assert [ask(port, "add/tea")["stock"] for _ in range(3)] == [2, 3, 4]
 
 
-def test_a_script_that_forgets_to_close_ends_quietly(place, tmp_path):
+def test_script_that_does_not_close_its_member_exits_cleanly(place, tmp_path):
     program = "from checked_raft import *; from tests.embedding.objects import Shop; "
     program += f"Blocking(Shop, **{place | {'data_dir': 'data'}}).call(Shop.add, 'tea')"
     words = [sys.executable, "-c", program]
@@ -266,7 +266,7 @@ def test_a_script_that_forgets_to_close_ends_quietly(place, tmp_path):
 
 
 @pytest.mark.parametrize("path", ["spec.py", "impl/__init__.py"])
-def test_a_module_that_hides_ours_is_named(tmp_path, path):
+def test_import_error_names_a_user_module_that_shadows_our_package(tmp_path, path):
     (tmp_path / path).parent.mkdir(exist_ok=True)
     (tmp_path / path).touch()
     words = [sys.executable, "-c", "import checked_raft"]
@@ -274,12 +274,12 @@ def test_a_module_that_hides_ours_is_named(tmp_path, path):
     assert f"hides the package {path[:4]!r}" in done.stderr
 
 
-def test_the_benchmark_runs():
+def test_embedded_benchmark_runs():
     words = [sys.executable, "-m", "benchmarks.embedded", "--seconds", "0.2", "--rounds", "1"]
     assert subprocess.check_output(words, cwd=ROOT, text=True).count("CPU µs/call") >= 2
 
 
-def test_mypy_checks_calls(tmp_path):
+def test_mypy_checks_the_argument_and_result_types_of_calls(tmp_path):
     (tmp_path / "program.py").write_text(
         "from checked_raft import Replicated\n"
         "from examples.embedding.web_service import Inventory\n"

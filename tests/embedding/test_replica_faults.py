@@ -13,7 +13,7 @@ from examples.replicated_counter import Counter
 from impl.testing import ReplicaCluster, simulate
 
 
-def live(scenario, factory, size=3, **settings):
+def run_scenario(scenario, factory, size=3, **settings):
     with simulate() as simulation:
         cluster = ReplicaCluster(*simulation, size, factory, **settings)
         simulation.run(cluster.start())
@@ -25,7 +25,7 @@ def counter(**methods):
 
 
 @pytest.mark.parametrize("error", [PermissionError("no"), FileNotFoundError(2, "no"), SystemExit()])
-def test_an_exception_that_all_members_share_is_a_result(error):
+def test_exception_raised_on_all_members_is_reported_as_command_raised(error):
     def apply(self, time_ms, commands):
         if commands == [b"reset"]:
             raise error
@@ -36,7 +36,7 @@ def test_an_exception_that_all_members_share_is_a_result(error):
             await follower.write(b"reset")
         assert await leader.write(b"1") == 1
 
-    live(scenario, counter(apply=apply))
+    run_scenario(scenario, counter(apply=apply))
 
 
 @pytest.mark.parametrize("size", [1, 3])
@@ -48,10 +48,12 @@ def test_any_result_arrives_unchanged_at_any_member(size):
             found = await asyncio.gather(*(node.write(b"%d" % n) for n in range(len(results))))
             assert found == results
 
-    live(scenario, counter(apply=lambda self, _, commands: [results[int(commands[0])]]), size)
+    run_scenario(
+        scenario, counter(apply=lambda self, _, commands: [results[int(commands[0])]]), size
+    )
 
 
-def test_a_lazy_snapshot_has_the_state_at_its_call():
+def test_lazy_snapshot_captures_the_state_at_the_time_of_the_call():
     async def scenario(cluster, node):
         for _ in range(30):
             await node.write(b"1")
@@ -60,10 +62,10 @@ def test_a_lazy_snapshot_has_the_state_at_its_call():
         assert await node.read(None) == 30
 
     lazy = counter(snapshot=lambda self: (b"%d" % self.value for _ in range(1)))
-    live(scenario, lazy, 1, snapshot_entries="4", heartbeat="10ms")
+    run_scenario(scenario, lazy, 1, snapshot_entries="4", heartbeat="10ms")
 
 
-def test_different_results_stop_the_minority():
+def test_member_whose_results_diverge_from_the_majority_stops():
     def factory():
         machine = Counter()
         machine.value = next(starts) // 3
@@ -75,17 +77,19 @@ def test_different_results_stop_the_minority():
 
     starts = count(1)
     with pytest.raises(AssertionError, match="n3 has diverged from n1 and n2 in its results"):
-        live(scenario, factory)
+        run_scenario(scenario, factory)
 
 
-def test_different_snapshots_are_logged_and_stop_nobody():
+def test_differing_snapshots_are_logged_without_stopping_a_member():
     async def scenario(cluster, leader, *_):
         await leader.write(b"1")
         await asyncio.sleep(3)
         assert "in its snapshot, in log entries" in leader.logged()
 
     padding = count()
-    live(scenario, counter(snapshot=lambda self: [b" " * next(padding), b"%d" % self.value]))
+    run_scenario(
+        scenario, counter(snapshot=lambda self: [b" " * next(padding), b"%d" % self.value])
+    )
 
 
 def test_a_member_whose_restore_raises_stops_and_disconnects():
@@ -101,7 +105,7 @@ def test_a_member_whose_restore_raises_stops_and_disconnects():
         await asyncio.sleep(3)
 
     with pytest.raises(AssertionError, match=r"cannot be restored \(KeyError: 'format 2'\)"):
-        live(scenario, counter(restore=restore), snapshot_entries="4")
+        run_scenario(scenario, counter(restore=restore), snapshot_entries="4")
 
 
 def test_the_leader_removes_a_member_that_is_no_longer_listed():
@@ -120,4 +124,4 @@ def test_the_leader_removes_a_member_that_is_no_longer_listed():
         await leader.call(lambda: leader.host.remove_member(3))
         assert cluster.voters() == (1, 2)
 
-    live(scenario, Counter)
+    run_scenario(scenario, Counter)

@@ -59,7 +59,7 @@ def test_calls_take_effect_once_while_leaders_crash():
         assert sorted(seen) == list(range(1, 6 * 24 + 1))
 
 
-def test_a_minority_refuses_reads_and_reports_calls_in_doubt():
+def test_partitioned_leader_raises_outcome_unknown_and_then_unavailable():
     with Simulation(Shop, request_timeout=3) as simulation:
         leader = simulation.leader
         simulation.run(leader, lambda shop: shop.call(Shop.add, "tea"))
@@ -72,7 +72,7 @@ def test_a_minority_refuses_reads_and_reports_calls_in_doubt():
             simulation.run(leader, lambda shop: shop.read(lambda s: s.stock))
 
 
-def test_a_call_outlives_the_session_of_an_idle_member(monkeypatch):
+def test_call_succeeds_after_the_session_of_an_idle_member_has_expired(monkeypatch):
     monkeypatch.setattr("impl.store.sessions.IDLE_MS", 1000)
     with Simulation(Shop) as simulation:
         simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
@@ -82,7 +82,7 @@ def test_a_call_outlives_the_session_of_an_idle_member(monkeypatch):
         assert simulation.run(1, lambda shop: shop.call(Shop.add, "tea")) == 2
 
 
-def test_reads_return_copies_and_until_waits():
+def test_read_returns_a_copy_and_until_waits_for_its_condition():
     with Simulation(Shop) as simulation:
         waiting = simulation.spawn(2, lambda shop: shop.until(lambda s: s.stock.get("tea")))
         with pytest.raises(TimeoutError):
@@ -117,7 +117,7 @@ class Odd:
         return bytes(size)
 
 
-def test_mistakes_in_calls_and_reads_are_named():
+def test_invalid_calls_and_reads_raise_specific_errors():
     async def asynchronous(state):
         return 1
 
@@ -206,7 +206,7 @@ def test_a_downgraded_member_stops(compacts, text):
 
 
 @pytest.mark.parametrize("compacts", [False, True])
-def test_a_changed_command_cannot_rewrite_the_past(compacts):
+def test_replaying_the_log_with_a_changed_command_is_detected(compacts):
     with Simulation(Shop, members=1, snapshot_entries=100) as simulation:
         simulation.call(Shop.add, "tea", 5)
         if compacts:
@@ -249,7 +249,7 @@ class Careless:
         self.values[key] = key
 
 
-def test_a_state_that_could_not_be_restored_never_replaces_the_log():
+def test_log_is_not_compacted_if_the_state_could_not_be_restored():
     with Simulation(Careless, members=1, strict=False) as simulation:
         for number in range(20):
             simulation.call(Careless.put, str(number))
@@ -291,7 +291,7 @@ def test_a_member_that_is_listed_but_was_never_added_is_reported():
         assert "n2 is in members, but was never added" in " ".join(status(simulation, 3).problems)
 
 
-def test_a_leader_that_leaves_hands_over():
+def test_stopping_leader_transfers_leadership():
     with Simulation(Shop) as simulation:
         simulation.call(Shop.add, "tea")
         leader = simulation.leader

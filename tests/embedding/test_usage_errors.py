@@ -149,7 +149,7 @@ class Flawed:
         (Flawed.alias, "are one object"),
     ],
 )
-def test_the_first_flawed_command_is_reported(method, text):
+def test_simulation_reports_each_kind_of_flawed_command(method, text):
     with Simulation(Flawed, members=1) as simulation:
         simulation.call(Flawed.logs)
         with pytest.raises(AssertionError, match=text):
@@ -180,18 +180,18 @@ class Tree:
 
 
 @pytest.mark.slow
-def test_the_state_machine_generates_nested_arguments():
+def test_generated_stateful_test_draws_nested_arguments():
     with pytest.raises(AssertionError, match="returned False"):
         run(state_machine(Tree, check=lambda tree: not tree.children, raises=()), 20)
 
 
 @pytest.mark.slow
-def test_the_state_machine_passes_a_correct_object():
+def test_generated_stateful_test_passes_a_correct_object():
     run(state_machine(Shop, raises=OutOfStock), 3)
 
 
 @pytest.mark.slow
-def test_the_state_machine_finds_a_violated_invariant_and_an_unexpected_exception():
+def test_generated_stateful_test_finds_a_violated_invariant_and_an_unexpected_exception():
     with pytest.raises(AssertionError, match="returned False"):
         run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
     with pytest.raises(OutOfStock):
@@ -199,6 +199,6 @@ def test_the_state_machine_finds_a_violated_invariant_and_an_unexpected_exceptio
 
 
 @pytest.mark.parametrize("length", [0, 15, 16, 64, 65, 600, 1 << 16])
-def test_pieces_join_to_the_encoding_of_the_whole(length):
+def test_incremental_encoding_equals_the_encoding_of_the_whole_value(length):
     whole = {"list": [[1.5, None]] * length, "dict": {"inner": dict.fromkeys(range(length), "x")}}
     assert b"".join(pieces(whole, Any)) == encode(whole)

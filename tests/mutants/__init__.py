@@ -24,8 +24,8 @@ import msgspec
 
 ROOT = Path(__file__).parent.parent.parent
 FILES = Path(__file__).parent
-LEFT_OUT = shutil.ignore_patterns(".git", ".venv", ".hypothesis", ".*_cache", "__pycache__")
-TIME_S = 600
+NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".hypothesis", ".*_cache", "__pycache__")
+TIMEOUT_S = 600
 
 
 class Patch(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -68,7 +68,7 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
     """Run a test in a patched copy of the tree; return pytest's exit code and summary line."""
     with tempfile.TemporaryDirectory() as folder:
         root = Path(folder, "copy")
-        shutil.copytree(ROOT, root, ignore=LEFT_OUT)
+        shutil.copytree(ROOT, root, ignore=NOT_COPIED)
         apply(patches, root)
         # Without PYTHONPATH, tests that change directory would import the installed package.
         environment = {**os.environ, "PYTHONPATH": str(root), "COLUMNS": "200"}
@@ -90,21 +90,21 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,
-                timeout=TIME_S,
+                timeout=TIMEOUT_S,
             )
         except subprocess.TimeoutExpired:
-            return -1, f"it took longer than {TIME_S} s"
+            return -1, f"it took longer than {TIMEOUT_S} s"
     lines = [line.strip("= ") for line in done.stdout.splitlines()]
-    said = [line for line in lines if line.startswith(("FAILED", "ERROR"))]
-    return done.returncode, (said or lines)[-1]
+    summary = [line for line in lines if line.startswith(("FAILED", "ERROR"))]
+    return done.returncode, (summary or lines)[-1]
 
 
-def judge(name: str) -> tuple[bool, str]:
+def run_mutant(name: str) -> tuple[bool, str]:
     """Return whether its test passes without the mutant and fails with it, and a report line."""
     mutant = find(name)
-    code, said = outcome(mutant.noticed_by)
+    code, summary = outcome(mutant.noticed_by)
     if code:
-        return False, f"{name}: the test fails without the mutant: {said}"
-    code, said = outcome(mutant.noticed_by, mutant.patches)
-    noticed = code == 1 and said.startswith("FAILED")
-    return noticed, f"{name}: {'killed' if noticed else 'SURVIVED'}: {mutant.title}: {said}"
+        return False, f"{name}: the test fails without the mutant: {summary}"
+    code, summary = outcome(mutant.noticed_by, mutant.patches)
+    killed = code == 1 and summary.startswith("FAILED")
+    return killed, f"{name}: {'killed' if killed else 'SURVIVED'}: {mutant.title}: {summary}"

@@ -8,9 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 from tests.mutants import judge, names
 
 if __name__ == "__main__":
-    with ThreadPoolExecutor(2) as both:
-        unnoticed = 0
-        for noticed, line in both.map(judge, sys.argv[1:] or names()):
+    with ThreadPoolExecutor(2) as pool:
+        survivors = 0
+        for killed, line in pool.map(judge, sys.argv[1:] or names()):
             print(line, flush=True)
-            unnoticed += not noticed
-    sys.exit(1 if unnoticed else 0)
+            survivors += not killed
+    sys.exit(1 if survivors else 0)

@@ -40,7 +40,7 @@ METRICS = """
 """
 
 
-def test_the_rules_elect_a_leader_and_commit() -> None:
+def test_spec_step_function_elects_a_leader_and_commits() -> None:
     members = frozenset(ServerId(i) for i in (1, 2, 3))
     servers = {
         i: recover(
@@ -52,23 +52,23 @@ def test_the_rules_elect_a_leader_and_commit() -> None:
         )
         for i in members
     }
-    happened = []
+    all_effects = []
     waiting = [
         (ServerId(1), ElectionTimeout()),
         (ServerId(1), ClientRequest(commands=(Command(data="x"),))),
     ]
     for event in waiting:
-        under_way = [event]
-        while under_way:
-            i, event = under_way.pop(0)
+        in_flight = [event]
+        while in_flight:
+            i, event = in_flight.pop(0)
             servers[i], effects = step(PAPER, servers[i], event)
-            happened += effects
+            all_effects += effects
             for effect in effects:
                 if isinstance(effect, Send):
                     received = Receive(source=i, message=effect.message)
-                    under_way.append((effect.to, received))
-    assert BecameLeader in map(type, happened)
-    assert Index(1) in [e.commit_index for e in happened if isinstance(e, CommittedUpTo)]
+                    in_flight.append((effect.to, received))
+    assert BecameLeader in map(type, all_effects)
+    assert Index(1) in [e.commit_index for e in all_effects if isinstance(e, CommittedUpTo)]
     for server in servers.values():
         assert last_index(server.log) == 1
         entry = entry_at(server.log, Index(1))
@@ -76,7 +76,7 @@ def test_the_rules_elect_a_leader_and_commit() -> None:
         assert entry.payload == Command(data="x")
 
 
-def test_the_checker_explores_a_model_of_a_user() -> None:
+def test_check_api_explores_a_user_defined_model() -> None:
     plain = Reductions(saturation=False, obsolete=False, symmetry=False, domination=False)
     result = check(TwoPhaseCommit(), reductions=plain, workers=1, limits=Limits(states=1000))
     assert isinstance(result, Result)
@@ -115,7 +115,7 @@ def test_a_client_reads_writes_and_watches(node: Nodes) -> None:
 
 
 @pytest.mark.xdist_group("processes")
-def test_scripts_find_the_columns_of_raftctl(node: Nodes, tmp_path: Path) -> None:
+def test_raftctl_output_columns_keep_their_names_and_order(node: Nodes, tmp_path: Path) -> None:
     assert node.run("set", "greeting", "hello").stdout == "OK\n"
     assert node.run("get", "greeting").stdout == "hello\n"
     for command, columns in OUTPUT.items():
@@ -131,7 +131,7 @@ def test_scripts_find_the_columns_of_raftctl(node: Nodes, tmp_path: Path) -> Non
 
 
 @pytest.mark.xdist_group("processes")
-def test_monitors_find_the_fields_of_status_and_metrics(node: Nodes) -> None:
+def test_status_fields_and_metric_names_still_exist(node: Nodes) -> None:
     assert set(STATUS.split()) <= node[1].status().keys()
     text = node[1].get("/metrics")[1]
     assert [name for name in METRICS.split() if f"# TYPE {name} " not in text] == []

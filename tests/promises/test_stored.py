@@ -77,7 +77,7 @@ def assert_session_continues(node: Node) -> None:
         assert client.execute_command("SESSION", "CALL", 1, 3, 1, "INCR", "counter") == 3
 
 
-def test_a_cluster_restarts_from_its_directories(cluster: Nodes) -> None:
+def test_cluster_restarts_from_the_directories_of_an_earlier_release(cluster: Nodes) -> None:
     cluster.start()
     for node in cluster.values():
         assert_has_all_data(node)
@@ -91,7 +91,9 @@ def test_a_cluster_restarts_from_its_directories(cluster: Nodes) -> None:
 
 
 @pytest.mark.parametrize("source", ["saved.snap", "n1", "n2", "n3"])
-def test_a_new_cluster_is_restored_from_it(stored: Path, restored: Nodes, source: str) -> None:
+def test_cluster_is_restored_from_the_snapshot_or_directory_of_an_earlier_release(
+    stored: Path, restored: Nodes, source: str
+) -> None:
     """Each directory is also read alone, since a cluster would repair an incomplete one."""
     snapshot = stored / "saved.snap"
     if source != snapshot.name:

@@ -46,7 +46,9 @@ async def suspend(node, seconds: float, *, wall_clock_too: bool) -> None:
 
 @pytest.mark.parametrize("wall_clock_too", [False, True])
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_lock_lasts_at_a_new_leader_that_was_suspended(live, size, wall_clock_too) -> None:
+def test_lock_lasts_for_its_ttl_at_a_new_leader_that_was_suspended(
+    live, size, wall_clock_too
+) -> None:
     async def scenario(operator, *_):
         await asyncio.sleep(1)
         sleeper = operator.by_role()[1]
@@ -58,7 +60,7 @@ def test_a_lock_lasts_at_a_new_leader_that_was_suspended(live, size, wall_clock_
     live(scenario, size)
 
 
-def test_a_lock_lasts_at_a_leader_that_was_suspended_within_its_term(live) -> None:
+def test_lock_lasts_for_its_ttl_at_a_leader_that_was_suspended_within_its_term(live) -> None:
     async def scenario(operator, *_):
         leader = operator.by_role()[0]
         await asyncio.sleep(1)
@@ -124,7 +126,7 @@ def test_other_keys_are_read_while_an_expiry_cannot_commit(live) -> None:
     live(scenario)
 
 
-def test_a_key_is_gone_at_once_and_not_at_the_next_heartbeat(live) -> None:
+def test_key_expires_without_waiting_for_the_next_heartbeat(live) -> None:
     async def scenario(operator, *nodes):
         for node in 3 * nodes:
             assert await node.ask("SET", "k", "v", "PX", 100) == b"OK"

@@ -25,12 +25,12 @@ MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
 class Versioned(ServerNode):
     """A node that knows the new command TURN, or a node of the previous version."""
 
-    knows_it = True
+    knows_turn = True
 
     def _run(self) -> None:
         super()._run()
-        self.server.peers.newest = NEWEST + self.knows_it
-        if not self.knows_it:
+        self.server.peers.newest = NEWEST + self.knows_turn
+        if not self.knows_turn:
             store = self.server.machine.machine
             del store._all["turn"], store.database(0).operations["turn"]
 
@@ -77,7 +77,7 @@ async def ask(node: ServerNode, *commands: list[str]) -> object:
 async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
     """Start n3 on the older version, upgrade it, and then roll it back too late."""
     one, _, three = nodes
-    three.knows_it = False
+    three.knows_turn = False
     for node in nodes:
         node.start()
     await agree(loop, nodes)
@@ -87,7 +87,7 @@ async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
             refusal = "ERR n3 is not known to understand this command: upgrade it first"
             assert await ask(node, *before, last) == refusal
     await three.stop()
-    three.knows_it = True
+    three.knows_turn = True
     three.start()
     await agree(loop, nodes)
     for node in nodes:
@@ -95,13 +95,13 @@ async def upgrade(loop: NetworkLoop, nodes: Sequence[Versioned]) -> None:
     assert await ask(one, ["GET", "k"]) == b"cba"
     three.kill()
     assert await ask(one, ["TURN", "k"]) == b"OK", "all members have supported it before"
-    three.knows_it = False
+    three.knows_turn = False
     three.start()
     await asyncio.sleep(5)
     assert "'turn' is from a later version: upgrade this node" in (three.reason or "")
 
 
-def test_a_command_is_added_while_two_versions_run(turn: None) -> None:
+def test_new_command_is_rejected_until_all_members_are_upgraded(turn: None) -> None:
     with simulate(1) as simulation:
         nodes = [Versioned(*simulation, member) for member in (1, 2, 3)]
         for node in nodes:

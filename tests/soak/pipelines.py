@@ -69,22 +69,22 @@ class Pipelines:
         reader, writer = await asyncio.open_connection(
             "127.0.0.1", self._random.choice(self._ports)
         )
-        hearing = asyncio.create_task(self._hear(reader, sent))
+        reading = asyncio.create_task(self._read_replies(reader, sent))
         try:
             last = 0
-            while last < LONGEST and not ended.is_set() and not hearing.done():
+            while last < LONGEST and not ended.is_set() and not reading.done():
                 numbers = range(last + 1, last + 1 + self._random.randint(1, AT_ONCE))
                 writer.write(b"".join(encoded(b"APPEND", sent.key, b"%d," % n) for n in numbers))
                 await writer.drain()
                 last = numbers[-1]
                 await asyncio.sleep(self._random.uniform(0, PAUSE_S))
             writer.write(encoded(b"PING"))
-            await hearing
+            await reading
         finally:
-            hearing.cancel()
+            reading.cancel()
             writer.transport.abort()
 
-    async def _hear(self, reader: asyncio.StreamReader, sent: Sent) -> None:
+    async def _read_replies(self, reader: asyncio.StreamReader, sent: Sent) -> None:
         """Record the replies, which arrive in command order, up to that of PING."""
         parser = hiredis.Reader()
         number = 0

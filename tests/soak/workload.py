@@ -10,11 +10,11 @@ from random import Random
 from impl.client import Client
 from impl.testing.clients import History, LibraryClient, PlainClient, use
 from impl.testing.linearizability import broken_keys
-from tests.soak.clients import Follower
+from tests.soak.clients import Watcher
 from tests.soak.locks import Lock
 from tests.soak.pipelines import Pipelines
 from tests.soak.sessions import Sessions
-from tests.soak.ttl_workload import Lives
+from tests.soak.ttl_workload import ExpiringKeys
 
 PREFIX = b"r:"
 PAUSE_S, REST_S = 0.15, 1.0
@@ -41,11 +41,11 @@ class Clients:
     async def working(self) -> AsyncIterator[None]:
         """Run all clients during the block."""
         ports, random, ended = self._ports, self._random, asyncio.Event()
-        self._follower = Follower(ports, PREFIX)
-        self._following = asyncio.create_task(self._follower.run())
+        self._watcher = Watcher(ports, PREFIX)
+        self._watching = asyncio.create_task(self._watcher.run())
         self._keeper = PlainClient(ports, random)
-        self._lives = Lives(self._keeper, PREFIX)
-        await self._lives.begin()
+        self._expiring = ExpiringKeys(self._keeper, PREFIX)
+        await self._expiring.begin()
         clients = [*(PlainClient(ports, random) for _ in range(2)), LibraryClient(ports)]
         async with asyncio.TaskGroup() as group:
             for client in clients:
@@ -60,12 +60,12 @@ class Clients:
         """Increment a counter with ``impl.client``, many requests at once."""
         async with self._client() as client:
 
-            async def go_on() -> None:
+            async def increment() -> None:
                 while not ended.is_set():
                     self._numbers.append(await client.increment("count"))
                     await asyncio.sleep(PAUSE_S)
 
-            await asyncio.gather(*(go_on() for _ in range(4)))
+            await asyncio.gather(*(increment() for _ in range(4)))
 
     def _client(self) -> Client:
         return Client([f"127.0.0.1:{port}" for port in self._ports], timeout_s=60)
@@ -78,13 +78,13 @@ class Clients:
             assert int(await client.get("count") or 0) == len(once), "increments are lost"
             for sent in self._pipelines.sent:
                 sent.check(await client.get(sent.key) or b"")
-        await self._lives.check()
+        await self._expiring.check()
         self._keeper.close()
         operations = self._history.take()
         self.count = len(operations) + len(once) + self._sessions.count + self._lock.count
         assert not (broken := broken_keys(operations)), f"{broken} are not linearizable"
         await asyncio.sleep(QUIET_S)
-        missed = self._follower.missed(operations)
-        self._following.cancel()
-        self._follower.close()
+        missed = self._watcher.missed(operations)
+        self._watching.cancel()
+        self._watcher.close()
         assert not missed, f"the watcher did not get exactly one event for {missed}"
