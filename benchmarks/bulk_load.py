@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.pauses import ROOT, Connection, soon, until
+from benchmarks.pauses import ROOT, Connection, retry, until
 from impl.cli.local_cluster import HOST, LocalCluster
 
 VALUES = 1_000_000
@@ -81,7 +81,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     """Yield each table row as soon as it is measured."""
     ports = {i: ports.clients for i, ports in nodes.ports.items()}
     pids = {i: process.pid for i, process in nodes.processes.items()}
-    address = soon(lambda: Connection(ports[1]).call(b"RAFT", b"LEADER") or int("none yet"))
+    address = retry(lambda: Connection(ports[1]).call(b"RAFT", b"LEADER") or int("none yet"))
     assert isinstance(address, bytes)
     port = int(address.rpartition(b":")[2])
     connection = Connection(port)
@@ -94,10 +94,10 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     sent = values * (len(VALUE) + len(KEY % 0)) / 1e6
     wrote = max(map(written, pids.values())) / sent
     yield f"| load time | {sum(seconds):.0f} s, {errors} errors |"
-    yield f"| time of the last tenth, relative to the second tenth | {seconds[-1] / seconds[1]:.2f} |"
+    yield f"| time of the last tenth / of the second tenth | {seconds[-1] / seconds[1]:.2f} |"
     yield f"| write amplification of a node | {wrote:.1f} times |"
-    yield f"| peak memory of a node | {max(megabytes(i, 'VmHWM') for i in pids.values()):,.0f} MB |"
-    yield f"| disk usage of a node | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
+    yield f"| node peak memory | {max(megabytes(i, 'VmHWM') for i in pids.values()):,.0f} MB |"
+    yield f"| node disk usage | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
 
     away = next(i for i in ports if ports[i] != port)
     nodes.kill_node(away)
@@ -105,7 +105,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     began = time.monotonic()
     nodes.restart_node(away)
     last = KEY % (values - 1)
-    until(lambda: soon(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
+    until(lambda: retry(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
     yield f"| restart of a killed node, until it serves reads | {time.monotonic() - began:.1f} s |"
 
     new, free = 4, 30104
@@ -116,7 +116,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     with (nodes.directory / "n4.log").open("wb") as log, writing(port) as waits:
         added = subprocess.Popen([*command, "serve", *flags], cwd=ROOT, stdout=log, stderr=log)
         try:
-            soon(lambda: Connection(free))
+            retry(lambda: Connection(free))
             began = time.monotonic()
             add = [*command, "member", "add", f"{new}={HOST}:{free + 1000}"]
             add += ["--endpoints", f"{HOST}:{port}", "--timeout", f"{PATIENCE_S}"]

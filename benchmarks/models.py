@@ -118,7 +118,10 @@ def with_spin(flag: str, folder: Path) -> Search | None:
 def row(name: str, model: AnyModel, flag: str, runs: int) -> str:
     """Return one table row, with the medians of interleaved runs."""
     with tempfile.TemporaryDirectory() as folder:
-        searches = [partial(timed, partial(ours, model)), partial(timed, NaiveSearch(model).explore)]
+        searches = [
+            partial(timed, partial(ours, model)),
+            partial(timed, NaiveSearch(model).explore),
+        ]
         every = [*searches, with_minicheck(model), with_spin(flag, Path(folder))]
         found = [[search() if search else None for search in every] for _ in range(runs)]
     counts = {run[0] for turn in found for run in turn if run}

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests import mutants
-from tests.mutants import ROOT, apply, find, judge, names
+from tests.mutants import ROOT, apply, find, names, run_mutant
 
 pytestmark = pytest.mark.slow
 
@@ -50,6 +50,6 @@ def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
     )
     monkeypatch.setattr(mutants, "ROOT", tmp_path)
     monkeypatch.setattr(mutants, "FILES", tmp_path)
-    found, line = judge("bad")
+    found, line = run_mutant("bad")
     assert (found, message in line) == (killed, True), line
     assert (tmp_path / "it.py").read_text() == "TWO = 2\n"

@@ -24,7 +24,7 @@ FAULTS = {
     "gets it and dies": b"",
     "gets it and hangs": b"",
     "does it and dies": b"",
-    "does it and cannot tell": b"-UNKNOWN the connection to the leader broke\r\n",
+    "does it and replies UNKNOWN": b"-UNKNOWN the connection to the leader broke\r\n",
     "refuses": b"-TRYAGAIN NOLEADER no quorum\r\n",
     "has ended all sessions": b"",
 }

@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 
 from impl.clock.local import LoopClock
 from impl.node.requests import NotDone
-from impl.redis import batching as gathering
-from impl.redis import connection, memory
+from impl.redis import batching, connection, memory
 from impl.redis import fairness as turns
 from impl.redis.change_stream import Watchers
 from impl.redis.connection import Client
@@ -347,7 +346,7 @@ def test_shutdown_fails_all_pending_commands_immediately():
 def accounting_state(listener):
     """Return the state of a listener's memory accounting and queues."""
     parts = (listener.memory, listener.large_writes, listener.loop_queue)
-    waiting = [vars(gathering).copy() for gathering in (listener.writes, listener.reads)]
+    waiting = [vars(batcher).copy() for batcher in (listener.writes, listener.reads)]
     for each in waiting:
         del each["_clock"], each["_took_s"], each["_expected"]
     return [state_of(part) for part in (*parts, *waiting)]
@@ -355,7 +354,7 @@ def accounting_state(listener):
 
 def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
     """All limits are hit constantly, while some clients are rejected and others disconnect."""
-    for module in (connection, gathering):
+    for module in (connection, batching):
         monkeypatch.setattr(module, "LARGE", 300)
     for module in (connection, memory):
         monkeypatch.setattr(module, "UNCOUNTED", 100)

@@ -15,7 +15,7 @@ def test_profiler_attributes_time_to_each_stage_of_set_and_get() -> None:
     assert len(stages) == 7
     for name, set_by_leader, set_by_followers, get_by_leader, _ in stages:
         assert set_by_leader > 0, name
-        assert set_by_followers > 0 or name.startswith(("bytes to", "connection")), name
-        assert get_by_leader > 0 or name == "record for the disk", name
+        assert set_by_followers > 0 or name.startswith(("command parsing", "connection")), name
+        assert get_by_leader > 0 or name == "journal record encoding", name
     for column in (1, 2, 3, 4):
         assert abs(together[column] - sum(row[column] for row in stages)) < 1

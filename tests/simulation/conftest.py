@@ -9,16 +9,16 @@ from tests.simulation.scripted import open_cluster
 
 
 @pytest.fixture
-def live():
+def run_scenario():
     """Return a function that calls ``scenario(operator, *nodes)`` once the nodes have a leader."""
 
-    def live(scenario, size=3, seed=1, **settings) -> None:
+    def run_scenario(scenario, size=3, seed=1, **settings) -> None:
         with simulate(seed) as simulation:
             operator = Operator(*simulation, size, **settings)
             simulation.run(operator.start())
             simulation.run(scenario(operator, *operator.nodes))
 
-    return live
+    return run_scenario
 
 
 @pytest.fixture(autouse=True)

@@ -20,7 +20,7 @@ def access_to(*nodes: ServerNode) -> ClusterAccess:
 
 
 @pytest.mark.parametrize("fault", ["dead", "partitioned"])
-def test_commands_skip_a_faulty_endpoint(live, fault: str, tmp_path: Path) -> None:
+def test_commands_skip_a_faulty_endpoint(run_scenario, fault: str, tmp_path: Path) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         _, first, second = operator.by_role()
         await asyncio.sleep(1)
@@ -37,10 +37,10 @@ def test_commands_skip_a_faulty_endpoint(live, fault: str, tmp_path: Path) -> No
         with pytest.raises(NotReached):
             await ask_any(access_to(first), "SET", "k", "w", changes=True)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_write_with_an_unknown_outcome_is_not_retried(live) -> None:
+def test_a_write_with_an_unknown_outcome_is_not_retried(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *others = operator.by_role()
         for node in others:
@@ -52,4 +52,4 @@ def test_a_write_with_an_unknown_outcome_is_not_retried(live) -> None:
         await asyncio.sleep(2)
         assert await leader.ask("GET", "n") == b"1"
 
-    live(scenario)
+    run_scenario(scenario)

@@ -29,15 +29,15 @@ def test_a_full_disk_does_not_crash_a_node(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 @pytest.mark.parametrize("fault", REPORTS)
-def test_a_lasting_fault_is_reported(live, fault: str) -> None:
-    live(lambda operator, node, *_: check_reported(operator, fault, node, lasts_s=REPORT_S))
+def test_a_lasting_fault_is_reported(run_scenario, fault: str) -> None:
+    run_scenario(lambda operator, node, *_: check_reported(operator, fault, node, lasts_s=REPORT_S))
 
 
 def test_every_fault_is_listed_as_reported_or_unreported() -> None:
     assert FAULTS.keys() <= REPORTS.keys() | UNREPORTED.keys()
 
 
-def test_keys_expire_during_cluster_downtime(live) -> None:
+def test_keys_expire_during_cluster_downtime(run_scenario) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         await nodes[0].ask("SET", "k", "v", "EX", "50")
         for node in nodes:
@@ -48,10 +48,10 @@ def test_keys_expire_during_cluster_downtime(live) -> None:
         await asyncio.sleep(0.1)
         assert await asyncio.gather(*(node.ask("EXISTS", "k") for node in nodes)) == [0, 0, 0]
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_reply_to_a_previous_incarnation_reaches_no_client(live) -> None:
+def test_a_reply_to_a_previous_incarnation_reaches_no_client(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, follower, other = operator.by_role()
         await leader.ask("SET", "former", "100")
@@ -70,4 +70,4 @@ def test_a_reply_to_a_previous_incarnation_reaches_no_client(live) -> None:
         leader.disk.hangs = other.disk.hangs = False
         assert (await former, await present) == (None, 1)
 
-    live(scenario)
+    run_scenario(scenario)

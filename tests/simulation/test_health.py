@@ -36,7 +36,7 @@ async def write_for(node: ServerNode, seconds: float) -> object:
 
 
 @pytest.mark.parametrize("fault", ["is_full", "hangs"])
-def test_leader_is_not_ready_while_proposals_are_not_committed(live, fault: str) -> None:
+def test_leader_is_not_ready_while_proposals_are_not_committed(run_scenario, fault: str) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *followers = operator.by_role()
         for node in followers:
@@ -50,10 +50,10 @@ def test_leader_is_not_ready_while_proposals_are_not_committed(live, fault: str)
         assert [node.problems() for node in operator.nodes] == [{}, {}, {}]
         assert "resolved: proposals are not committed" in leader.logged()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_follower_cut_off_from_only_the_leader_reports_no_leader(live) -> None:
+def test_follower_cut_off_from_only_the_leader_reports_no_leader(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, near, far = operator.by_role()
         await asyncio.sleep(1)
@@ -63,10 +63,10 @@ def test_follower_cut_off_from_only_the_leader_reports_no_leader(live) -> None:
         assert await far.ask("GET", "k") == f"TRYAGAIN NOLEADER {text}"
         assert sorted(await replica_flags(near)) == [b"s_down,slave,disconnected", b"slave"]
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_diskfull_error_includes_the_health_condition(live) -> None:
+def test_diskfull_error_includes_the_health_condition(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         node.disk.is_full = True
         replies = await asyncio.gather(*(write_later(node, pause) for pause in range(16)))
@@ -78,10 +78,10 @@ def test_diskfull_error_includes_the_health_condition(live) -> None:
         await asyncio.sleep(pause / 4)
         return await node.ask("SET", "k", "v")
 
-    live(scenario, size=1)
+    run_scenario(scenario, size=1)
 
 
-def test_election_is_not_logged_as_a_condition(live) -> None:
+def test_election_is_not_logged_as_a_condition(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, _ = operator.by_role()
         await asyncio.sleep(3)
@@ -92,7 +92,7 @@ def test_election_is_not_logged_as_a_condition(live) -> None:
         assert other.logged(since).count(f"{leader} cannot be reached") == 1
         assert not other.problems()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 async def replica_flags(node: ServerNode) -> list[bytes]:
@@ -100,7 +100,7 @@ async def replica_flags(node: ServerNode) -> list[bytes]:
     return [fields[fields.index(b"flags") + 1] for fields in replicas]
 
 
-def test_sentinel_and_info_show_members_that_are_down(live) -> None:
+def test_sentinel_and_info_show_members_that_are_down(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, one, other = operator.by_role()
         await asyncio.sleep(3)
@@ -117,13 +117,13 @@ def test_sentinel_and_info_show_members_that_are_down(live) -> None:
         await asyncio.sleep(1)
         assert (await leader.ask("SENTINEL", "CKQUORUM", "mymaster")).startswith("NOQUORUM")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize(("size", "missed"), [(3, 1), (5, 2)])
 @pytest.mark.parametrize("fault", ["is_full", "hangs"])
 def test_leader_that_cannot_write_steps_down_even_if_some_followers_are_unreachable(
-    live, fault: str, size: int, missed: int
+    run_scenario, fault: str, size: int, missed: int
 ) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, near, *others = operator.by_role()
@@ -135,10 +135,10 @@ def test_leader_that_cannot_write_steps_down_even_if_some_followers_are_unreacha
         assert not leader.leads
         setattr(leader.disk, fault, False)
 
-    live(scenario, size=size)
+    run_scenario(scenario, size=size)
 
 
-def test_leader_of_two_with_a_full_disk_remains_leader_and_serves_reads(live) -> None:
+def test_leader_of_two_with_a_full_disk_remains_leader_and_serves_reads(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other = operator.by_role()
         assert await leader.ask("SET", "old", "1") == b"OK"
@@ -148,10 +148,10 @@ def test_leader_of_two_with_a_full_disk_remains_leader_and_serves_reads(live) ->
         assert await other.ask("GET", "old") == b"1"
         leader.disk.is_full = False
 
-    live(scenario, size=2)
+    run_scenario(scenario, size=2)
 
 
-def test_node_that_was_never_a_member_is_not_reported_as_removed(live) -> None:
+def test_node_that_was_never_a_member_is_not_reported_as_removed(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         new = operator.prepare(4, joins=False)
         new.start()
@@ -160,4 +160,4 @@ def test_node_that_was_never_a_member_is_not_reported_as_removed(live) -> None:
         assert "member add" in " ".join(problem.text for problem in new.problems().values())
         assert "was removed" not in new.logged()
 
-    live(scenario)
+    run_scenario(scenario)

@@ -35,7 +35,7 @@ async def add(
     return node
 
 
-def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(live) -> None:
+def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         for member in (2, 3):
             await add(operator, member)
@@ -48,11 +48,13 @@ def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(live)
         await all_have(operator, b"A")
         assert len(cluster_ids(operator.nodes)) == 1
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("has_snapshot", [False, True])
-def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has_snapshot) -> None:
+def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(
+    run_scenario, has_snapshot
+) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         *removed, kept = nodes
         for old, member in zip(removed, (4, 5), strict=True):
@@ -72,12 +74,12 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(live, has
         assert kept.server.status().term == term
         await all_have(operator, b"25")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("size", [2, 3, 5])
 @pytest.mark.parametrize("seed", [1, 2])
-def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(live, size, seed) -> None:
+def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(run_scenario, size, seed) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:
@@ -92,10 +94,12 @@ def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(live, size, se
                 await asyncio.sleep(0.004)
         await all_have(operator, b"v")
 
-    live(scenario, size, seed)
+    run_scenario(scenario, size, seed)
 
 
-def test_two_node_cluster_recovers_if_the_wiped_follower_returns_within_the_timeout(live) -> None:
+def test_two_node_cluster_recovers_if_the_wiped_follower_returns_within_the_timeout(
+    run_scenario,
+) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, follower = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -103,10 +107,12 @@ def test_two_node_cluster_recovers_if_the_wiped_follower_returns_within_the_time
         follower.start()
         await all_have(operator, b"v")
 
-    live(scenario, 2, election_timeout_min="2s", election_timeout_max="4s", heartbeat="200ms")
+    run_scenario(
+        scenario, 2, election_timeout_min="2s", election_timeout_max="4s", heartbeat="200ms"
+    )
 
 
-def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(live) -> None:
+def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(run_scenario) -> None:
     async def scenario(
         operator: Operator, first: ServerNode, second: ServerNode, third: ServerNode
     ) -> None:
@@ -118,10 +124,10 @@ def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(live) -> None:
         second.start()
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_replacement_with_a_full_disk_does_not_delay_another_replacement(live) -> None:
+def test_a_replacement_with_a_full_disk_does_not_delay_another_replacement(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *others = operator.by_role()
         low, high = sorted(others, key=lambda node: node.member)[-2:]
@@ -137,10 +143,10 @@ def test_a_replacement_with_a_full_disk_does_not_delay_another_replacement(live)
         low.disk.is_full = False
         await all_have(operator, b"v")
 
-    live(scenario, 5)
+    run_scenario(scenario, 5)
 
 
-def test_member_add_is_aborted_if_the_new_node_dies_while_catching_up(live) -> None:
+def test_member_add_is_aborted_if_the_new_node_dies_while_catching_up(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, new = operator.by_role()[0], operator.prepare(4)
         new.start()
@@ -155,10 +161,10 @@ def test_member_add_is_aborted_if_the_new_node_dies_while_catching_up(live) -> N
         connection.close()
         await add(operator, 5)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_learner_is_not_ready_and_catches_up_after_losing_its_disk(live) -> None:
+def test_a_learner_is_not_ready_and_catches_up_after_losing_its_disk(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode, *_: ServerNode) -> None:
         assert await first.ask("SET", "k", "v") == b"OK"
         learner = operator.prepare(4)
@@ -174,10 +180,10 @@ def test_a_learner_is_not_ready_and_catches_up_after_losing_its_disk(live) -> No
         await all_have(operator, b"v")
         assert learner.is_ready
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
+def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "v") == b"OK"
         new = [operator.prepare(member, joins=False) for member in (2, 3)]
@@ -192,10 +198,10 @@ def test_new_nodes_that_list_an_existing_member_do_not_bootstrap(live) -> None:
         assert not leaders(new)
         assert "no member of its cluster" in new[0].problems()["no-cluster"].text
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_initial_members_with_different_member_lists_do_not_bootstrap(live) -> None:
+def test_initial_members_with_different_member_lists_do_not_bootstrap(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         wipe(first)
         nodes = [first, *(operator.prepare(member, joins=False) for member in (2, 3))]
@@ -204,10 +210,10 @@ def test_initial_members_with_different_member_lists_do_not_bootstrap(live) -> N
         assert not leaders(nodes)
         assert all("different --members" in node.problems()["no-cluster"].text for node in nodes)
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_a_majority_bootstraps_and_a_late_member_joins(live) -> None:
+def test_a_majority_bootstraps_and_a_late_member_joins(run_scenario) -> None:
     async def scenario(operator: Operator, late: ServerNode, *others: ServerNode) -> None:
         wipe(late, *others)
         start(*others)
@@ -217,12 +223,12 @@ def test_a_majority_bootstraps_and_a_late_member_joins(live) -> None:
         await all_have(operator, b"v")
         await until(lambda: late.is_ready)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("bootstrap", ["true", "false"])
 def test_an_empty_majority_creates_a_separate_cluster_only_if_bootstrap_is_on(
-    live, bootstrap
+    run_scenario, bootstrap
 ) -> None:
     async def scenario(operator: Operator, first: ServerNode, *others: ServerNode) -> None:
         assert await first.ask("SET", "k", "former") == b"OK"
@@ -244,10 +250,10 @@ def test_an_empty_majority_creates_a_separate_cluster_only_if_bootstrap_is_on(
         for node in operator.nodes:
             assert ("foreign-cluster" in node.problems()) == (bootstrap == "true")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_node_of_another_cluster_is_rejected_without_changing_identity_files(live) -> None:
+def test_node_of_another_cluster_is_rejected_without_changing_identity_files(run_scenario) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         third = nodes[2]
         assert await third.ask("SET", "k", "other") == b"OK"
@@ -272,10 +278,10 @@ def test_node_of_another_cluster_is_rejected_without_changing_identity_files(liv
         third.start()
         await all_have(operator, b"ours")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_old_directory_of_a_replaced_disk_is_fenced(live) -> None:
+def test_old_directory_of_a_replaced_disk_is_fenced(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -294,10 +300,10 @@ def test_old_directory_of_a_replaced_disk_is_fenced(live) -> None:
         await operator.recover(node)
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_restarts_do_not_hide_a_stale_copy(live) -> None:
+def test_restarts_do_not_hide_a_stale_copy(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         copy = second.copy()
@@ -317,11 +323,11 @@ def test_restarts_do_not_hide_a_stale_copy(live) -> None:
         assert not leaders([second, third])
         assert "older copy" in second.problems()["lost-data"].text
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("copy_is_replaced", [False, True])
-def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced) -> None:
+def test_a_snapshot_does_not_overwrite_committed_entries(run_scenario, copy_is_replaced) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -349,10 +355,10 @@ def test_a_snapshot_does_not_overwrite_committed_entries(live, copy_is_replaced)
         assert list(first.server.node.server.log.entries) == entries
         assert "leads without acknowledged writes" in first.problems()["lost-data"].text
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_fenced_stale_copy_serves_no_reads_even_as_a_single_member(live) -> None:
+def test_fenced_stale_copy_serves_no_reads_even_as_a_single_member(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "old") == b"OK"
         copy = first.copy()  # taken when it was a quorum by itself
@@ -374,10 +380,10 @@ def test_fenced_stale_copy_serves_no_reads_even_as_a_single_member(live) -> None
         assert not leaders([first])
         assert "is an older copy" in await first.ask("GET", "k")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_cloned_cluster_at_other_addresses_does_not_affect_the_original(live) -> None:
+def test_cloned_cluster_at_other_addresses_does_not_affect_the_original(run_scenario) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         await asyncio.sleep(1)
         copies = [operator.twin(node) for node in nodes]
@@ -396,10 +402,12 @@ def test_cloned_cluster_at_other_addresses_does_not_affect_the_original(live) ->
         nodes[0].start()
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_member_that_listens_on_all_addresses_keeps_the_one_it_was_added_with(live) -> None:
+def test_a_member_that_listens_on_all_addresses_keeps_the_one_it_was_added_with(
+    run_scenario,
+) -> None:
     async def scenario(operator: Operator, first: ServerNode, *_: ServerNode) -> None:
         new = operator.prepare(4)
         new.flags |= {"members": first.flags["members"], "listen_peers": "0.0.0.0:8004"}
@@ -410,10 +418,12 @@ def test_a_member_that_listens_on_all_addresses_keeps_the_one_it_was_added_with(
         assert str(first.server.machine.book[4].peers) == "127.0.0.1:8004"
         assert first.server.machine.book[4].clients is not None
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_the_identity_file_is_repaired_while_the_node_runs_and_required_at_a_start(live) -> None:
+def test_the_identity_file_is_repaired_while_the_node_runs_and_required_at_a_start(
+    run_scenario,
+) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         node.remove("store/identity")
@@ -427,10 +437,10 @@ def test_the_identity_file_is_repaired_while_the_node_runs_and_required_at_a_sta
         await asyncio.sleep(0.1)
         assert "identity is missing or damaged" in node.reason
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_an_interrupted_promotion_can_be_repeated(live) -> None:
+def test_an_interrupted_promotion_can_be_repeated(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, learner = operator.by_role()[0], operator.prepare(4)
         learner.start()
@@ -450,14 +460,14 @@ def test_an_interrupted_promotion_can_be_repeated(live) -> None:
         await asyncio.sleep(3)
         assert "removed" in learner.problems()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_the_only_member_can_be_replaced(live) -> None:
+def test_the_only_member_can_be_replaced(run_scenario) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
         assert await first.ask("SET", "k", "v") == b"OK"
         new = await add(operator, 2, replacing=first)
         await until(lambda: new.is_ready)
         assert await new.ask("GET", "k") == b"v"
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)

@@ -49,7 +49,7 @@ async def all_have(operator: Operator, value: bytes) -> None:
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_member_that_lost_its_disk_rejoins_automatically(live, size: int) -> None:
+def test_a_member_that_lost_its_disk_rejoins_automatically(run_scenario, size: int) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:  # one of them leads
@@ -60,10 +60,10 @@ def test_a_member_that_lost_its_disk_rejoins_automatically(live, size: int) -> N
             assert "has no data, but" in lost_data(node)
             await all_have(operator, b"v")
 
-    live(scenario, size)
+    run_scenario(scenario, size)
 
 
-def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(live) -> None:
+def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(run_scenario) -> None:
     """The disk is lost right after the first start, before the log holds any addresses."""
 
     async def scenario(operator: Operator, *_: ServerNode) -> None:
@@ -80,11 +80,11 @@ def test_a_wiped_member_cannot_elect_a_leader_that_lacks_acknowledged_writes(liv
         first.start()
         await all_have(operator, b"new")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_configuration(
-    live,
+    run_scenario,
 ) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, emptied = operator.by_role()
@@ -100,10 +100,10 @@ def test_replacement_survives_power_loss_and_another_lost_disk_in_the_joint_conf
         start(*operator.nodes)
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_node_that_was_down_accepts_a_member_that_rejoined_meanwhile(live) -> None:
+def test_a_node_that_was_down_accepts_a_member_that_rejoined_meanwhile(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, absent, emptied, *_ = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -115,10 +115,10 @@ def test_a_node_that_was_down_accepts_a_member_that_rejoined_meanwhile(live) -> 
         absent.start()
         await all_have(operator, b"v")
 
-    live(scenario, 5)
+    run_scenario(scenario, 5)
 
 
-def test_a_member_that_is_removed_while_rejoining_stays_removed(live) -> None:
+def test_a_member_that_is_removed_while_rejoining_stays_removed(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, _, emptied = operator.by_role()
         wipe(emptied)
@@ -131,12 +131,12 @@ def test_a_member_that_is_removed_while_rejoining_stays_removed(live) -> None:
         await asyncio.sleep(5)
         assert len(members_at(leader)) == 2
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("runs", [True, False], ids=["copied while it runs", "while it is stopped"])
 def test_a_stale_copy_cannot_elect_a_leader_that_lacks_acknowledged_writes(
-    live, runs: bool
+    run_scenario, runs: bool
 ) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
@@ -166,10 +166,10 @@ def test_a_stale_copy_cannot_elect_a_leader_that_lacks_acknowledged_writes(
         start(first, second)
         await all_have(operator, b"new")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(live) -> None:
+def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -188,10 +188,10 @@ def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(live)
         assert "leads without acknowledged writes" in await first.ask("GET", "k")
         assert b"new" in first.server.node.server.log.entries[-1].payload.data
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_cluster_restarts_from_copies_of_all_its_directories(live) -> None:
+def test_a_cluster_restarts_from_copies_of_all_its_directories(run_scenario) -> None:
     """Copies from different moments work together if no node remembers a later state."""
 
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
@@ -207,10 +207,10 @@ def test_a_cluster_restarts_from_copies_of_all_its_directories(live) -> None:
         start(*nodes)
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_corrupt_marks_file_is_logged_and_loses_no_data(live) -> None:
+def test_a_corrupt_marks_file_is_logged_and_loses_no_data(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode, *_: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         await node.stop()
@@ -220,10 +220,10 @@ def test_a_corrupt_marks_file_is_logged_and_loses_no_data(live) -> None:
         await all_have(operator, b"v")
         assert "marks is damaged" in operator.loop.log.of(node)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_removed_member_can_rejoin_with_its_old_id(live) -> None:
+def test_a_removed_member_can_rejoin_with_its_old_id(run_scenario) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         leader, _, other = operator.by_role()
         assert await leader.ask("SET", "k", "v") == b"OK"
@@ -236,10 +236,10 @@ def test_a_removed_member_can_rejoin_with_its_old_id(live) -> None:
         assert b'"done": true' in await leader.ask(*add)
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
+def test_a_single_member_adds_a_removed_member_that_lost_its_disk(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, second, third = operator.by_role()
         await asyncio.sleep(1)
@@ -252,10 +252,10 @@ def test_a_single_member_adds_a_removed_member_that_lost_its_disk(live) -> None:
         assert b'"done": true' in await leader.ask(*add)
         assert set(members_at(leader)) == {leader.member, third.member}
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_no_write_is_acknowledged_after_the_data_directory_is_removed(live) -> None:
+def test_no_write_is_acknowledged_after_the_data_directory_is_removed(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         absent = node.data.rename(node.place / "away")
@@ -267,11 +267,11 @@ def test_no_write_is_acknowledged_after_the_data_directory_is_removed(live) -> N
         absent.rename(node.data)
         await all_have(operator, b"v")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("how", ["copied over", "watermark", "journal.db", "journal.db-wal"])
-def test_a_journal_that_is_modified_externally_is_no_longer_written(live, how: str) -> None:
+def test_a_journal_that_is_modified_externally_is_no_longer_written(run_scenario, how: str) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         await asyncio.sleep(1)
         older = node.copy().rename(node.place.with_suffix(".older"))
@@ -287,10 +287,10 @@ def test_a_journal_that_is_modified_externally_is_no_longer_written(live, how: s
         shutil.copytree(right, node.place, dirs_exist_ok=True)
         await all_have(operator, b"v")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_touched_or_recreatable_files_do_not_disturb_a_node(live) -> None:
+def test_touched_or_recreatable_files_do_not_disturb_a_node(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "old") == b"OK"
         for path in node.data.rglob("*"):
@@ -302,7 +302,7 @@ def test_touched_or_recreatable_files_do_not_disturb_a_node(live) -> None:
         node.start()
         await all_have(operator, b"v")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 def open_after_ext4_error(path, flags, *more, real=os.open, **named):
@@ -316,7 +316,7 @@ def open_after_ext4_error(path, flags, *more, real=os.open, **named):
     ("name", "call"), [("access", lambda *_: False), ("open", open_after_ext4_error)]
 )
 def test_node_warns_but_keeps_serving_if_its_files_could_not_be_reopened(
-    live, monkeypatch, name, call
+    run_scenario, monkeypatch, name, call
 ):
     async def scenario(operator: Operator, node: ServerNode) -> None:
         with monkeypatch.context() as patch:
@@ -326,10 +326,10 @@ def test_node_warns_but_keeps_serving_if_its_files_could_not_be_reopened(
             assert await node.ask("SET", "k", "v") == b"OK"
         await all_have(operator, b"v")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_touched_journal_that_cannot_be_reopened_is_reported_and_recovers(live) -> None:
+def test_touched_journal_that_cannot_be_reopened_is_reported_and_recovers(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         assert await node.ask("SET", "k", "v") == b"OK"
         node.disk.is_full = True
@@ -339,11 +339,11 @@ def test_touched_journal_that_cannot_be_reopened_is_reported_and_recovers(live) 
         node.disk.is_full = False
         await all_have(operator, b"v")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("lost", ["the folder", "the file", "a byte"])
-def test_a_snapshot_that_is_removed_is_taken_again(live, lost: str) -> None:
+def test_a_snapshot_that_is_removed_is_taken_again(run_scenario, lost: str) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
@@ -364,10 +364,10 @@ def test_a_snapshot_that_is_removed_is_taken_again(live, lost: str) -> None:
             node.start()
         await all_have(operator, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_duplicate_member_id_is_reported_and_does_not_disrupt_the_cluster(live) -> None:
+def test_a_duplicate_member_id_is_reported_and_does_not_disrupt_the_cluster(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, other, _ = operator.by_role()
         await asyncio.sleep(1)
@@ -382,4 +382,4 @@ def test_a_duplicate_member_id_is_reported_and_does_not_disrupt_the_cluster(live
         assert f"{both} this one" in twin.problems()["twin"].text
         assert not twin.problems()["twin"].is_ready
 
-    live(scenario)
+    run_scenario(scenario)

@@ -14,7 +14,7 @@ def addresses_known_to(node: ServerNode) -> str:
     return ",".join(f"{member}={place[0]}" for member, place in book.items())
 
 
-def test_all_nodes_can_move_to_other_addresses(live) -> None:
+def test_all_nodes_can_move_to_other_addresses(run_scenario) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "a", "1") == b"OK"
         await asyncio.sleep(1)
@@ -30,10 +30,10 @@ def test_all_nodes_can_move_to_other_addresses(live) -> None:
             assert await node.ask("GET", "a") == b"1"
             assert addresses_known_to(node) == moved
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_saving_the_addresses_is_retried_after_a_failure(live) -> None:
+def test_saving_the_addresses_is_retried_after_a_failure(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         _, bad, moving = operator.by_role()
         await asyncio.sleep(1)
@@ -47,10 +47,10 @@ def test_saving_the_addresses_is_retried_after_a_failure(live) -> None:
         await asyncio.sleep(1)
         assert addresses_known_to(bad) == moving.flags["members"]
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_lagging_node_catches_up_from_a_snapshot(live) -> None:
+def test_lagging_node_catches_up_from_a_snapshot(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, _ = operator.by_role()
         away.kill()
@@ -62,10 +62,10 @@ def test_lagging_node_catches_up_from_a_snapshot(live) -> None:
         assert "received a snapshot" in operator.loop.log.of(away)
         assert await away.ask("MGET", "n0", "n99") == [b"0", b"99"]
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_no_quorum_error_lists_the_unreachable_members(live) -> None:
+def test_no_quorum_error_lists_the_unreachable_members(run_scenario) -> None:
     async def scenario(
         operator: Operator, last: ServerNode, second: ServerNode, third: ServerNode
     ) -> None:
@@ -77,10 +77,10 @@ def test_no_quorum_error_lists_the_unreachable_members(live) -> None:
         await agree(operator.loop, [last, second])
         assert await last.ask("SET", "a", "1") == b"OK"
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_member_at_a_wrong_address_is_not_added(live) -> None:
+def test_a_member_at_a_wrong_address_is_not_added(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, *_ = operator.by_role()
         reply = await leader.ask("RAFT", "MEMBER", "ADD", "4=127.0.0.1:1")
@@ -88,10 +88,12 @@ def test_a_member_at_a_wrong_address_is_not_added(live) -> None:
         assert reply.endswith("nothing was changed")
         assert leader.server.status().members == (1, 2, 3)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_removed_node_rejects_commands_immediately_and_redirects_sentinel_clients(live) -> None:
+def test_removed_node_rejects_commands_immediately_and_redirects_sentinel_clients(
+    run_scenario,
+) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, removed = operator.by_role()
         await asyncio.sleep(1)
@@ -110,10 +112,10 @@ def test_removed_node_rejects_commands_immediately_and_redirects_sentinel_client
         assert (await removed.ask("ROLE"))[:4:3] == [b"slave", b"connect"]
         assert "ask the next sentinel" in await removed.ask("SENTINEL", "MASTER", "raft")
 
-    live(scenario, 2, request_timeout="60s")
+    run_scenario(scenario, 2, request_timeout="60s")
 
 
-def test_wrong_clock_is_reported_and_does_not_affect_expiry(live) -> None:
+def test_wrong_clock_is_reported_and_does_not_affect_expiry(run_scenario) -> None:
     def now_s() -> int:
         return EPOCH_MS // 1000 + int(asyncio.get_running_loop().time())
 
@@ -141,18 +143,20 @@ def test_wrong_clock_is_reported_and_does_not_affect_expiry(live) -> None:
         assert [round(n.server.status().clock_ahead_s) for n in (wrong, other)] == [3600, 0]
         assert b"raft_clock_ahead_seconds 3" in wrong.server.metrics.text()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_node_exits_with_the_reason_after_an_internal_error(live) -> None:
+def test_a_node_exits_with_the_reason_after_an_internal_error(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         node.may_fail, node.server.member.reconciler = True, None
         assert (await node.task).startswith("an internal error: AttributeError")
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_a_member_of_unknown_version_is_assumed_to_support_the_original_operations(live) -> None:
+def test_a_member_of_unknown_version_is_assumed_to_support_the_original_operations(
+    run_scenario,
+) -> None:
     async def scenario(
         operator: Operator, one: ServerNode, other: ServerNode, away: ServerNode
     ) -> None:
@@ -163,10 +167,10 @@ def test_a_member_of_unknown_version_is_assumed_to_support_the_original_operatio
         await agree(operator.loop, [one, other])
         assert await one.ask("APPEND", "k", "v") == 1, "the leader checks the resulting length"
 
-    live(scenario, max_value="1M")
+    run_scenario(scenario, max_value="1M")
 
 
-def test_a_restart_behind_a_dead_connection_is_not_reported_as_a_duplicate_id(live) -> None:
+def test_a_restart_behind_a_dead_connection_is_not_reported_as_a_duplicate_id(run_scenario) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, node, _ = operator.by_role()
         for end in operator.loop.connections:
@@ -177,4 +181,4 @@ def test_a_restart_behind_a_dead_connection_is_not_reported_as_a_duplicate_id(li
         assert not any("two processes" in line.text for line in operator.loop.log.lines)
         assert await node.ask("SET", "k", "v") == b"OK"
 
-    live(scenario)
+    run_scenario(scenario)

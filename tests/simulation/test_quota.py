@@ -29,7 +29,7 @@ def is_oom(reply: object) -> bool:
 @pytest.mark.parametrize(
     "write", [f"SET k{{}} {VALUE}", "SETRANGE k{} 99999 x", "COPY k k{}"], ids=len
 )
-def test_concurrent_pipelines_exceed_the_quota_by_one_command(live, place, write) -> None:
+def test_concurrent_pipelines_exceed_the_quota_by_one_command(run_scenario, place, write) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[place]
         await node.ask("SET", "k", VALUE)
@@ -40,10 +40,10 @@ def test_concurrent_pipelines_exceed_the_quota_by_one_command(live, place, write
         assert MB < used(node) < MB + 101_000
         check_replicas(nodes)
 
-    live(scenario, maxmemory="1M")
+    run_scenario(scenario, maxmemory="1M")
 
 
-def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(live) -> None:
+def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scenario) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[1]
         await pipeline(node, *(f"SET k{n} {VALUE}" for n in range(8)), "GET k0")
@@ -74,11 +74,11 @@ def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(live) -> 
         assert used(node) == 0
         assert "memory" not in node.problems()
 
-    live(scenario, maxmemory="1M")
+    run_scenario(scenario, maxmemory="1M")
 
 
 @pytest.mark.parametrize("limited", [0, 1], ids=["leader", "follower"])
-def test_config_set_maxmemory_limits_writes_through_that_node(live, limited) -> None:
+def test_config_set_maxmemory_limits_writes_through_that_node(run_scenario, limited) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
         assert await nodes[limited].ask("CONFIG", "SET", "maxmemory", "150kb") == b"OK"
@@ -87,10 +87,10 @@ def test_config_set_maxmemory_limits_writes_through_that_node(live, limited) -> 
         assert await nodes[limited].ask("CONFIG", "SET", "maxmemory", "0") == b"OK"
         assert await nodes[1].ask("SET", "k", VALUE) == b"OK"
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_a_repeated_request_gets_its_first_result_from_a_full_store(live) -> None:
+def test_a_repeated_request_gets_its_first_result_from_a_full_store(run_scenario) -> None:
     async def scenario(operator, node):
         session = await node.ask("SESSION", "OPEN")
         calls = [
@@ -100,16 +100,16 @@ def test_a_repeated_request_gets_its_first_result_from_a_full_store(live) -> Non
         assert await pipeline(node, *calls, "CONFIG SET maxmemory 1", *calls) == [1, 2, b"OK", 1, 2]
         assert is_oom(await node.ask("SESSION", "CALL", session, 3, 1, "INCR", "a"))
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_config_set_rejects_unsupported_values(live) -> None:
+def test_config_set_rejects_unsupported_values(run_scenario) -> None:
     async def scenario(operator, node):
         for setting in ("maxmemory-policy allkeys-lru", "notify-keyspace-events Ex", "timeout 9"):
             assert "CONFIG SET failed" in await node.ask("CONFIG", "SET", *setting.split())
         assert await node.ask("CONFIG", "SET", "maxmemory-policy", "noeviction") == b"OK"
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 def test_an_embedded_member_refuses_a_quota() -> None:
@@ -134,7 +134,7 @@ def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> N
     assert default_maxmemory(tmp_path) == 128 * MB
 
 
-def test_small_maxmemory_also_limits_the_log_size(live, monkeypatch) -> None:
+def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> None:
     monkeypatch.setattr("impl.node.compaction.SMALLEST_LOG", 0)
 
     async def scenario(operator, node):
@@ -143,4 +143,4 @@ def test_small_maxmemory_also_limits_the_log_size(live, monkeypatch) -> None:
             await asyncio.sleep(0.1)
         assert len(node.raft.server.log.entries) < 12
 
-    live(scenario, 1, maxmemory="1M", snapshot_entries="1000")
+    run_scenario(scenario, 1, maxmemory="1M", snapshot_entries="1000")

@@ -17,7 +17,7 @@ from impl.testing import Operator, ServerNode, agree
 
 
 @pytest.mark.parametrize("damage", ["flipped", "truncated"])
-def test_leader_replaces_a_silently_corrupted_snapshot(live, damage: str) -> None:
+def test_leader_replaces_a_silently_corrupted_snapshot(run_scenario, damage: str) -> None:
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         leader, away, _ = operator.by_role()
         await asyncio.sleep(1)
@@ -37,10 +37,10 @@ def test_leader_replaces_a_silently_corrupted_snapshot(live, damage: str) -> Non
         assert away.logged().count("is damaged") <= 1
         assert damage != "flipped" or f"the snapshot of {leader} arrived damaged" in away.logged()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_cluster_grows_by_a_node_with_the_settings_of_the_others(live) -> None:
+def test_cluster_grows_by_a_node_with_the_settings_of_the_others(run_scenario) -> None:
     """All pods of a StatefulSet have one template, so a new one cannot be given ``--join``."""
 
     async def scenario(operator: Operator, first: ServerNode, *_: ServerNode) -> None:
@@ -54,10 +54,12 @@ def test_cluster_grows_by_a_node_with_the_settings_of_the_others(live) -> None:
         await asyncio.sleep(3)
         assert (new.is_ready, await new.ask("GET", "k")) == (True, b"v")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_restored_cluster_starts_although_bootstrapping_is_forbidden(live, tmp_path: Path) -> None:
+def test_restored_cluster_starts_although_bootstrapping_is_forbidden(
+    run_scenario, tmp_path: Path
+) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         with open(tmp_path / "saved", "wb") as file:
@@ -78,4 +80,4 @@ def test_restored_cluster_starts_although_bootstrapping_is_forbidden(live, tmp_p
         await asyncio.sleep(3)
         assert [(node.is_ready, await node.ask("GET", "k")) for node in nodes] == [(True, b"v")] * 3
 
-    live(scenario)
+    run_scenario(scenario)

@@ -49,7 +49,7 @@ def invalidation(*keys: bytes) -> list[object]:
     ],
     ids=["pipeline", "transaction", "write", "script"],
 )
-def test_an_old_value_is_followed_by_its_invalidation(live, place, commands) -> None:
+def test_an_old_value_is_followed_by_its_invalidation(run_scenario, place, commands) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
         cache = await Peer().open(nodes[place], "CLIENT TRACKING ON BCAST PREFIX k")
@@ -67,11 +67,11 @@ def test_an_old_value_is_followed_by_its_invalidation(live, place, commands) -> 
             races += bool(has_old)
         assert races
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
-def test_invalidations_surround_a_reply_as_in_redis(live, place) -> None:
+def test_invalidations_surround_a_reply_as_in_redis(run_scenario, place) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
         cache = await Peer().open(nodes[place], "CLIENT TRACKING ON")
@@ -85,7 +85,7 @@ def test_invalidations_surround_a_reply_as_in_redis(live, place) -> None:
         await nodes[0].ask("SET", "own", "3")
         assert await cache.ask() == [invalidation(b"own")]
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize(
@@ -97,16 +97,16 @@ def test_invalidations_surround_a_reply_as_in_redis(live, place) -> None:
         ("CLIENT TRACKING ON", "XREAD BLOCK 0 STREAMS watch:other $"),
     ],
 )
-def test_client_tracking_stays_enabled_after_related_commands(live, commands) -> None:
+def test_client_tracking_stays_enabled_after_related_commands(run_scenario, commands) -> None:
     async def scenario(operator, node):
         cache = await Peer().open(node, *commands)
         await node.ask("SET", "a", "1")
         assert await cache.ask() == [invalidation(b"a")]
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
-def test_tracking_client_is_notified_when_its_redirect_target_disconnects(live) -> None:
+def test_tracking_client_is_notified_when_its_redirect_target_disconnects(run_scenario) -> None:
     async def scenario(operator, node):
         target = await Peer().open(node)
         cache = await Peer().open(node, f"CLIENT TRACKING ON REDIRECT {target.id}")
@@ -117,12 +117,12 @@ def test_tracking_client_is_notified_when_its_redirect_target_disconnects(live) 
         await node.ask("SET", "a", "2")
         assert await cache.ask() == [[b"tracking-redir-broken", target.id]]
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("fault", ["leader cut off", "follower cut off", "hung disk", "no expiry"])
 def test_a_node_that_may_miss_changes_invalidates_all_keys_and_ends_blocked_reads(
-    live, fault
+    run_scenario, fault
 ) -> None:
     async def scenario(operator, *_):
         leader, follower, third = operator.by_role()
@@ -147,10 +147,10 @@ def test_a_node_that_may_miss_changes_invalidates_all_keys_and_ends_blocked_read
             assert came[0] == [b"invalidate", None]
             assert "TRYAGAIN NOLEADER" in str(ended)
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_watchers_that_resume_decode_the_history_once(live, monkeypatch) -> None:
+def test_watchers_that_resume_decode_the_history_once(run_scenario, monkeypatch) -> None:
     decode, decoded = revisions._decode, []
     monkeypatch.setattr(revisions, "_decode", lambda data: decoded.append(1) or decode(data))
 
@@ -161,11 +161,11 @@ def test_watchers_that_resume_decode_the_history_once(live, monkeypatch) -> None
         assert "w7" in str(await node.ask("XREAD", "STREAMS", "watch:w", "1"))
         assert len(decoded) <= 11
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
-def test_only_setting_a_watched_key_aborts_a_transaction(live, place) -> None:
+def test_only_setting_a_watched_key_aborts_a_transaction(run_scenario, place) -> None:
     async def scenario(operator, *_):
         node = operator.by_role()[place]
         for between, is_aborted in [
@@ -178,10 +178,10 @@ def test_only_setting_a_watched_key_aborts_a_transaction(live, place) -> None:
             replies = await pipeline(node, "WATCH k", *between, "MULTI", "INCR n", "EXEC")
             assert (replies[-1] is None) == is_aborted, between
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_long_replies_between_writes_reach_the_client_of_a_follower(live) -> None:
+def test_long_replies_between_writes_reach_the_client_of_a_follower(run_scenario) -> None:
     async def scenario(operator, *_):
         follower = operator.by_role()[1]
         assert await follower.ask("SETRANGE", "big", 7_000_000, "x") == 7_000_001
@@ -192,4 +192,4 @@ def test_long_replies_between_writes_reach_the_client_of_a_follower(live) -> Non
         assert (first, last, await other) == (b"OK", 2, 1)
         assert [len(value) for value in values] == 4 * [7_000_001]
 
-    live(scenario)
+    run_scenario(scenario)

@@ -47,7 +47,7 @@ async def suspend(node, seconds: float, *, wall_clock_too: bool) -> None:
 @pytest.mark.parametrize("wall_clock_too", [False, True])
 @pytest.mark.parametrize("size", [2, 3])
 def test_lock_lasts_for_its_ttl_at_a_new_leader_that_was_suspended(
-    live, size, wall_clock_too
+    run_scenario, size, wall_clock_too
 ) -> None:
     async def scenario(operator, *_):
         await asyncio.sleep(1)
@@ -57,24 +57,26 @@ def test_lock_lasts_for_its_ttl_at_a_new_leader_that_was_suspended(
         await until(lambda: sleeper.leads)
         assert 2.99 < await lock_lifetime(sleeper, 3) < 3.3
 
-    live(scenario, size)
+    run_scenario(scenario, size)
 
 
-def test_lock_lasts_for_its_ttl_at_a_leader_that_was_suspended_within_its_term(live) -> None:
+def test_lock_lasts_for_its_ttl_at_a_leader_that_was_suspended_within_its_term(
+    run_scenario,
+) -> None:
     async def scenario(operator, *_):
         leader = operator.by_role()[0]
         await asyncio.sleep(1)
         await suspend(leader, 0.9, wall_clock_too=False)
         assert 2.99 < await lock_lifetime(leader, 3) < 3.2
 
-    live(scenario, election_timeout_min="2s", election_timeout_max="3s")
+    run_scenario(scenario, election_timeout_min="2s", election_timeout_max="3s")
 
 
 @pytest.mark.parametrize(
     ("place", "speed", "one_is_down"),
     [(1, 1.08, False), (0, 1.08, False), (0, 0.92, False), (0, 1.08, True), (1, 1.08, True)],
 )
-def test_one_clock_with_a_wrong_rate_is_outvoted(live, place, speed, one_is_down) -> None:
+def test_one_clock_with_a_wrong_rate_is_outvoted(run_scenario, place, speed, one_is_down) -> None:
     async def write(node):  # each entry carries the leader's time to the followers
         while True:
             await node.ask("INCR", "busy")
@@ -89,13 +91,13 @@ def test_one_clock_with_a_wrong_rate_is_outvoted(live, place, speed, one_is_down
         assert 9.9 < await lock_lifetime(nodes[0], 10) < 10.2
         writing.cancel()
 
-    live(scenario)
+    run_scenario(scenario)
 
 
 @pytest.mark.parametrize(
     "read", ["GET k", "EXISTS k", "TTL k", "KEYS *", "MGET other k", "EVAL_RO SCRIPT 0"]
 )
-def test_an_expired_key_is_not_read_while_nothing_commits(live, read) -> None:
+def test_an_expired_key_is_not_read_while_nothing_commits(run_scenario, read) -> None:
     words = ["return redis.call('GET', 'k')" if w == "SCRIPT" else w for w in read.split()]
 
     async def scenario(operator, *_):
@@ -110,10 +112,10 @@ def test_an_expired_key_is_not_read_while_nothing_commits(live, read) -> None:
         for node in followers:
             node.disk.hangs = False
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_other_keys_are_read_while_an_expiry_cannot_commit(live) -> None:
+def test_other_keys_are_read_while_an_expiry_cannot_commit(run_scenario) -> None:
     async def scenario(operator, *_):
         leader, *followers = operator.by_role()
         await pipeline(leader, "SET k v PX 500", "SET other v EX 100")
@@ -123,10 +125,10 @@ def test_other_keys_are_read_while_an_expiry_cannot_commit(live) -> None:
         assert await leader.ask("GET", "other") == b"v"
         assert "a key is due to expire" in await leader.ask("GET", "k")
 
-    live(scenario)
+    run_scenario(scenario)
 
 
-def test_key_expires_without_waiting_for_the_next_heartbeat(live) -> None:
+def test_key_expires_without_waiting_for_the_next_heartbeat(run_scenario) -> None:
     async def scenario(operator, *nodes):
         for node in 3 * nodes:
             assert await node.ask("SET", "k", "v", "PX", 100) == b"OK"
@@ -135,10 +137,10 @@ def test_key_expires_without_waiting_for_the_next_heartbeat(live) -> None:
             assert await node.ask("GET", "k") is None
             assert operator.loop.time() - began < 0.1
 
-    live(scenario, heartbeat="500ms", election_timeout_min="1s", election_timeout_max="2s")
+    run_scenario(scenario, heartbeat="500ms", election_timeout_min="1s", election_timeout_max="2s")
 
 
-def test_reads_do_not_wait_for_a_backlog_of_expired_keys(live, monkeypatch) -> None:
+def test_reads_do_not_wait_for_a_backlog_of_expired_keys(run_scenario, monkeypatch) -> None:
     monkeypatch.setattr("impl.store.store.EXPIRED_PER_BATCH", 2)
 
     async def scenario(operator, *nodes):
@@ -157,10 +159,10 @@ def test_reads_do_not_wait_for_a_backlog_of_expired_keys(live, monkeypatch) -> N
         await agree(operator.loop, nodes)
         check_replicas(nodes)
 
-    live(scenario, snapshot_entries="10000")
+    run_scenario(scenario, snapshot_entries="10000")
 
 
-def test_expiry_keeps_up_with_writes(live) -> None:
+def test_expiry_keeps_up_with_writes(run_scenario) -> None:
     async def scenario(operator, *_):
         leader = operator.by_role()[0]
         for turn in range(4):
@@ -168,4 +170,4 @@ def test_expiry_keeps_up_with_writes(live) -> None:
             await pipeline(leader, "MULTI", *sets, "EXEC")
         assert await leader.ask("DBSIZE") <= 6000
 
-    live(scenario, 1)
+    run_scenario(scenario, 1)

@@ -15,7 +15,7 @@ from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, result_of
 from tests.support.redis_commands import encoded
 
 LONGEST = 200
-"""Commands per connection. Each makes the value longer, and the nodes' change history is bounded."""
+"""Commands per connection: each grows the value, and the nodes' change history is bounded."""
 AT_ONCE = 50
 PAUSE_S = 0.02
 REST_S = 0.3

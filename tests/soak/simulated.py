@@ -25,7 +25,7 @@ from tests.soak.workload import Clients
 FAULTY_S = 10.0
 """How long faults occur in one run."""
 LONGEST_S = 4.0
-"""Of one fault: some outlast the nodes' timeouts, and others do not."""
+"""The longest fault: some outlast the nodes' timeouts, and others do not."""
 CONCURRENT = 2
 MONITORED = 0.25
 """The share of runs that also check the properties of ``spec``, which doubles their cost."""

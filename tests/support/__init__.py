@@ -1,1 +1,1 @@
-"""What several tests share: clusters, simulations, histories and their judges."""
+"""Helpers that several tests share: clusters, processes, reference models and oracles."""
