@@ -9,7 +9,15 @@ import pytest
 
 from impl.connection import Connection, encode
 from impl.testing import Operator, ServerNode, agree
-from tests.simulation.test_lost_data import all_have, members_at, start, until, wipe
+from tests.simulation.test_lost_data import (
+    all_have,
+    elect_without_a_write,
+    members_at,
+    roll_back_after_a_write,
+    start,
+    until,
+    wipe,
+)
 
 
 def leaders(nodes) -> list[ServerNode]:
@@ -309,11 +317,7 @@ def test_restarts_do_not_hide_a_stale_copy(run_scenario) -> None:
         copy = second.copy()
         assert await first.ask("SET", "k", "old") == b"OK"
         await asyncio.sleep(1)
-        third.kill()
-        assert await first.ask("SET", "k", "new") == b"OK"
-        first.kill()
-        second.kill()
-        second.restore(copy)
+        await roll_back_after_a_write(first, second, third, copy)
         for _ in range(20):
             second.start()
             await asyncio.sleep(0.3)
@@ -331,15 +335,7 @@ def test_a_snapshot_does_not_overwrite_committed_entries(run_scenario, copy_is_r
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
-        third.kill()
-        copy = second.copy()
-        assert await first.ask("SET", "k", "acknowledged") == b"OK"
-        await asyncio.sleep(1)
-        first.kill()
-        second.kill()
-        second.restore(copy)
-        start(second, third)
-        await agree(operator.loop, [second, third])
+        await elect_without_a_write(operator, first, second, third, wait_s=1)
         for _ in range(20):
             assert await third.ask("SET", "other", "v") == b"OK"
         if copy_is_replaced:

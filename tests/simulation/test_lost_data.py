@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -46,6 +47,35 @@ async def all_have(operator: Operator, value: bytes) -> None:
     await until(lambda: all(members_at(n) == everyone and not n.problems() for n in nodes))
     await agree(operator.loop, nodes)
     assert [await node.ask("GET", "k") for node in nodes] == [value] * len(nodes)
+
+
+async def roll_back_after_a_write(
+    leader: ServerNode, follower: ServerNode, absent: ServerNode, copy: Path
+) -> None:
+    """Write k without ``absent``, kill all nodes, and roll ``follower`` back to ``copy``."""
+    absent.kill()
+    assert await leader.ask("SET", "k", "new") == b"OK"
+    leader.kill()
+    follower.kill()
+    follower.restore(copy)
+
+
+async def elect_without_a_write(
+    operator: Operator, leader: ServerNode, follower: ServerNode, absent: ServerNode, wait_s: float
+) -> None:
+    """Let a stale copy of ``follower`` and ``absent`` elect a leader that lacks a write of k.
+
+    The copy is taken while ``absent`` is down, so that ``absent`` cannot detect that it is stale.
+    """
+    absent.kill()
+    copy = follower.copy()
+    assert await leader.ask("SET", "k", "new") == b"OK"
+    await asyncio.sleep(wait_s)
+    leader.kill()
+    follower.kill()
+    follower.restore(copy)
+    start(follower, absent)
+    await agree(operator.loop, [follower, absent])
 
 
 @pytest.mark.parametrize("size", [2, 3])
@@ -149,11 +179,7 @@ def test_a_stale_copy_cannot_elect_a_leader_that_lacks_acknowledged_writes(
             copy = second.copy()
             second.start()
         await asyncio.sleep(1)
-        third.kill()
-        assert await first.ask("SET", "k", "new") == b"OK"
-        first.kill()
-        second.kill()
-        second.restore(copy)
+        await roll_back_after_a_write(first, second, third, copy)
         third.start()
         for _ in range(3):  # restarting does not lift the fence
             second.start()
@@ -173,15 +199,7 @@ def test_unavoidable_data_loss_is_reported_by_the_node_that_has_the_writes(run_s
     async def scenario(operator: Operator, *_: ServerNode) -> None:
         first, second, third = operator.by_role()
         await asyncio.sleep(1)
-        third.kill()
-        copy = second.copy()
-        assert await first.ask("SET", "k", "new") == b"OK"
-        await asyncio.sleep(0.01)
-        first.kill()
-        second.kill()
-        second.restore(copy)
-        start(second, third)
-        await agree(operator.loop, [second, third])
+        await elect_without_a_write(operator, first, second, third, wait_s=0.01)
         first.start()
         await asyncio.sleep(3)
         assert "leads without acknowledged writes" in lost_data(first)
