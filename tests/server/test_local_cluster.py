@@ -77,7 +77,7 @@ def test_a_cluster_restarts_with_its_data(tmp_path: Path) -> None:
             rest = process.communicate(timeout=PATIENCE_S)
         assert (process.returncode, rest) == (0, ("", ""))
         logs = "".join(log.read_text(encoding="utf-8") for log in tmp_path.glob("*.log"))
-        assert "in time; look" not in logs, "nobody waits for a successor that has stopped too"
+        assert "did not take over in time" not in logs, "a leader waited for a stopped successor"
 
 
 def test_startup_failure_message_names_the_nodes_log_file(tmp_path: Path) -> None:
