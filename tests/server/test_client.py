@@ -24,7 +24,7 @@ from impl.machine import Failure
 from impl.redis.actions import Admin, Local, Read, ReadChanges, Write
 from impl.redis.change_stream import Watchers
 from impl.redis.connection import TOO_MANY
-from impl.store import revisions as timeline
+from impl.store import revisions
 from impl.store.sessions import EXPIRED
 from tests.support.redis_commands import Connection, Server
 
@@ -355,7 +355,7 @@ def test_watch_delivers_every_change_exactly_once_despite_faults(
 
 
 def test_a_watcher_gets_an_error_for_trimmed_changes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(timeline, "MAX_EVENTS", 2)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", 2)
 
     async def test() -> None:
         async with cluster() as made, Client(made.addresses) as client:

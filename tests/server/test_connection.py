@@ -13,8 +13,7 @@ from hypothesis import strategies as st
 
 from impl.clock.local import LoopClock
 from impl.node.requests import NotDone
-from impl.redis import batching, connection, memory
-from impl.redis import fairness as turns
+from impl.redis import batching, connection, fairness, memory
 from impl.redis.change_stream import Watchers
 from impl.redis.connection import Client
 from impl.redis.fairness import LARGE
@@ -358,7 +357,7 @@ def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
         monkeypatch.setattr(module, "LARGE", 300)
     for module in (connection, memory):
         monkeypatch.setattr(module, "UNCOUNTED", 100)
-    monkeypatch.setattr(turns, "MAX_IN_FLIGHT", 1000)
+    monkeypatch.setattr(fairness, "MAX_IN_FLIGHT", 1000)
     random = Random(1)
 
     async def scenario():

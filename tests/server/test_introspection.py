@@ -9,7 +9,7 @@ from pathlib import Path
 import hiredis
 import pytest
 
-from impl.redis.commands import command_info as catalogue
+from impl.redis.commands import command_info
 from impl.redis.commands.server import KNOWN
 from impl.redis.commands.syntax import OptionReader, parse
 from tests.support.redis_commands import Server, Words, ask, real_redis
@@ -62,10 +62,10 @@ def test_introspection_replies_match_redis(tmp_path: Path) -> None:
 def test_command_info_arity_and_key_positions_match_redis(tmp_path: Path) -> None:
     reader, compared = hiredis.Reader(), 0
     with real_redis(tmp_path) as redis:
-        for command in catalogue.every(KNOWN.values()):
+        for command in command_info.every(KNOWN.values()):
             (theirs,) = ask(redis, reader, (b"COMMAND", b"INFO", command.name.encode()))
             if theirs is not None and not command.name.startswith("command|getkeys"):  # changed
-                (ours,) = catalogue.rows(KNOWN, [command.name.encode()])
+                (ours,) = command_info.rows(KNOWN, [command.name.encode()])
                 assert (ours[1], ours[3:6]) == (theirs[1], theirs[3:6]), command.name
                 compared += 1
     assert compared > 80

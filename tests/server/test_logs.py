@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import pytest
 
-from impl.health import logging_setup as logs
+from impl.health import logging_setup
 from impl.health.logging_setup import (
     BURST,
     WINDOW_S,
@@ -74,14 +74,14 @@ def test_log_level_can_be_changed_at_runtime() -> None:
 def test_an_unread_log_does_not_block_the_process(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(logs, "MAX_LINES", 3)
+    monkeypatch.setattr(logging_setup, "MAX_LINES", 3)
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
     with suppress(BlockingIOError):
         while True:
             os.write(writer, b"x")
     os.set_blocking(writer, True)
-    stream = logs.NonBlockingStream(writer)
+    stream = logging_setup.NonBlockingStream(writer)
     for number in range(10):
         stream.write(f"line {number}\n")
     os.read(reader, 1 << 20)

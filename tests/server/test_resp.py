@@ -27,7 +27,7 @@ from impl.redis.replies import encode
 from impl.redis.scripts import Job
 from impl.redis.session import Session
 from impl.scripting.lua import Interpreter
-from impl.store import revisions as timeline
+from impl.store import revisions
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 WORDS = st.lists(
@@ -412,7 +412,7 @@ def test_watch_detects_a_key_set_and_deleted_in_the_same_entry(
 def test_trimmed_history_aborts_a_watching_transaction(
     server: Server, client: Connection, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", 3)
     client.call("WATCH", "a")
     for _ in range(9):
         server.connect().call("INCR", "b")

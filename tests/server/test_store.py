@@ -19,12 +19,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl import background_free as freeing
+from impl import background_free
 from impl.machine import Failure, Result, decode_result, encode_result, restore_at_once
 from impl.redis.commands.data import COMMANDS
-from impl.store import cow_map as shards
-from impl.store import database, sessions, store
-from impl.store import revisions as timeline
+from impl.store import cow_map, database, revisions, sessions, store
 from impl.store.cow_map import ShardedMap
 from impl.store.glob import matcher, matches
 from impl.store.sessions import EXPIRED
@@ -469,7 +467,7 @@ def values_of(machine: KeyValueStore) -> dict[bytes, bytes]:
 def test_change_history_is_bounded_and_reports_trimming(
     most: int, max_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(timeline, "MAX_EVENTS", most)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", most)
     machine = KeyValueStore(history_bytes=max_bytes)
     for number in range(6):
         execute(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
@@ -805,11 +803,11 @@ def test_a_flushed_store_is_freed_incrementally(
     given: list[list[object]] = []
     monkeypatch.setattr(database, "free", given.append)
     machine = KeyValueStore()
-    pairs = [b"%d" % number for number in range(2 * timeline.MAX_EVENTS + 2)]
+    pairs = [b"%d" % number for number in range(2 * revisions.MAX_EVENTS + 2)]
     machine.apply(1, [pack(["mset", *pairs]), pack(["flush"])])
     assert machine.query(1, ("dbsize",)) == 0
     (things,) = given
-    assert len(things) == shards.SHARDS
+    assert len(things) == cow_map.SHARDS
     left, own = [len(things)], threading.current_thread()
 
     def note(number: int) -> None:
@@ -817,10 +815,10 @@ def test_a_flushed_store_is_freed_incrementally(
             left.append(number)
 
     monkeypatch.setattr(time, "sleep", lambda seconds: note(len(things)))
-    monkeypatch.setattr(freeing, "_malloc_trim", lambda kept: note(-1))
-    freeing._free(things, 2)
-    half = shards.SHARDS // 2 + 1
-    assert left == [*range(shards.SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]
+    monkeypatch.setattr(background_free, "_malloc_trim", lambda kept: note(-1))
+    background_free._free(things, 2)
+    half = cow_map.SHARDS // 2 + 1
+    assert left == [*range(cow_map.SHARDS, half, -1), -1, *range(half, 0, -1), -1, 0]
 
 
 def test_incrbyfloat_limit_does_not_depend_on_pythons_int_digit_limit() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from impl.machine import restore_at_once
 from impl.redis.actions import ReadChanges
 from impl.redis.change_stream import Watchers, Xread, parse
-from impl.store import revisions as timeline
+from impl.store import revisions
 from impl.store.store import KeyValueStore
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
@@ -93,7 +93,7 @@ def test_xread_resumes_after_the_given_position() -> None:
 
 
 def test_reading_trimmed_changes_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", 3)
     client = Server().connect()
     for number in range(6):
         client.call("SET", "k", f"{number}")
@@ -158,7 +158,7 @@ def xread(database: int, prefixes: list[bytes], position: bytes = b"$") -> Xread
     streams = [b"watch:" + prefix for prefix in prefixes]
     found = parse(database, [b"XREAD", b"STREAMS", *streams, *[position] * len(streams)])
     for cursor in found.cursors:
-        cursor.position = cursor.position or (0, timeline.ALL)
+        cursor.position = cursor.position or (0, revisions.ALL)
     return found
 
 
@@ -185,7 +185,7 @@ def test_only_watchers_of_changed_keys_are_woken(
     for words in changes:
         before = server.store.timeline.revision
         client.call(*words)
-        for event in server.store.timeline.events_after((before, timeline.ALL)) or ():
+        for event in server.store.timeline.events_after((before, revisions.ALL)) or ():
             expected |= {
                 number
                 for number, (database, prefixes) in enumerate(waiting)
@@ -199,7 +199,7 @@ def test_only_watchers_of_changed_keys_are_woken(
 def test_watchers_are_woken_when_changes_are_trimmed_before_they_are_seen(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(timeline, "MAX_EVENTS", 1)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", 1)
     machine = KeyValueStore()
     watchers, woken = Watchers(machine), []
     watchers.add(xread(0, [b"a"]), lambda: woken.append(1))
@@ -211,7 +211,7 @@ def test_changes_to_other_keys_do_not_trim_a_watchers_position(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Covers a blocked watcher, one that has timed out, and one that only polls."""
-    monkeypatch.setattr(timeline, "MAX_EVENTS", 3)
+    monkeypatch.setattr(revisions, "MAX_EVENTS", 3)
     server = Server()
     client, watchers = server.connect(), Watchers(server.store)
 
@@ -248,7 +248,7 @@ def test_trimmed_store_gives_a_watcher_an_error_or_the_same_reply_as_a_full_hist
     for words in changes:
         for server, most in ((trimmed, 2), (untrimmed, 100)):
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(timeline, "MAX_EVENTS", most)
+                patch.setattr(revisions, "MAX_EVENTS", most)
                 server.connect().call(*words)
         prefix, place = data.draw(st.sampled_from(["a", "b"])), data.draw(st.integers(1, 4))
         ask = ("XREAD", "COUNT", "1", "STREAMS", f"watch:{prefix}", f"{place}-0")

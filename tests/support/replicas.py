@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from impl.store import cow_map as shards
-from impl.store import database, sessions, store
-from impl.store import revisions as timeline
+from impl.store import cow_map, database, revisions, sessions, store
 
 
 def shrink_store_limits(patch: pytest.MonkeyPatch, *, events: int = 200) -> None:
     """Let a store reach each of its limits after a few commands."""
-    for module in (database, shards, store):
+    for module in (database, cow_map, store):
         patch.setattr(module, "SHARDS", 8)
-    for module in (database, timeline):
+    for module in (database, revisions):
         patch.setattr(module, "MAX_EVENTS", events)
-    patch.setattr(timeline, "MAX_QUIET", 2)
+    patch.setattr(revisions, "MAX_QUIET", 2)
     patch.setattr(sessions, "MAX_SESSIONS", 3)
     patch.setattr(sessions, "MAX_RESULT_BYTES", 500)
     patch.setattr(sessions, "MAX_OUTSTANDING", 4)
