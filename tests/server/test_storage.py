@@ -539,6 +539,7 @@ def test_a_full_disk_loses_nothing(free_bytes: int, size: int) -> None:
             written.append(taken)
         shutil.copytree(directory, Path(name) / "killed")
         storage.close()
+        disk.free_bytes = None  # opening writes too, and the limit may not have been reached
         for place in (directory, Path(name) / "killed"):
             stored = loaded(place)
             assert stored.current_term == 11
