@@ -13,7 +13,7 @@ from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.modules import is_edited
 from model_check.core.errors import ModelError
 from model_check.explorer.server import Explorer, ReloadingExplorer, Server
-from tests.server.test_recording import live
+from tests.server.test_recording import record_run
 from tests.support.doc_runner import ROOT
 
 
@@ -101,7 +101,7 @@ def test_cross_origin_requests_are_rejected(server):
 @pytest.mark.parametrize("kind", ["model", "records"])
 def test_user_models_and_recorded_runs_can_be_continued(tmp_path, kind):
     """The built-in scenarios are not offered for a user's model or for recorded steps."""
-    live(tmp_path)
+    record_run(tmp_path)
     arguments = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
     explorer = explorer_of(flags().parse_args(arguments), "")
     assert not explorer.scenarios
