@@ -6,6 +6,6 @@ threads, ``deadlock`` says where a run may end, and ``refinement`` compares a mo
 one.
 
 ``stepper`` takes one run step by step, and ``shrinking`` replays and shortens one. ``unreduced``
-explores every state: ``graph`` holds them, or ``interleaving`` for threads, and ``steps`` memoises
-the model. Its inner loop is the ``kernel``, in C, whose tables are allocated by ``memory``.
+explores every state: ``graph`` holds them, or ``interleaving`` for threads, and ``causes``
+labels the edges. It runs the loop of the core, with an inner loop of its own: ``kernel``, in C.
 """

@@ -1,20 +1,21 @@
-"""The graph of all states of a model, which ``kernel/graph.c`` builds: read that first.
+"""The graph of all states of a model, which ``kernel`` builds: read ``kernel.h`` first.
 
-The compiled search requests each row of steps once. This module computes the rows from the model,
+The kernel asks once for the steps of each leaf and line. This module computes them from the model,
 including their effect on the messages in flight.
 """
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Iterable, Sequence
 from itertools import product
 from typing import Any
 
 import numpy as np
 
+from model_check.channels.causes import LabelledStep, LabelledSteps
 from model_check.channels.deadlock import must_go_on
 from model_check.channels.kernel import ffi, lib
-from model_check.channels.memory import Arrays, Map
 from model_check.channels.network import (
     Numbers,
     arrivals,
@@ -25,30 +26,33 @@ from model_check.channels.network import (
     with_sent,
 )
 from model_check.channels.requirements import has_constraint
-from model_check.channels.steps import Numbered, Steps, Taken
-from model_check.core.arrays import Rows, Words, distinct
+from model_check.core.arrays import Native, Rows, Words, address, assign, distinct, view
 from model_check.core.model import AnyModel, AnyOutcome, Channel
 from model_check.core.properties import AllMessages, AllStates, truth
 from model_check.core.quantifiers import FACTS, Combinations
 from model_check.core.trace import Trace, TraceStep, steps_of
+from model_check.core.values import Numbered
 
 Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-ASK_ROW, FLAGS, MOVES_ONE, GOES_ON = lib.ASK_ROW, lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
+FLAGS, MOVES_ONE, GOES_ON = lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
 """The number of states between two checks of the limits in ``lose_all``."""
+VISIT = np.dtype([(name, np.uint32) for name, _ in ffi.typeof("struct visit").fields])
 
 
-class Graph:
+class Graph(Native):
     """The states that were reached, and a shortest path to each."""
 
     def __init__(self, model: AnyModel, *, with_facts: bool, with_edges: bool) -> None:
         """Begin in the initial states."""
+        super().__init__(ffi.new("struct graph *", {"has_edges": with_edges}))
+        self.counters = self.struct.counters
         self.model, self.processes = model, tuple(model.processes)
-        self.steps = Steps(model, with_facts=with_facts)
+        self.steps = LabelledSteps(model, with_facts=with_facts)
         ways = product(self.processes, repeat=2)
         every = (channel_of(model, *way) if way[0] != way[1] else Channel() for way in ways)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
@@ -60,24 +64,19 @@ class Graph:
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
         self.refused: dict[tuple[int, int], list[int]] = {}
         """By leaf and lossy channel to it: the messages that could arrive but enable no step."""
-        self.struct = ffi.new("struct graph *", {"lost": lib.MISS})
-        self.arrays = Arrays(self.struct)
-        self.arrays["counts"], self.arrays["outside"] = np.zeros(0, np.int64), np.zeros(0, bool)
-        self._causes = 0
-        """The number of causes for which there are counters."""
         self._must_go_on, self._has_constraint = must_go_on(model), has_constraint(model)
-        self._constrained = 0
-        """The number of states for which the state constraint was evaluated."""
-        self._maps = [Map(1 << 10, self.struct, name) for name in ("steps", "leaves", "unions")]
+        self._parts = array("I")
+        self.serve(self.struct.steps, self._steps_of)
+        self.serve(self.struct.leaves, self._with_line)
+        self.serve(self.struct.unions, self._union)
+        assign(self.struct.first, np.zeros(1))
+
         begins = [self.first_leaves(states) for states in model.initial_states()]
-        self.struct.processes = len(begins[0])
-        self.arrays.make_room(int(with_edges), "first")
-        self.states = Rows(len(begins[0]) + 1)
+        self.struct.processes, self.struct.kinds = len(begins[0]), address(self.steps.kind_of_cause)
+        self.states = Rows(len(begins[0]) + 1, self.struct.states)
         """Each state is a row: one leaf per process, and its set of facts."""
-        self.struct.states = ffi.cast("struct rows *", self.states.struct)
-        self._make_room(len(begins), 1)
         for leaves in begins:
-            lib.begin(self.struct, [*leaves, 0])
+            self.call(lib.add_initial_leaves, [*leaves, 0])
         self._apply_constraint()
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
@@ -111,22 +110,23 @@ class Graph:
 
     def processes_in(self, states: Words) -> Words:
         """Return the table [state, process] -> the number of its process state."""
-        of_leaves = self.arrays["parts"][lib.STATE :: lib.LINES + self.struct.processes]
+        of_leaves = np.frombuffer(self._parts, np.uint32)[
+            lib.STATE :: lib.LINES + self.struct.processes
+        ]
         return of_leaves.take(self.states.all().take(states, axis=0)[:, :-1])
 
     def _tokens(self, place: int, sent: Lines) -> Numbers:
         """Return the messages in flight from a position."""
         ways = zip(self.channels[place], self.processes, sent, strict=True)
         return tuple(
-            self.steps.values.of(one)
+            self.steps.numbering.of(one)
             for channel, to, line in ways
             for one in listed(channel, (self.processes[place], to), self.values_of(line))
         )
 
     def values_of(self, tokens: Iterable[int]) -> list[Any]:
         """Return the values with these numbers."""
-        values = self.steps.values.all
-        return [values[token] for token in tokens]
+        return self.steps.values_of(tokens)
 
     def states_of(self, numbers: Iterable[int]) -> list[Any]:
         """Return the process states with these numbers."""
@@ -140,13 +140,13 @@ class Graph:
         """Return the states of the processes in a state."""
         return tuple(self.states_of(self.processes_in(np.array([state]))[0].tolist()))
 
-    # --- The way there ----------------------------------------------------------------------------
+    # --- Paths ------------------------------------------------------------------------------------
 
     def way_to(self, state: int) -> Trace:
         """Return a shortest run to this state."""
-        edges = []
-        while (before := int(self.arrays["before"][state])) != state:
-            edges.append((before, int(self.arrays["by"][state])))
+        edges, visits = [], self.visits()
+        while (before := int(visits["parent"][state])) != state:
+            edges.append((before, int(visits["cause"][state])))
             state = before
         steps = self.steps_along(edges[::-1])
         return Trace(model=self.model, initial=self.at(state), steps=steps, violation=None)
@@ -158,119 +158,98 @@ class Graph:
             if number != LOST:
                 place, source, what, outcome, *_ = self.steps.causes.all[number]
                 sender = None if source is None else self.processes[source]
-                cause = self.at(state)[place], sender, self.steps.values.all[what]
+                cause = self.at(state)[place], sender, self.steps.values[what]
                 steps.append(steps_of(self.model, self.processes[place], *cause)[outcome])
         return tuple(steps)
 
     # --- The search -------------------------------------------------------------------------------
 
-    def expand(self, most: int) -> bool:
-        """Expand up to ``most`` states. Return whether more are left."""
-        struct, end = self.struct, self.struct.expanded + most
+    def expand(self, most: int) -> None:
+        """Expand up to ``most`` states."""
         if self._has_constraint:  # it has to be evaluated before a state is expanded
-            end = min(end, struct.placed)
-        question, expand_states = struct.question, lib.expand_states
-        while not expand_states(struct, end):
-            self._answer(question.what, question.state, question.message)
+            most = min(most, self.counters.queued)
+        self.call(lib.expand_states, self.counters.expanded + most)
         self._apply_constraint()
-        return bool(struct.expanded < struct.placed)
 
     def _apply_constraint(self) -> None:
         """Mark the new states that violate the state constraint."""
-        if self._has_constraint and len(states := self.met(self._constrained)):
-            self._constrained, constraint = self.struct.placed, self.model.state_constraint
+        if self._has_constraint and len(states := self.queue(done := self.struct.outside.count)):
+            constraint = self.model.state_constraint
             rows = np.delete(self.rows_of(states, with_messages=True), FACTS, axis=1)
             which, first = distinct(rows)
             values = Combinations((AllStates(), AllMessages()), self, None).values(rows[first])
             inside = [truth(constraint(*one), constraint, "state_constraint") for one in values]
-            self.arrays["outside"][states] = ~np.array(inside)[which]
+            assign(self.struct.outside, ~np.array(inside)[which], done)
 
-    def is_outside(self, states: Words) -> Words:
-        """Return which of these states violate the state constraint. They have no successors."""
-        return self.arrays["outside"].take(states)
+    def is_outside(self) -> Words:
+        """Return which states of the queue violate the state constraint, and are not expanded."""
+        outside = np.zeros(self.struct.queue.count, bool)
+        outside[: self.struct.outside.count] = view(self.struct.outside)
+        return outside
 
     def size_bytes(self) -> int:
-        """Return the memory of the states, their index, and the parents, depths and queue."""
-        rows = self.states.struct
-        return int(4 * (rows.words.count + rows.index.count + 4 * rows.count))
+        """Return the memory of the states, their index, their paths and the queue."""
+        struct = self.struct
+        arrays = struct.states.words, struct.states.index, struct.visits, struct.queue
+        return sum(4 * one.count for one in arrays)
 
-    def met(self, first: int = 0) -> Words:
-        """Return the states in the order of their expansion, from a position on."""
-        return self.arrays["queue"][first : self.struct.placed]
+    def queue(self, first: int = 0, end: int | None = None) -> Words:
+        """Return a range of the states, in the order of their expansion."""
+        return view(self.struct.queue)[first:end].copy()
+
+    def visits(self) -> Words:
+        """Return the ``struct visit`` of each state. The view is valid until the graph grows."""
+        return view(self.struct.visits).view(VISIT)
 
     def edges(self, begin: int = 0) -> tuple[Words, Words, Words]:
         """Return the edges of the states expanded from a position on: offsets, targets and causes.
 
         The last edge of each state leads to itself.
         """
-        first = self.arrays["first"][begin : self.struct.expanded + 1]
-        after, cause = (self.arrays[name][first[0] : first[-1]] for name in ("after", "cause"))
+        first = view(self.struct.first)[begin:]
+        after, cause = (
+            view(a)[first[0] : first[-1]] for a in (self.struct.after, self.struct.cause)
+        )
         return first - first[0], after, cause
 
-    def lose_all(self, look: Callable[[], None]) -> None:
+    def lose_all(self, poll: Callable[[], None]) -> None:
         """Redirect each last edge to the state without the messages that may be lost.
 
         That state may be new, and is then expanded too.
         """
-        self.struct.lost = 0
-        while self.expand(LOST_AT_ONCE):
-            look()
+        self.struct.is_losing = True
+        self.expand(0)
+        while self.counters.queued:
+            poll()
+            self.expand(LOST_AT_ONCE)
 
-    def _answer(self, what: int, left: int, right: int) -> None:
-        if what == ASK_ROW:
-            row = self.row(left, right)
-            if len(self.steps.causes) > self._causes:
-                self._make_room(0, 0)
-            while not lib.write_row(self.struct, row, len(row)):
-                self.arrays.make_room(self.struct.written_count + len(row) + 1024, "written")
-                self.struct.written_room = len(self.arrays["written"])
-                self._maps[what].make_room(1)
-            return None
-        if what == lib.ASK_LEAF:
-            value = self.with_line(left, right)
-        elif what == lib.ASK_FACTS:
-            value = self.steps.sets[(*sorted({*self.tokens_of(left), *self.tokens_of(right)}),)]
-        else:
-            return self._make_room(len(self.states) + left, left)
-        return self._maps[what].put(left << 32 | right, value)
+    # --- What the kernel asks ---------------------------------------------------------------------
 
-    def _make_room(self, states: int, steps: int) -> None:
-        """Reserve room for more than ``states`` states, and for ``steps`` successors of one."""
-        struct, arrays = self.struct, self.arrays
-        self.states.reserve(states + 2)
-        arrays.make_room(struct.states.capacity, "depths", fill=lib.NEVER)
-        arrays.make_room(
-            struct.states.capacity, "before", "by", "queue", "later", "ends", "outside"
-        )
-        arrays.make_room(2 * len(self.steps.causes), "counts")
-        arrays.make_room(steps * (struct.processes + 2), "next")
-        struct.most, self._causes = max(struct.most, steps), len(arrays["counts"]) // 2
-        if struct.first:
-            arrays.make_room(struct.states.capacity, "first")
-            arrays.make_room(struct.first[struct.expanded] + steps + 1, "after", "cause")
-            struct.edge_room = len(arrays["after"])
-            if struct.edge_room >= 1 << 32:
-                raise MemoryError
+    def _steps_of(self, leaf: int, line: int) -> list[int]:
+        row = self.row(leaf, line)
+        self.struct.kinds = address(self.steps.kind_of_cause)
+        return [len(row) // 4, *row]
+
+    def _with_line(self, leaf: int, line: int) -> list[int]:
+        place, state, sent = self.leaves.all[leaf]
+        _, target, content = self.lines.all[line]
+        return [self.leaf(place, state, _with(sent, target, content))]
+
+    def _union(self, facts: int, more: int) -> list[int]:
+        return [self.steps.sets[(*sorted({*self.tokens_of(facts), *self.tokens_of(more)}),)]]
 
     def leaf(self, place: int, state: int, sent: Lines) -> int:
         """Intern a process state together with the messages in flight from it."""
-        new = len(self.leaves)
-        number = self.leaves[place, state, sent]
-        if number == new:
-            parts = [state, number, *[0] * len(sent)]
-            if any(sent):
-                parts[lib.WITHOUT] = self.leaf(place, state, self._lossless(place, sent))
-                parts[lib.LINES :] = [
-                    self.lines[place, *to] if to[1] else 0 for to in enumerate(sent)
-                ]
-            self.arrays.put("parts", number * len(parts), parts)
-        return number
-
-    def with_line(self, leaf: int, line: int) -> int:
-        """Return a leaf with the contents of one channel replaced."""
-        place, state, sent = self.leaves.all[leaf]
-        _, target, content = self.lines.all[line]
-        return self.leaf(place, state, _with(sent, target, content))
+        if (number := self.leaves.get(key := (place, state, sent))) is not None:
+            return number
+        lines, lossless = [0] * len(sent), sent
+        if any(sent):
+            lines = [self.lines[place, *to] if to[1] else 0 for to in enumerate(sent)]
+            lossless = self._lossless(place, sent)
+        without = self.leaves[key] if lossless == sent else self.leaf(place, state, lossless)
+        self._parts.extend([state, without, *lines])
+        self.struct.parts = address(self._parts)
+        return self.leaves[key]
 
     def _lossless(self, place: int, sent: Lines) -> Lines:
         """Return the messages in flight that cannot be lost."""
@@ -290,35 +269,35 @@ class Graph:
         if line:
             for message, rest in arrivals(self.channels[source][place], content):
                 length = len(row)
-                for taken in self.steps.delivery(place, state, source, message):
-                    row += self._effect(leaf, taken, line, self.lines[source, place, rest])
+                for step in self.steps.of_delivery(place, state, source, message):
+                    row += self._effect(leaf, step, line, self.lines[source, place, rest])
                 if len(row) == length and self.channels[source][place].loses:
                     self.refused.setdefault((leaf, line), []).append(message)
             return row
-        for taken in self.steps.actions(place, state):
-            row += self._effect(leaf, taken, 0, 0)
+        for step in self.steps.of_actions(place, state):
+            row += self._effect(leaf, step, 0, 0)
         for target, content in enumerate(sent):
             for rest in losses(self.channels[place][target], content) if content else ():
                 row += self.leaf(place, state, _with(sent, target, rest)), 0, 0, LOST
         return row
 
-    def _effect(self, leaf: int, taken: Taken, line: int, rest: int) -> Numbers:
+    def _effect(self, leaf: int, step: LabelledStep, line: int, rest: int) -> Numbers:
         """Return a step's effect on a leaf and on the channel that it reads, unless blocked."""
         place, _, sent = self.leaves.all[leaf]
-        _, source, what, _, sends, moves = self.steps.causes.all[taken.cause]
+        _, source, what, _, sends, moves = self.steps.causes.all[step.cause]
         after = self._after_sending(place, sent, sends) if sends else sent
         if after is None:
             return ()
-        if taken.unchecked is not None:
-            self.unchecked.append((self.struct.expanded, taken.cause, taken.unchecked))
-            taken.unchecked = None
-        cause = taken.cause << FLAGS | moves * MOVES_ONE
+        if step.unchecked is not None:
+            self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
+            step.unchecked = None
+        cause = step.cause << FLAGS | moves * MOVES_ONE
         may_be_lost = source is not None and self.channels[source][place].loses
         if self._must_go_on and not may_be_lost and self.steps.about(source, what)[1]:
             certain = () if moves or rest != line else self._lossless(place, sent)
             is_idle = certain and self._after_sending(place, certain, sends) == certain
             cause |= lib.MUST if is_idle else GOES_ON
-        return self.leaf(place, taken.after, after), rest, taken.facts, cause
+        return self.leaf(place, step.after, after), rest, step.facts, cause
 
     def _after_sending(
         self, place: int, sent: Lines, sends: Iterable[tuple[int, int]]

@@ -57,46 +57,52 @@ class Interleaving(Graph):
             deque(map(vars(Shared)[name].__set__, made, values), maxlen=0)
         return made
 
-    def lose_all(self, look: Callable[[], None]) -> None:
+    def lose_all(self, poll: Callable[[], None]) -> None:
         """Do nothing: shared memory loses nothing."""
 
     def row(self, leaf: int, line: int) -> list[int]:
         """Return the steps of a thread, given its state and the memory."""
-        steps, number, row = self.steps, self.steps.number, list[int]()
+        row: list[int] = []
+        steps, number, expanding = self.steps, self.steps.number, self.struct.expanding
         own, thread = divmod(leaf, self._places)
-        state, memory = steps.values.all[own], steps.values.all[line]
+        state, memory = steps.values[own], steps.values[line]
         for choice in self.model.choices(thread, state, memory):
             key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
             turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
-            came = self._came(turn, kind, thread, state, memory, choice)
-            after, left, told = own, line, came
-            if type(came) is not str:
-                after = own if came[0] is state else number("a state", came[0])
-                left = line if came[1] is memory else number("the memory", came[1])
-                told = NO_ARGUMENTS
+            result = self._step(turn, kind, thread, state, memory, choice)
+            after, left, checked = own, line, result
+            if type(result) is not str:
+                after = own if result[0] is state else number("a state", result[0])
+                left = line if result[1] is memory else number("the memory", result[1])
+                checked = NO_ARGUMENTS
                 if after == own and left == line:
-                    cause = steps.causes[0, None, turn, 0, (), False] << FLAGS
-            self.unchecked.append((self.struct.expanded, cause >> FLAGS, told))
+                    cause = steps.cause(kind, (0, None, turn, 0, (), False)) << FLAGS
+            self.unchecked.append((expanding, cause >> FLAGS, checked))
             row += after, left, 0, cause
         return row
 
     def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)
         kind, must_happen = self.steps.about(None, number)
-        cause = self.steps.causes[0, None, number, 0, (), True] << FLAGS
+        cause = self.steps.cause(kind, (0, None, number, 0, (), True)) << FLAGS
         self._turns[key] = number, kind, cause | MOVES_ONE | must_happen * GOES_ON
         return self._turns[key]
 
-    def _came(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
+    def _step(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:
         """Return the state and the memory after a step, or its error. Most steps bypass ``act``."""
-        if not repeats(self.steps.evaluator.count + 1):
+        if not repeats(self.steps.count + 1):
             try:
                 found: object = self.model.step(thread, own, memory, choice)
             except FAULTS:  # it is repeated below to report the error
                 found = None
             if type(found) is tuple and len(found) == 2:
-                self.steps.evaluator.count += 1
-                self.steps.evaluator.by_kind[kind] += 1
+                self.steps.count += 1
+                self.steps.by_kind[kind] += 1
                 return found
-        came = self.steps.came(0, Shared((own,) * (thread + 1), memory), None, turn)
-        return came if isinstance(came, str) else (came[0].state.threads[-1], came[0].state.memory)
+        state = Shared((own,) * (thread + 1), memory)
+        result = self.steps.outcomes(kind, self.model.act, 0, state, self.steps.values[turn])
+        return (
+            result
+            if isinstance(result, str)
+            else (result[0].state.threads[-1], result[0].state.memory)
+        )

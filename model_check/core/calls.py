@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import Enum
 from types import GeneratorType
@@ -16,8 +15,8 @@ from model_check.core.errors import (
     in_one_line,
     place_of,
 )
-from model_check.core.model import Action, AnyModel, AnyOutcome, Model, Outcome
-from model_check.core.values import Numbering, attributes_in, written
+from model_check.core.model import Action, AnyOutcome, Model, Outcome
+from model_check.core.values import attributes_in, written
 
 T = TypeVar("T")
 INSTEAD_OF = {
@@ -28,24 +27,6 @@ INSTEAD_OF = {
     "bytearray": "bytes",
 }
 """The hashable replacement for each unhashable type."""
-
-
-class Evaluator:
-    """Runs the steps of a model for a search, and counts them."""
-
-    def __init__(self, model: AnyModel) -> None:
-        self.model, self.count = model, 0
-        self.by_kind = defaultdict(int, dict.fromkeys(model.kinds(), 0))
-
-    def actions(self, process: int, state: object) -> list[Any]:
-        """Return the actions that a process may take."""
-        return actions_of(self.model, process, state)
-
-    def outcomes(self, kind: str, *call: Any) -> list[AnyOutcome] | str:
-        """Count a step, and return ``outcomes_of`` it."""
-        self.count += 1
-        self.by_kind[kind] += 1
-        return outcomes_of(self.model.processes, *call)
 
 
 def ask(method: Callable[..., T], *arguments: object) -> T:
@@ -139,23 +120,7 @@ def refuse_unhashable(
             raise ModelError(told).at(beginning_of(method) if method else "") from None
 
 
-def number_of(numbering: Numbering[Any], what: str, value: Any, *place: int) -> int:
-    """Intern a state, a message or a fact, together with its positions if it has any.
-
-    Raises ``ModelError`` if it cannot be compared by content.
-    """
-    new = len(numbering.all)
-    try:
-        number = numbering.of((*place, value) if place else value)
-    except TypeError:
-        refuse_unhashable(what, [value])
-        raise
-    if number == new and type(value) is not tuple:
-        _refuse_incomparable(value)
-    return number
-
-
-def _refuse_incomparable(value: object) -> None:
+def refuse_incomparable(value: object) -> None:
     """Raise ``ModelError`` if a value has fields, but no ``__eq__`` that compares them."""
     if type(value).__eq__ is not object.__eq__ or isinstance(value, Enum) or callable(value):
         return

@@ -6,13 +6,16 @@ import gc
 import resource
 import sys
 import time
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from model_check.core.loop import Extension, Loop, Stopwatch
 from model_check.core.result import Sharing
+
+ESTIMATE_AFTER = 1 << 15
+"""The time left is estimated once so many states are expanded."""
 
 
 class LimitReached(Exception):
@@ -72,16 +75,27 @@ class Limits:
             raise LimitReached(f"{self.memory_bytes >> 20:,} MiB of memory (--max-memory)")
 
 
-class Monitor:
+class Monitor(Stopwatch, Extension):
     """The clock, the limits and the progress report of one check."""
 
     def __init__(
         self, limits: Limits = Limits(), report: Callable[[Progress], None] = lambda _: None
     ) -> None:
+        super().__init__()
         self.limits, self._report = limits, report
         self.progress, self.began = Progress(), time.monotonic()
-        self.spent: defaultdict[str, float] = defaultdict(float)
-        """Elapsed seconds by activity."""
+
+    def before_chunk(self, search: Loop) -> None:
+        """Report the progress of a search, and enforce the limits."""
+        counters, progress = search.counters, self.progress
+        progress.states, progress.queue = counters.states, counters.queued
+        progress.depth, progress.transitions = counters.depth, counters.transitions
+        progress.seconds_left = None
+        if counters.by_rank and counters.expanded >= ESTIMATE_AFTER:
+            # About as many queued states will be covered as are still to be found.
+            progress.seconds_left = progress.seconds * counters.queued / counters.expanded
+        self.announce("exploring")
+        self.enforce_limits()
 
     def elapsed(self) -> float:
         return time.monotonic() - self.began
@@ -98,15 +112,6 @@ class Monitor:
         """Enforce the time limit alone, in work that adds no states."""
         if self.limits.seconds is not None:
             Limits(seconds=self.limits.seconds).enforce(Progress(seconds=self.elapsed()))
-
-    @contextmanager
-    def timing(self, activity: str) -> Iterator[None]:
-        """Add the time that the block takes to ``spent``."""
-        began = time.monotonic()
-        try:
-            yield
-        finally:
-            self.spent[activity] += time.monotonic() - began
 
 
 def memory_bytes() -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from model_check.core.invariants import Tally
+from model_check.core.loop import Coverage
 from model_check.core.model import AnyModel
 from model_check.core.properties import NO_EXCEPTION, Witness
 from model_check.core.reductions import Reductions, SideConditionFailure
@@ -20,19 +21,6 @@ EXIT_WITNESS = 13
 EXIT_DEAD_END = 14
 EXIT_FAULT = 70
 EXIT_INTERRUPTED = 130
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Coverage:
-    """How often steps of one kind occurred."""
-
-    kind: str
-    evaluated: int
-    """Distinct (state, action or message) for which the model was asked, up to renaming."""
-    fired: int
-    """Transitions of this kind that change a state of the search."""
-    fresh: int
-    """Stored states that were reached by this kind of step."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -104,6 +104,19 @@ class Numbering(Generic[T]):
             )
 
 
+class Numbered(dict[T, int]):
+    """Interns keys that are made of numbers, in the order in which they are looked up."""
+
+    def __init__(self, *first: T) -> None:
+        super().__init__({key: number for number, key in enumerate(first)})
+        self.all = [*first]
+
+    def __missing__(self, key: T) -> int:
+        number = self[key] = len(self.all)
+        self.all.append(key)
+        return number
+
+
 def _without_hash(value: Any) -> Any:
     """Rebuild the tuples of a value: from 3.14 on, Python caches the hash of each."""
     is_tuple = type(value) is tuple or (isinstance(value, tuple) and names_in(value))

@@ -149,7 +149,7 @@ class LivenessCheck:
         visited = [lasso.entry, *states.after[lasso.cycle]]
         enabled = np.concatenate([np.arange(*states.first[s : s + 2]) for s in visited])
         neglected = actions(enabled) - actions(np.array(lasso.cycle, np.int64))
-        return sorted({states.graph.model.show(steps.values.all[what]) for _, what in neglected})
+        return sorted({states.graph.model.show(steps.values[what]) for _, what in neglected})
 
 
 def _undelivered(trace: Trace) -> str:

@@ -8,8 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from model_check.channels.memory import Arrays
-from model_check.core.arrays import Words
+from model_check.core.arrays import Words, pointer
 from model_check.liveness.fairness import FULFILS, STRONG, TRIGGERS, WEAK, Fairness
 from model_check.liveness.goals_unreduced import States
 from model_check.liveness.kernel import ffi, lib
@@ -37,8 +36,7 @@ class FairCycles:
         self._states, self._labels, self._notes = states, labels, fairness.notes
         self._allowed, self._region, count = allowed, region, len(region)
         self._wanted = region if wanted is None else wanted
-        struct = ffi.new("struct cycles *", {"states": count, "marks_all": wanted is not None})
-        self._arrays = arrays = Arrays(struct)
+        self._arrays = arrays = dict[str, Words]()
         notes = [number * lib.ROLES + role for some in self._notes for role, number in some]
         arrays["notes"] = np.array(notes, np.uint32)
         arrays["first_note"] = np.cumsum([0, *map(len, self._notes)], dtype=np.uint32)
@@ -51,7 +49,9 @@ class FairCycles:
             ("conditions", ffi.sizeof("struct condition") * len(fairness.conditions)),
         ):
             arrays[name] = np.zeros(size // 4, np.uint32)
-        lib.find_fair_cycles(struct)
+        fields = {name: pointer(array) for name, array in arrays.items()}
+        fields |= {"states": count, "marks_all": wanted is not None}
+        lib.find_fair_cycles(ffi.new("struct cycles *", fields))
         self.leads = arrays["leads"]
         """[state] Does such a run start in it?"""
 

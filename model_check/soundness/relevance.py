@@ -25,7 +25,7 @@ from itertools import permutations
 
 import numpy as np
 
-from model_check.core.arrays import Words, unique
+from model_check.core.arrays import Words, unique, view
 from model_check.core.calls import outcomes_of
 from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property
 from model_check.core.reductions import SideConditionFailure
@@ -52,15 +52,12 @@ class RelevanceCheck:
     ) -> None:
         """``properties`` are those that the search has checked; ``poll`` enforces its limits."""
         self.transitions, self._poll, self._sets = transitions, poll, Numbering[frozenset[int]]()
-        facts = frozenset(transitions.facts())
-        steps = [
-            (state, step.after, self._sets.of(step.added & facts))
-            for (state, _), (first, r) in transitions.original.items()
-            for step in (transitions.renamed(one, r) for one in transitions.steps[first])
-        ]
-        self._taken = np.array(steps, np.int64).reshape(-1, 3)
-        asked = [row for row in transitions.asked if transitions.state(row[0]) is not STOPPED]
-        self._asked = np.array(asked, np.int64).reshape(-1, 3)
+        self._taken = self._all_steps()
+        asked = view(transitions.struct.steps.questions).reshape(-1, 3).astype(np.int64)
+        asked[:, 2] //= 2
+        is_running = np.array([state is not STOPPED for _, state in transitions.states])
+        self._asked = asked[is_running[asked[:, 0]]]
+        """The questions of the search: a state, a token, and the token that was kept."""
         claims = [*properties]
         self.properties = [prop for prop in claims if prop.speaks_of(AnyFact)]
         self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
@@ -69,6 +66,23 @@ class RelevanceCheck:
         """Steps that the search skips are checked in one out of this many states."""
         self.pairs = 0
         """The number of (state, message) and (step, message) pairs that were verified."""
+
+    def _all_steps(self) -> Words:
+        """Return each step under each renaming: the states before and after, and a set of facts."""
+        transitions, facts = self.transitions, {*self.transitions.facts()}
+        steps = {
+            (state, step.after, self._sets.of(frozenset(facts.intersection(step.added))))
+            for (state, _), some in transitions.steps.items()
+            for step in some
+        }
+        before, after, recorded = np.array([*steps], np.int64).reshape(-1, 3).T
+        states, tokens = transitions.state_orbits.images(), transitions.token_orbits.images()
+        sets = [
+            [self._sets.of(frozenset(image)) for image in tokens[[*one]].T.tolist()]
+            for one in [*self._sets.all]
+        ]
+        renamed_sets = np.array(sets, np.int64).reshape(-1, states.shape[1])[recorded]
+        return np.stack([states[before], states[after], renamed_sets], axis=-1).reshape(-1, 3)
 
     def failures(self) -> Iterator[SideConditionFailure]:
         """Yield every violated condition: first those about messages, then those about facts."""
@@ -101,7 +115,7 @@ class RelevanceCheck:
         for number in numbers:
             if self.transitions.state(number) is STOPPED:
                 continue
-            states[self.transitions.process_of(number)].append(number)
+            states[self.transitions.states[number][0]].append(number)
         return states
 
     def _alike(self, states: list[int]) -> ReadSetCache:
@@ -120,7 +134,7 @@ class RelevanceCheck:
         The model is called for only one renaming of each state.
         """
         transitions = self.transitions
-        images = transitions.images_of_states()
+        images = transitions.state_orbits.images()
         states = self._states(np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist())
         found: list[list[list[int]]] = [[] for _ in states]
         while sum(map(len, found)) < len(self._all_messages()):
@@ -130,7 +144,7 @@ class RelevanceCheck:
                     for message in self._messages(p)[len(columns) :]:
                         self._poll()
                         columns.append(alike.answers(everywhere, transitions.kept_for, message))
-        names = transitions.images_of_tokens()
+        names = transitions.token_orbits.images()
         table = np.full((len(images), len(names)), OBSOLETE, np.int32)  # it is large
         for p, columns in enumerate(found):
             there = np.array(columns, np.int64).reshape(len(columns), len(states[p])).T
@@ -194,11 +208,13 @@ class RelevanceCheck:
         Each is the next state, the messages sent, the facts recorded, and the violated properties.
         """
         transitions, effects = self.transitions, list[object]()
-        outcomes = outcomes_of(transitions.processes, *transitions.delivery(state, message))
+        (p, before), (source, _, value) = transitions.states[state], transitions.tokens[message]
+        call = transitions.table.call_of(p, before, source, value)
+        outcomes = outcomes_of(transitions.processes, *call)
         if isinstance(outcomes, str):
             return [outcomes]
         for outcome in outcomes:
-            sends, facts = outcome.sends, outcome.facts if transitions.with_facts else ()
+            sends, facts = outcome.sends, outcome.facts if transitions.table.with_facts else ()
             checked = self.of_steps if outcome.step and state % self.stride == 0 else ()
             wrong = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
             if sends or facts or wrong or not same(outcome.state, transitions.state(state)):
@@ -277,7 +293,7 @@ class RelevanceCheck:
         The model is called for only one renaming of each state.
         """
         transitions = self.transitions
-        images, names = transitions.images_of_states(), transitions.images_of_tokens()
+        images, names = transitions.state_orbits.images(), transitions.token_orbits.images()
         renamings = range(len(transitions.renamings))
         columns = [[column[fact] for fact in names[facts, number].tolist()] for number in renamings]
         past = np.zeros((len(images), len(facts)), bool)

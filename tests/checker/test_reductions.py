@@ -9,10 +9,10 @@ from functools import partial
 import pytest
 
 from model_check import small
-from model_check.core.calls import Evaluator
 from model_check.core.reductions import Reductions
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
+from model_check.core.steps import Steps
 from model_check.core.transitions import Transitions
 from model_check.model import Model, Property
 from model_check.raft.flags import parse_setup
@@ -203,7 +203,7 @@ class Walk:
     def __init__(self, model: RaftModel, rng: random.Random) -> None:
         self.model: Model[Server, Message, Action, Fact] = model
         self.rng = rng
-        self.tables = Transitions(Evaluator(model), Reductions())
+        self.tables = Transitions(Steps(model), Reductions())
         self.space = StateSpace(self.tables, subsumes=True)
         self.moves = self.steps = 0
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
-from model_check.core.kernel import lib
+from model_check.liveness.kernel import lib
 from model_check.core.limits import LimitReached
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
@@ -71,7 +71,7 @@ def test_a_goal_is_not_called_impossible_before_all_was_searched(monkeypatch):
     call = StateSpace.call
 
     def stop_in_goal_search(space, function, *arguments):
-        if function == lib.search_from:
+        if function == lib.search_from_each:
             raise LimitReached
         return call(space, function, *arguments)
 

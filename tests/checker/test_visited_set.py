@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from model_check.core.arrays import Rows, assign
 from model_check.core.kernel import lib
-from model_check.core.state_space import Kernel
+from model_check.core.state_space import VisitedSet
 
-TWINS = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 26 == 0][:3]
+TWINS = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 27 == 0][:3]
 TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *TWINS]))
 """The twins have the same bits in the Bloom filter."""
 
@@ -19,7 +19,7 @@ def test_the_visited_set_is_the_antichain_of_what_was_admitted(states, subsumes)
         has_tokens = one[2] >= other[2] if subsumes else one[2] == other[2]
         return one[0] == other[0] and one[1] <= other[1] and has_tokens
 
-    kernel = Kernel(1, subsumes=subsumes)
+    kernel = VisitedSet(1, subsumes=subsumes)
     for count, (number, depth, tokens) in enumerate(states, 1):
         assign(kernel.struct.batch, np.array([number, depth, 0, 0, depth, len(tokens), 1, *tokens]))
         assign(kernel.struct.starts, np.zeros(1))

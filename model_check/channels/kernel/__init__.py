@@ -1,4 +1,4 @@
-"""The inner loop of the search without reductions, in C. Read ``graph.c`` first."""
+"""The inner loop of the search without reductions, in C. Read ``kernel.h`` first."""
 
 from pathlib import Path
 

@@ -1,24 +1,200 @@
-/*
- * The inner loop of the search without reductions.
- *
- * Read `kernel.h` first, then the parts in the order of their inclusion. They are compiled as one
- * unit, so that small functions are inlined.
- */
+/* Breadth-first search of every state. Read kernel.h first. */
 
 #include "../../core/kernel/arrays.c"
+#include "../../core/kernel/memo.c"
+#include "../../core/kernel/kernel.h"
 #include "kernel.h"
 
-#define LOW (((word)1 << 32) - 1)
+enum { AT_ONCE = 32 }; /* so many states are expanded together, so that cache misses overlap */
 
-static word min(word a, word b)
+struct step {
+    id leaf, line; /* after the step */
+    id facts;      /* the facts that it records */
+    id cause;
+};
+
+static inline const id *leaves_of(const struct graph *g, id state)
 {
-    return a < b ? a : b;
+    return g->states.words.at + state * g->states.width;
 }
 
-static word max(word a, word b)
+static inline struct visit *visit_of(const struct graph *g, id state)
 {
-    return a > b ? a : b;
+    return (struct visit *)g->visits.at + state;
 }
 
-#include "maps.c"
-#include "graph.c"
+static inline id part_of(const struct graph *g, id leaf, size_t part)
+{
+    return g->parts[leaf * (LINES + g->processes) + part];
+}
+
+/* --- The successors of one state -------------------------------------------------------------- */
+
+/* Append to the batch the successors by steps of `p` that read `line` from `q`. Return the union of
+   their causes. */
+static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q, id line)
+{
+    size_t n = g->processes;
+    struct slot row = recall(&g->steps, g->has_memory ? from[p] * n + p : from[p], line);
+    const struct step *step = (const void *)(g->steps.answers.at + row.offset);
+    id flags = 0;
+    g->counters.transitions += row.value;
+    for (id i = 0; i < row.value; i++, step++) {
+        id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
+        flags |= step->cause | (step->cause & MUST && facts != from[n] ? GOES_ON : 0);
+        g->counters.moves += step->cause & MOVES_ONE;
+        if (step->leaf == from[p] && step->line == line && facts == from[n] && !g->has_edges)
+            continue;
+        id other = g->has_memory        ? step->line
+                   : step->line == line ? from[q]
+                                        : recall(&g->leaves, from[q], step->line).value;
+        id *to = append(&g->batch, n + 2);
+        for (size_t place = 0; place < n; place++)
+            to[place] = from[place];
+        to[q] = other;
+        to[p] = step->leaf;
+        to[n] = facts;
+        to[n + 1] = step->cause;
+    }
+    return flags;
+}
+
+/* Append all successors of a state to the batch, and note whether a run may end there. */
+static void emit_successors(struct graph *g, id state)
+{
+    const id *from = leaves_of(g, g->expanding = state);
+    size_t n = g->processes;
+    id flags = 0;
+    for (size_t p = 0; p < n - g->has_memory; p++)
+        for (size_t q = g->has_memory ? n - 1 : 0; q < n; q++) {
+            id line = g->has_memory ? from[q] : part_of(g, from[q], LINES + p);
+            if (line || p == q || g->has_memory)
+                flags |= emit_steps(g, from, p, q, line);
+        }
+    if (!(flags & GOES_ON))
+        push(&g->ends, state);
+}
+
+/* --- Breadth first ---------------------------------------------------------------------------- */
+
+static void enqueue(struct graph *g, id state)
+{
+    push(&g->queue, state);
+    g->counters.states++;
+    g->counters.queued++;
+    g->counters.fresh[g->kinds[visit_of(g, state)->cause]]++;
+    g->counters.depth = visit_of(g, state)->depth;
+}
+
+/* Return the number of a successor. A step that changes no process stays on the same level. */
+static inline id reach(struct graph *g, id from, const id *to, id cause)
+{
+    size_t known = g->states.count;
+    id state = intern(&g->states, to, g->states.width), moves = cause & MOVES_ONE;
+    if (state == known)
+        append(&g->visits, WORDS(struct visit));
+    else if (moves || g->is_losing || visit_of(g, state)->depth <= g->counters.level)
+        return state;
+    id depth = state == from ? 0 : visit_of(g, from)->depth + moves;
+    *visit_of(g, state) = (struct visit){depth, from, cause >> FLAGS};
+    if (moves && !g->is_losing)
+        push(&g->later, state);
+    else
+        enqueue(g, state);
+    return state;
+}
+
+static inline void add_edge(struct graph *g, id after, id cause)
+{
+    if (g->has_edges) {
+        push(&g->after, after);
+        push(&g->cause, cause >> FLAGS);
+    }
+}
+
+/* Visit the successors of the next state of the queue, and add a stuttering edge to itself. */
+static void reach_all(struct graph *g, const id *to, const id *end)
+{
+    id state = g->queue.at[g->counters.expanded];
+    for (size_t width = g->states.width; to < end; to += width + 1) {
+        id after = reach(g, state, to, to[width]);
+        g->counters.fired[g->kinds[to[width] >> FLAGS]] += after != state;
+        add_edge(g, after, to[width]);
+    }
+    add_edge(g, state, 0);
+    if (g->after.count >= UINT32_MAX)
+        fail();
+    if (g->has_edges)
+        push(&g->first, g->after.count);
+    g->counters.expanded++;
+    g->counters.queued--;
+}
+
+/* Expand the next `count` states of the queue. */
+static void expand_together(struct graph *g, size_t count)
+{
+    size_t starts[AT_ONCE + 1] = {0}, width = g->states.width;
+    g->batch.count = 0;
+    append(&g->batch, 0);
+    for (size_t i = 0, place = g->counters.expanded; i < count; i++, place++) {
+        if (place >= g->outside.count || !g->outside.at[place])
+            emit_successors(g, g->queue.at[place]);
+        starts[i + 1] = g->batch.count;
+    }
+    const id *batch = g->batch.at, *end = batch + g->batch.count;
+    for (const id *to = batch; to < end; to += width + 1)
+        __builtin_prefetch(home_slot(&g->states, to, width));
+    for (const id *to = batch; to < end; to += width + 1) {
+        id known = *home_slot(&g->states, to, width);
+        known -= known > 0;
+        __builtin_prefetch(leaves_of(g, known));
+        if (!(to[width] & MOVES_ONE))
+            __builtin_prefetch(visit_of(g, known));
+    }
+    for (size_t i = 0; i < count; i++)
+        reach_all(g, batch + starts[i], batch + starts[i + 1]);
+}
+
+/* Queue the states of the next level, except those that were reached on this one after all. */
+static void next_level(struct graph *g)
+{
+    g->counters.level++;
+    for (size_t i = 0; i < g->later.count; i++)
+        if (visit_of(g, g->later.at[i])->depth == g->counters.level)
+            enqueue(g, g->later.at[i]);
+    g->later.count = 0;
+}
+
+/* Redirect the last edge of one more state to the state after every possible loss. */
+static void lose_all(struct graph *g)
+{
+    id state = g->queue.at[g->lost], lossless[g->processes + 1];
+    for (size_t p = 0; p < g->processes; p++)
+        lossless[p] = part_of(g, leaves_of(g, state)[p], WITHOUT);
+    lossless[g->processes] = leaves_of(g, state)[g->processes];
+    g->after.at[g->first.at[++g->lost] - 1] = reach(g, state, lossless, 0);
+}
+
+/* Add an initial state, which is its own parent. */
+API int add_initial_leaves(struct graph *g, const id *leaves)
+{
+    CATCH_FAILURE();
+    reach(g, g->states.count, leaves, 0);
+    return 0;
+}
+
+/* Expand the states in the queue up to the place `end`. */
+API int expand_states(struct graph *g, size_t end)
+{
+    CATCH_FAILURE();
+    for (;;) {
+        while (g->is_losing && g->lost < g->counters.expanded)
+            lose_all(g);
+        size_t count = (end < g->queue.count ? end : g->queue.count) - g->counters.expanded;
+        if (!count)
+            return 0;
+        expand_together(g, count < AT_ONCE ? count : AT_ONCE);
+        if (!g->counters.queued)
+            next_level(g);
+    }
+}

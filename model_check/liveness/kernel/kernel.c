@@ -1,11 +1,7 @@
-/* Distances in a graph, and its fair strongly connected components. */
+/* The search for goals, distances in a graph, and its fair strongly connected components. */
 
-#include <stdbool.h>
-#include <stdint.h>
-
+#include "../../core/kernel/kernel.c"
 #include "kernel.h"
-
-#define API __attribute__((visibility("default")))
 
 enum { MISS = -1 };
 
@@ -15,6 +11,7 @@ static word min(word a, word b)
 }
 
 #include "fair_scc.c"
+#include "goal_search.c"
 
 /* Set the `distances` that are MISS: the fewest allowed edges from the `count` states in `queue`.
 

@@ -2,6 +2,17 @@
 
 typedef int64_t word;
 
+/* Progress values by their rank, for each tuple from which a goal is checked. */
+struct goal {
+    size_t tuples;
+    const int32_t *asked;
+    int32_t *best;    /* the highest that is known to be reachable, */
+    int64_t *lengths; /* and in how many steps */
+};
+
+/* `search` is a `struct search` of the core. */
+int search_from_each(void *search, const struct goal *goal, const uint32_t *starts, int count);
+
 void find_distances(word edges, const uint32_t *source, const uint32_t *target, const _Bool *allowed,
                     uint32_t *last, uint32_t *earlier, word *distances, uint32_t *queue, word count);
 

@@ -1,0 +1,89 @@
+"""The labels of the edges of the state graph, and the memoised steps of single processes."""
+
+from __future__ import annotations
+
+from array import array
+from dataclasses import dataclass
+
+from model_check.channels.deadlock import must_happen
+from model_check.channels.kernel import lib
+from model_check.core.errors import ModelError, beginning_of
+from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.values import Numbered
+from model_check.soundness.purity import RepeatingSteps
+
+Cause = tuple[int, int | None, int, int, tuple[tuple[int, int], ...], bool]
+"""The label of an edge, independent of the state in which it begins.
+
+Its fields are: the position of the process; that of the sender, for a delivery; the action or the
+message; the index of the outcome; the messages sent, with their targets; and whether the step
+changes the process or raises.
+"""
+
+
+@dataclass(slots=True)
+class LabelledStep:
+    """One outcome of a step."""
+
+    cause: int
+    after: int
+    facts: int
+    unchecked: AnyOutcome | str | None
+    """The outcome or the error, until the step is first enabled."""
+
+
+class LabelledSteps(RepeatingSteps):
+    """The steps that have been evaluated so far, each with its cause."""
+
+    def __init__(self, model: AnyModel, *, with_facts: bool) -> None:
+        super().__init__(model, with_facts=with_facts)
+        self.sets = Numbered[tuple[int, ...]](())
+        """The interned sets of facts, and of messages in flight."""
+        self.causes = Numbered[Cause]((-1, None, -1, 0, (), False))
+        """The first cause labels edges that are not steps: a lost message, or stuttering."""
+        self.kind_of_cause = array("I", [lib.KINDS])
+        self._about: dict[tuple[bool, int], tuple[str, bool]] = {}
+        self._known: dict[tuple[int, ...], list[LabelledStep]] = {}
+
+    def about(self, source: int | None, what: int) -> tuple[str, bool]:
+        """Return the kind of an action or a message, and whether it prevents a run from ending."""
+        if (key := (source is None, what)) not in self._about:
+            value = self.values[what]
+            self._about[key] = self.kind_of(source, value), must_happen(self.model, source, value)
+        return self._about[key]
+
+    def cause(self, kind: str, cause: Cause) -> int:
+        """Intern a cause of this kind."""
+        if (number := self.causes[cause]) == len(self.kind_of_cause):
+            self.kind_of_cause.append(self.kinds[kind])
+        return number
+
+    def of_actions(self, place: int, state: int) -> list[LabelledStep]:
+        """Return the outcomes of all actions of a process in a state."""
+        if (place, state) not in self._known:
+            offered = self.actions(place, self.values[state])
+            try:
+                numbers = [self.number("an action", action) for action in offered]
+            except ModelError as error:
+                raise error.at(beginning_of(self.model.actions)) from None
+            every = (self._labelled(place, state, None, action) for action in numbers)
+            self._known[place, state] = [step for some in every for step in some]
+        return self._known[place, state]
+
+    def of_delivery(self, *key: int) -> list[LabelledStep]:
+        """Return the outcomes of a delivery, given receiver, its state, sender and message."""
+        if key not in self._known:
+            self._known[key] = self._labelled(*key)
+        return self._known[key]
+
+    def _labelled(
+        self, place: int, state: int, source: int | None, what: int
+    ) -> list[LabelledStep]:
+        (kind, _), found = self.about(source, what), []
+        effects = self.effects(place, state, source, self.values[what], kind)
+        for i, (after, sends, facts, outcome) in enumerate(effects):
+            moves = after != state or isinstance(outcome, str)
+            cause = self.cause(kind, (place, source, what, i, tuple(sends), moves))
+            recorded = self.sets[tuple(sorted({*facts}))] if facts else 0
+            found.append(LabelledStep(cause, after, recorded, outcome))
+        return found

@@ -1,0 +1,95 @@
+"""Evaluate the steps of a model, with every value interned. All searches use this table."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Any
+
+from model_check.core.calls import actions_of, outcomes_of, refuse_incomparable, refuse_unhashable
+from model_check.core.errors import ModelError, beginning_of
+from model_check.core.kernel import lib
+from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.values import Numbering
+
+Effect = tuple[int, list[tuple[int, int]], list[int], AnyOutcome | str]
+"""An outcome in numbers: the next state, the messages with the positions of their receivers, and
+the facts. Last comes the outcome itself, or the error of a step that fails and has no effect."""
+
+
+class Steps:
+    """The values of one search, and how often it has evaluated each kind of step."""
+
+    def __init__(self, model: AnyModel, *, with_facts: bool = True) -> None:
+        self.model, self.with_facts, self.processes = model, with_facts, tuple(model.processes)
+        self.position = {process: p for p, process in enumerate(self.processes)}
+        self.numbering = Numbering[Any]()
+        self.values = self.numbering.all
+        """States, messages, facts and actions, by number."""
+        self.count, self.by_kind = 0, defaultdict(int, dict.fromkeys(model.kinds(), 0))
+        self.kinds: dict[str, int] = {}
+        """The numbers under which a kernel counts the kinds of steps."""
+
+    def number(self, role: str, value: Any) -> int:
+        """Intern a value. Raise ``ModelError``, naming its role, if it cannot be compared."""
+        new = len(self.values)
+        try:
+            number = self.numbering.of(value)
+        except TypeError:
+            refuse_unhashable(role, [value])
+            raise
+        if number == new and type(value) is not tuple:
+            refuse_incomparable(value)
+        return number
+
+    def values_of(self, numbers: Iterable[int]) -> list[Any]:
+        return [*map(self.values.__getitem__, numbers)]
+
+    def kind_of(self, source: int | None, what: object) -> str:
+        """Return the kind of an action, or of a message from ``source``."""
+        kind = (self.model.kind_of_action if source is None else self.model.kind_of_message)(what)
+        if kind not in self.kinds:
+            kind = kind if len(self.kinds) < lib.KINDS - 1 else "all others"
+            self.kinds.setdefault(kind, len(self.kinds))
+        return kind
+
+    def actions(self, p: int, state: object) -> list[Any]:
+        """Return the actions that the process at a position may take."""
+        return actions_of(self.model, self.processes[p], state)
+
+    def call_of(self, p: int, state: object, source: int | None, what: object) -> tuple[Any, ...]:
+        """Return the method of the model that takes a step, and its arguments."""
+        if source is None:
+            return self.model.act, self.processes[p], state, what
+        return self.model.deliver, self.processes[p], state, self.processes[source], what
+
+    def outcomes(self, kind: str, *call: Any) -> list[AnyOutcome] | str:
+        """Count a step, and return ``outcomes_of`` it."""
+        self.count += 1
+        self.by_kind[kind] += 1
+        return outcomes_of(self.processes, *call)
+
+    def effects(
+        self, p: int, state: int, source: int | None, what: object, kind: str | None
+    ) -> list[Effect]:
+        """Evaluate an action, or a message from ``source``. Without a kind it is not counted."""
+        found: list[Effect] = []
+        before, number = self.values[state], self.number
+        call = self.call_of(p, before, source, what)
+        outcomes = (
+            outcomes_of(self.processes, *call) if kind is None else self.outcomes(kind, *call)
+        )
+        if isinstance(outcomes, str):
+            return [(state, [], [], outcomes)]
+        try:
+            for outcome in outcomes:
+                after = state if outcome.state is before else number("a state", outcome.state)
+                sends, facts = [], []
+                for target, message in outcome.sends:
+                    sends.append((self.position[target], number("a message", message)))
+                if outcome.facts and self.with_facts:
+                    facts = [number("a fact", fact) for fact in outcome.facts]
+                found.append((after, sends, facts, outcome))
+        except ModelError as error:
+            raise error.at(beginning_of(call[0])) from None
+        return found
