@@ -51,9 +51,9 @@ def overview(result: Result, model: RaftModel) -> list[str]:
 
 def advice(result: Result, subject: Sequence[str]) -> str:
     """Suggest how to check safety alone after another violation; ``subject`` has the flags."""
-    violated = [tally.property.name for tally in result.properties if not tally.holds]
-    tiers = [TIERS.get(name, Tier.SAFETY) for name in violated]
-    if not isinstance(result.model, RaftModel) or not tiers or Tier.SAFETY in tiers:
+    violation = result.trace and result.trace.violation
+    tier = TIERS.get(violation.property.name, Tier.SAFETY) if violation else Tier.SAFETY
+    if not isinstance(result.model, RaftModel) or tier is Tier.SAFETY:
         return ""
     command = shlex.join(["python", "-m", "model_check", *subject, "--property", Tier.SAFETY])
-    return f"{_NOT_A_GUARANTEE[tiers[0]]} To check safety alone:\n  {command}"
+    return f"{_NOT_A_GUARANTEE[tier]} To check safety alone:\n  {command}"
