@@ -16,10 +16,11 @@ from dataclasses import dataclass
 from model_check.channels.shrinking import minimised
 from model_check.channels.stepper import Path, properties_to_check
 from model_check.core.calls import actions_of
-from model_check.core.trace import Trace, TraceStep
+from model_check.core.trace import TraceStep
 from model_check.diagnostics.validation import refuse_unknown
 from model_check.diagnostics.watchdog import patience
 from model_check.model import AnyModel, AnyStep, Property, Witness
+from model_check.reporting.trace import Trace
 
 DELIVERIES = 0.8
 """How often a walk delivers a message, if there is one, rather than taking an action."""

@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from model_check.channels.deadlock import must_happen
 from model_check.channels.kernel import lib
 from model_check.core.errors import ModelError, beginning_of
-from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.model import AnyOutcome
 from model_check.core.values import Numbered
+from model_check.model import AnyModel
 from model_check.soundness.purity import RepeatingSteps
 
 Cause = tuple[int, int | None, int, int, tuple[tuple[int, int], ...], bool]
@@ -34,6 +35,8 @@ class LabelledStep:
 
 class LabelledSteps(RepeatingSteps):
     """The steps that have been evaluated so far, each with its cause."""
+
+    model: AnyModel
 
     def __init__(self, model: AnyModel, *, with_facts: bool) -> None:
         super().__init__(model, with_facts=with_facts)

@@ -27,11 +27,13 @@ from model_check.channels.network import (
 )
 from model_check.channels.requirements import has_constraint
 from model_check.core.arrays import Native, Rows, Words, address, assign, distinct, view
-from model_check.core.model import AnyModel, AnyOutcome, Channel
+from model_check.core.model import AnyOutcome
 from model_check.core.properties import AllMessages, AllStates, truth
 from model_check.core.quantifiers import FACTS, Combinations
-from model_check.core.trace import Trace, TraceStep, steps_of
+from model_check.core.trace import TraceStep, steps_of
 from model_check.core.values import Numbered
+from model_check.model import AnyModel, Channel
+from model_check.reporting.trace import Trace
 
 Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""

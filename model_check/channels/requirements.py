@@ -8,9 +8,9 @@ from model_check.channels.deadlock import must_go_on
 from model_check.channels.network import channel_of
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
-from model_check.core.model import AnyModel, Channel, Model
 from model_check.core.properties import AllFacts, AllMessages, AnyMessage
-from model_check.core.temporal import Eventually
+from model_check.model import AnyModel, Channel, Model
+from model_check.model.temporal import Eventually
 
 
 def promises(model: AnyModel) -> list[str]:

@@ -6,10 +6,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from model_check.channels.stepper import Path
-from model_check.core.model import AnyModel
 from model_check.core.properties import Property, Sent
-from model_check.core.trace import CheckerFault, Trace, TraceStep
+from model_check.core.trace import CheckerFault, TraceStep
 from model_check.core.values import same
+from model_check.model import AnyModel
+from model_check.reporting.trace import Trace
 
 
 def taken_again(

@@ -10,7 +10,6 @@ from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on, 
 from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
 from model_check.core.calls import actions_of
-from model_check.core.model import AnyModel
 from model_check.core.properties import (
     NO_EXCEPTION,
     AllMessages,
@@ -20,7 +19,6 @@ from model_check.core.properties import (
     Property,
 )
 from model_check.core.trace import (
-    Trace,
     TraceStep,
     Violation,
     steps_of,
@@ -29,6 +27,8 @@ from model_check.core.trace import (
     violation_of,
 )
 from model_check.core.values import Content, among
+from model_check.model import AnyModel
+from model_check.reporting.trace import Trace
 
 
 class Choice(NamedTuple):

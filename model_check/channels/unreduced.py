@@ -23,11 +23,12 @@ from model_check.channels.shrinking import minimised, not_arrived, taken_again
 from model_check.core.arrays import Words, distinct, unique, view
 from model_check.core.invariants import PropertyChecker, Tally
 from model_check.core.loop import Finding, Loop, Stopwatch
-from model_check.core.model import AnyModel
 from model_check.core.properties import AllMessages, AnyMessage, Now, Property
 from model_check.core.quantifiers import FAILS, HOLDS, Combinations
-from model_check.core.trace import Trace, Violation, violation_in_state
+from model_check.core.trace import Violation, violation_in_state
 from model_check.core.values import Numbering, among
+from model_check.model import AnyModel
+from model_check.reporting.trace import Trace
 
 
 class UnreducedSearch(Loop):

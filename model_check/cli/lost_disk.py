@@ -9,11 +9,11 @@ from pathlib import Path
 
 from model_check.checker import check
 from model_check.cli.report import SCHEMA_VERSION, summary, to_json
-from model_check.core.limits import Limits, uncollected
-from model_check.core.result import EXIT_OK, Result
 from model_check.raft.flags import UsageError
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
+from model_check.reporting.limits import Limits, uncollected
+from model_check.reporting.result import EXIT_OK, Result
 
 SINGLE_SEARCH_FLAGS = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
 """Flags that need a ``--scenario``."""

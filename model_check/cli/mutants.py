@@ -6,13 +6,13 @@ import sys
 import textwrap
 from dataclasses import dataclass
 
-from model_check.core.result import EXIT_MUTANTS, EXIT_OK
 from model_check.explorer.search_from_scenario import check_after
 from model_check.model import AnyModel
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, every, load, load_lost_disk
 from model_check.raft.setup import Setup
+from model_check.reporting.result import EXIT_MUTANTS, EXIT_OK
 
 HEADER = (
     "| mutant | bug | result | killed by | servers / terms / log | steps | states | s |\n"

@@ -15,7 +15,6 @@ from model_check.cli.options import require_writable, seconds
 from model_check.cli.prove_states import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
-from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof import (
     counterexample,
     lemmas,
@@ -39,6 +38,7 @@ from model_check.proof.prover import (
 )
 from model_check.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
 from model_check.raft.flags import Parser, UsageError, integer, repeatable, switch
+from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets intersect", quorums.obligations),

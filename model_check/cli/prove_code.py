@@ -10,7 +10,6 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from model_check.core.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from model_check.proof.prover import solver_version
 from model_check.proof.symbolic.check import Found, Subject, first_refused, prove
 from model_check.proof.symbolic.scope import (
@@ -22,6 +21,7 @@ from model_check.proof.symbolic.scope import (
 )
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
+from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 MAX_SHOWN_PATHS = 2
 """The number of unproved paths that are shown for each event."""

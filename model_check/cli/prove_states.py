@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import time
 
-from model_check.core.result import EXIT_OK, EXIT_VIOLATED
 from model_check.proof.abstraction import NotRefined
 from model_check.proof.concrete_check import Counts, LemmaBroken, Runs
 from model_check.raft.flags import parse_setup
 from model_check.raft.setup import Setup
+from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
 
 EXHAUSTED = (
     "--servers 2 --terms 1 --log-length 2",

@@ -15,7 +15,7 @@ from model_check.core.errors import (
     in_one_line,
     place_of,
 )
-from model_check.core.model import Action, AnyOutcome, Model, Outcome
+from model_check.core.model import Action, AnyOutcome, CoreModel, Outcome
 from model_check.core.values import attributes_in, written
 
 T = TypeVar("T")
@@ -42,7 +42,9 @@ def ask(method: Callable[..., T], *arguments: object) -> T:
         raise wrong.at(place_of(error)) from error
 
 
-def actions_of(model: Model[Any, Any, Action, Any], process: int, state: object) -> list[Action]:
+def actions_of(
+    model: CoreModel[Any, Any, Action, Any], process: int, state: object
+) -> list[Action]:
     """Return the actions that the model offers a process. A string is rejected, not iterated."""
     offered: object = model.actions(process, state)
     if isinstance(offered, str) or not isinstance(offered, Iterable):

@@ -9,15 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from model_check.core.calls import actions_of
-from model_check.core.model import AnyModel
+from model_check.core.model import AnyCoreModel
 from model_check.core.properties import AnyFact, AnyStep, Now, Property
 from model_check.core.state_space import StateSpace
 from model_check.core.trace import (
     CheckerFault,
-    Trace,
     TraceStep,
     Violation,
     steps_of,
@@ -27,11 +26,19 @@ from model_check.core.trace import (
 from model_check.core.values import Content
 
 
+class Counterexample(NamedTuple):
+    """The steps from an initial state to a violation, or just to a state."""
+
+    initial: tuple[object, ...]
+    steps: tuple[TraceStep, ...]
+    violation: Violation | None
+
+
 @dataclass(frozen=True)
 class Run:
     """A run of the model, in which one property is checked."""
 
-    model: AnyModel
+    model: AnyCoreModel
     prop: Property | None
     states: tuple[Any, ...]
     tokens: dict[Content, None] = field(default_factory=dict)
@@ -80,7 +87,7 @@ class Run:
         return runs[::-1]
 
 
-def trace_to(space: StateSpace, node: int, prop: Property | None = None) -> Trace | None:
+def run_to(space: StateSpace, node: int, prop: Property | None = None) -> Counterexample | None:
     """Return a run through the tuples that led to a node, or ``None`` if the model has none.
 
     With a property, the run violates it: at the latest in that node, or by a step from there.
@@ -130,7 +137,7 @@ def _saturated(run: Run, known: dict[Content, list[TraceStep]]) -> Run:
     return run
 
 
-def _trimmed(run: Run) -> Trace:
+def _trimmed(run: Run) -> Counterexample:
     """Replay a run without the send-only steps that nothing depends on."""
     first, *others = run.history()
     steps = _needed([one.last for one in others if one.last], run)
@@ -139,7 +146,7 @@ def _trimmed(run: Run) -> Trace:
         replayed = replayed.after(step)
     if run.prop and not replayed.violation:
         raise CheckerFault(f"the violation of {run.prop.name} does not replay")
-    return Trace(model=run.model, initial=first.states, steps=steps, violation=replayed.violation)
+    return Counterexample(first.states, steps, replayed.violation)
 
 
 def _needed(steps: Sequence[TraceStep], run: Run) -> tuple[TraceStep, ...]:

@@ -9,7 +9,7 @@ from typing import Any
 from model_check.core.calls import actions_of, outcomes_of, refuse_incomparable, refuse_unhashable
 from model_check.core.errors import ModelError, beginning_of
 from model_check.core.kernel import lib
-from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.model import AnyCoreModel, AnyOutcome
 from model_check.core.values import Numbering
 
 Effect = tuple[int, list[tuple[int, int]], list[int], AnyOutcome | str]
@@ -20,7 +20,7 @@ the facts. Last comes the outcome itself, or the error of a step that fails and 
 class Steps:
     """The values of one search, and how often it has evaluated each kind of step."""
 
-    def __init__(self, model: AnyModel, *, with_facts: bool = True) -> None:
+    def __init__(self, model: AnyCoreModel, *, with_facts: bool = True) -> None:
         self.model, self.with_facts, self.processes = model, with_facts, tuple(model.processes)
         self.position = {process: p for p, process in enumerate(self.processes)}
         self.numbering = Numbering[Any]()

@@ -1,4 +1,4 @@
-"""A trace: the steps of a counterexample in the unreduced system, and the violated property.
+"""The steps of a run of the model itself, without reductions, and the violations in it.
 
 Here a property is checked in one state or step, by its definition. The compiled search must agree.
 """
@@ -12,9 +12,8 @@ from itertools import zip_longest
 from typing import Any
 
 from model_check.core.calls import outcomes_of, refuse_unhashable
-from model_check.core.model import AnyModel, AnyOutcome
+from model_check.core.model import AnyCoreModel, AnyOutcome
 from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
-from model_check.core.trace_text import as_text
 from model_check.core.values import same
 
 
@@ -58,58 +57,8 @@ class Violation:
     """The exception, if one counts as the violation; it is among the values, too."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
-class Trace:
-    """Steps from the initial state to a violation, or just to a state (no ``violation``)."""
-
-    model: AnyModel
-    initial: tuple[object, ...]
-    steps: tuple[TraceStep, ...]
-    violation: Violation | None
-    ending: tuple[str, ...] = ()
-    """For a dead end or a lasso, the lines that explain it."""
-    loop: int = 0
-    """For a lasso, the number of steps at the end that repeat for ever."""
-    asked_after: int | None = None
-    """The number of steps after which a liveness property is asked for in vain."""
-
-    def __repr__(self) -> str:
-        """Summarise the trace: all of it would fill a screen."""
-        return f"<Trace: {self.length} steps>"
-
-    def __str__(self) -> str:
-        """List each step with its changes."""
-        return as_text(self)
-
-    @property
-    def clash(self) -> Violation | None:
-        """The released name of ``violation``."""
-        return self.violation
-
-    @property
-    def length(self) -> int:
-        """The number of state-changing steps."""
-        return sum(step.moves for step in self.steps)
-
-    @property
-    def states(self) -> list[tuple[object, ...]]:
-        """The process states at first and after each step."""
-        found = [self.initial]
-        for step in self.steps:
-            now = list(found[-1])
-            if step.outcome is not None:
-                now[self.model.processes.index(step.process)] = step.outcome.state
-            found.append(tuple(now))
-        return found
-
-    @property
-    def final(self) -> tuple[object, ...]:
-        """The process states after the last step."""
-        return self.states[-1]
-
-
 def steps_of(
-    model: AnyModel, process: int, before: object, source: int | None, what: object
+    model: AnyCoreModel, process: int, before: object, source: int | None, what: object
 ) -> list[TraceStep]:
     """Return each outcome of an action, or of a message from ``source``, as a step."""
     method, cause = (model.act, (what,)) if source is None else (model.deliver, (source, what))
@@ -139,7 +88,7 @@ def violation_in_step(prop: Property, step: TraceStep) -> Violation | None:
     return violation_of(prop, step.outcome.step)
 
 
-def violation_in_state(model: AnyModel, prop: Property, now: Now) -> Violation | None:
+def violation_in_state(model: AnyCoreModel, prop: Property, now: Now) -> Violation | None:
     """Return the violation of a property at this moment, if any."""
     for values in now.combinations(prop.over):
         if prop.verdict(*values) is False:

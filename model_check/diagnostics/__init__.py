@@ -1,5 +1,5 @@
 """Report the mistakes in a user's model, each in one line with its file and line number.
 
-``validation`` checks the form of a model before a search. ``guards`` checks what its methods
-return. ``watchdog`` ends a call that does not return.
+``validation`` checks the form of a model before a search. ``watchdog`` ends a call that does not
+return. What methods return is checked by ``model.guards``, and steps by ``core.calls``.
 """

@@ -14,12 +14,12 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from model_check.core.trace import Trace
-from model_check.core.trace_text import as_json, as_text, title_of
 from model_check.core.values import Content, names_in
 from model_check.diagrams.page import page_of
 from model_check.diagrams.svg import svg_of
 from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_of
+from model_check.reporting.trace import Trace, as_json, as_text
+from model_check.reporting.trace_text import title_of
 
 
 def write(trace: Trace, path: Path, *, setup: str = "") -> None:

@@ -28,8 +28,8 @@ from typing import Any
 
 from model_check.channels.stepper import Choice, Path
 from model_check.core.errors import ModelError
-from model_check.core.trace_text import which
 from model_check.model import Model
+from model_check.reporting.trace_text import which
 
 EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
 

@@ -12,8 +12,8 @@ from xml.etree import ElementTree
 
 from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
-from model_check.core.trace_text import title_of
 from model_check.core.values import show
+from model_check.reporting.trace_text import title_of
 
 NUMBERED = re.compile(r"^\s*(?:\d+\.|·)\s+(\S.*)$", re.MULTILINE)
 EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>', re.DOTALL)

@@ -15,9 +15,6 @@ import numpy as np
 from model_check.channels.graph import LOST
 from model_check.channels.shrinking import not_arrived
 from model_check.core.arrays import Words
-from model_check.core.result import DeadEnd, Possible
-from model_check.core.temporal import Eventually, StepGroup
-from model_check.core.trace import Trace
 from model_check.core.values import among
 from model_check.liveness.fair_cycles import FairCycles, Lasso
 from model_check.liveness.fairness import (
@@ -31,6 +28,9 @@ from model_check.liveness.fairness import (
 from model_check.liveness.goal_values import dead_end
 from model_check.liveness.goals_unreduced import Case, Failure, States
 from model_check.liveness.labels import Labels
+from model_check.model.temporal import Eventually, StepGroup
+from model_check.reporting.result import DeadEnd, Possible
+from model_check.reporting.trace import Trace
 
 
 class LivenessCheck:

@@ -12,10 +12,10 @@ import numpy as np
 from model_check.core.arrays import Words, distinct
 from model_check.core.errors import ModelError, beginning_of
 from model_check.core.quantifiers import AT_ONCE, Combinations, Numbers
-from model_check.core.result import DeadEnd, Possible
-from model_check.core.temporal import Eventually, Goal, itself
-from model_check.core.trace import Trace
 from model_check.core.values import Numbering
+from model_check.model.temporal import Eventually, Goal, itself
+from model_check.reporting.result import DeadEnd, Possible
+from model_check.reporting.trace import Trace
 
 DOWN = -1
 """Stands for the state of a process that is down."""

@@ -399,7 +399,7 @@ def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
     assert main([*model, "--reduction", reduction]) == 2
     assert "does not hold here: the model says what its lines do" in capsys.readouterr().err
     assert main([*model, "--reduction", "none"]) == 0
-    assert "messages arrive in order, none is lost, none arrives again" in capsys.readouterr().out
+    assert "messages arrive in order, none is lost, none is duplicated" in capsys.readouterr().out
 
 
 def test_random_walks_respect_the_channel_guarantees():

@@ -33,7 +33,7 @@ from model_check import (
 from model_check.channels.deadlock import NO_DEADLOCK
 from model_check.cli.report import simulation_summary, summary
 from model_check.core.properties import NO_EXCEPTION
-from model_check.core.result import EXIT_WITNESS
+from model_check.reporting.result import EXIT_WITNESS
 from tests.support.checker import simulate
 from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 

@@ -7,7 +7,7 @@ import io
 import pytest
 
 from model_check.cli.report import ProgressLine
-from model_check.core.limits import Progress
+from model_check.reporting.limits import Progress
 from tests.support.checker import main
 
 

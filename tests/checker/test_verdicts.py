@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
-from model_check.liveness.kernel import lib
-from model_check.core.limits import LimitReached
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
 from model_check.core.trace import CheckerFault
+from model_check.liveness.kernel import lib
+from model_check.reporting.limits import LimitReached
 
 
 class Stairs(Model):

@@ -10,7 +10,6 @@ import pytest
 import z3
 
 from model_check.cli import prove_code
-from model_check.core.result import EXIT_STOPPED
 from model_check.proof.symbolic import check
 from model_check.proof.symbolic.check import Subject, explore, proof_of, prove
 from model_check.proof.symbolic.events import EVENTS
@@ -29,6 +28,7 @@ from model_check.proof.symbolic.paths import (
     path,
 )
 from model_check.proof.symbolic.scope import ALL
+from model_check.reporting.result import EXIT_STOPPED
 
 SERVER = Subject("server")
 A, B = z3.Ints("a b")

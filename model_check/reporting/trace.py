@@ -1,58 +1,67 @@
-"""A trace as text and as JSON: each step, and what it changes."""
+"""A run of a model, usually a counterexample, and its forms as text and as JSON."""
 
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import dataclass
 from itertools import count, islice
-from typing import TYPE_CHECKING, Any, TypeGuard
 
-from model_check.core.model import AnyModel
-from model_check.core.values import Content, same, show
-
-if TYPE_CHECKING:
-    from model_check.core.trace import Trace, TraceStep
+from model_check.core.trace import TraceStep, Violation
+from model_check.core.values import Content, show
+from model_check.model import AnyModel
+from model_check.reporting.trace_text import differences, title_of
 
 ASKED = "     the goal is asked for here:"
 
 
-def differences(
-    model: AnyModel, before: object, after: object, name: str = ""
-) -> list[tuple[str, str, str]]:
-    """Return (field, before, after) for each field in which two values differ."""
-    if same(before, after):
-        return []
-    parts = dict.fromkeys((*model.parts(before), *model.parts(after)))
-    if parts and type(before) is type(after):
-        found = []
-        for part in parts:
-            inner = f"{name}.{part}" if name else part
-            found += differences(model, getattr(before, part), getattr(after, part), inner)
-        shown = {(old, new) for _, old, new in found}
-        if len(parts) > 1 or not name or len(shown) > 1:
-            return found
-    if _are_records(before, model) and _are_records(after, model) and len(before) == len(after):
-        pairs = enumerate(zip(before, after, strict=True))
-        return [one for i, pair in pairs for one in differences(model, *pair, f"{name}[{i}]")]
-    return [(name or "state", model.show(before), model.show(after))]
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class Trace:
+    """Steps from the initial state to a violation, or just to a state (no ``violation``)."""
 
+    model: AnyModel
+    initial: tuple[object, ...]
+    steps: tuple[TraceStep, ...]
+    violation: Violation | None
+    ending: tuple[str, ...] = ()
+    """For a dead end or a lasso, the lines that explain it."""
+    loop: int = 0
+    """For a lasso, the number of steps at the end that repeat for ever."""
+    asked_after: int | None = None
+    """The number of steps after which a liveness property is asked for in vain."""
 
-def _are_records(value: object, model: AnyModel) -> TypeGuard[tuple[Any, ...]]:
-    """Return whether a value is a tuple of records, such as one for each thread."""
-    return type(value) is tuple and all(map(model.parts, value))
+    def __repr__(self) -> str:
+        """Summarise the trace: all of it would fill a screen."""
+        return f"<Trace: {self.length} steps>"
 
+    def __str__(self) -> str:
+        """List each step with its changes."""
+        return as_text(self)
 
-def title_of(model: AnyModel, step: TraceStep, *, again: bool = False) -> str:
-    """Describe the action or the delivery of a step; ``again`` marks a duplicate."""
-    name, value = show(model.name_of(step.process)), model.show(step.what) + which(step)
-    if step.source is None:
-        return f"{name}: {value}"
-    how = "receives again from" if again else "receives from"
-    return f"{name} {how} {show(model.name_of(step.source))}: {value}"
+    @property
+    def clash(self) -> Violation | None:
+        """The released name of ``violation``."""
+        return self.violation
 
+    @property
+    def length(self) -> int:
+        """The number of state-changing steps."""
+        return sum(step.moves for step in self.steps)
 
-def which(step: TraceStep) -> str:
-    """Return the suffix that identifies the outcome of a step that has several."""
-    return f" (outcome {step.alternative})" if step.alternative else ""
+    @property
+    def states(self) -> list[tuple[object, ...]]:
+        """The process states at first and after each step."""
+        found = [self.initial]
+        for step in self.steps:
+            now = list(found[-1])
+            if step.outcome is not None:
+                now[self.model.processes.index(step.process)] = step.outcome.state
+            found.append(tuple(now))
+        return found
+
+    @property
+    def final(self) -> tuple[object, ...]:
+        """The process states after the last step."""
+        return self.states[-1]
 
 
 def repeated(trace: Trace) -> set[int]:

@@ -1,24 +1,12 @@
-"""The names with which a model is written. ``core.model`` describes the interface.
+"""The names with which a model is written.
 
-Importing this module also guards the methods of every user-defined model; see ``diagnostics``.
+``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
+``diagram_style`` what diagrams show. ``guards`` validates what the methods of a user's model
+return. The quantifiers and properties are those of the core.
 """
 
 from model_check.core.errors import ModelError
-from model_check.core.model import (
-    SUBCLASS_HOOKS,
-    Action,
-    AnyModel,
-    AnyOutcome,
-    Cell,
-    Channel,
-    Fact,
-    Look,
-    Message,
-    Model,
-    Outcome,
-    Outcomes,
-    State,
-)
+from model_check.core.model import Action, AnyOutcome, Fact, Message, Outcome, Outcomes, State
 from model_check.core.properties import (
     AllFacts,
     AllMessages,
@@ -33,8 +21,9 @@ from model_check.core.properties import (
     Sent,
     Witness,
 )
-from model_check.core.temporal import Eventually, Goal, StepGroup
-from model_check.diagnostics.guards import guard
+from model_check.model.diagram_style import Cell, Look
+from model_check.model.interface import AnyModel, Channel, Model
+from model_check.model.temporal import Eventually, Goal, StepGroup
 
 __all__ = [
     "Action",
@@ -66,5 +55,3 @@ __all__ = [
     "StepGroup",
     "Witness",
 ]
-
-SUBCLASS_HOOKS.append(guard)

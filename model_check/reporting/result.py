@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 
 from model_check.core.invariants import Tally
 from model_check.core.loop import Coverage
-from model_check.core.model import AnyModel
 from model_check.core.properties import NO_EXCEPTION, Witness
 from model_check.core.reductions import Reductions, SideConditionFailure
-from model_check.core.temporal import Eventually, Goal
-from model_check.core.trace import Trace
+from model_check.model import AnyModel
+from model_check.model.temporal import Eventually, Goal
+from model_check.reporting.trace import Trace
 
 EXIT_OK = 0
 EXIT_MUTANTS = 1

@@ -23,11 +23,12 @@ from model_check.core.errors import (
     is_checker,
     place_of,
 )
-from model_check.core.model import Look, Model
+from model_check.core.model import CoreModel
 from model_check.core.values import show, written
+from model_check.model.diagram_style import Look
 
 
-def guard(kind: type[Model[Any, Any, Any, Any]]) -> None:
+def guard(kind: type) -> None:
     """Wrap the methods of a new class, and let other files import its module."""
     for name in vars(kind).keys() & ANSWERS.keys():
         setattr(kind, name, _guarded(name, vars(kind)[name]))
@@ -58,7 +59,7 @@ def _value(found: Any, *_: object) -> Any:
 
 
 def _other(found: Any, *_: object) -> Any:
-    if not isinstance(found, Model | None):
+    if not isinstance(found, CoreModel | None):
         raise TypeError
     return found
 

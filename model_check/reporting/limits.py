@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from model_check.core.loop import Extension, Loop, Stopwatch
-from model_check.core.result import Sharing
+from model_check.reporting.result import Sharing
 
 ESTIMATE_AFTER = 1 << 15
 """The time left is estimated once so many states are expanded."""

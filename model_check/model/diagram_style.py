@@ -1,0 +1,32 @@
+"""How a model describes its processes to the diagrams."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cell:
+    """One entry of a process's log in a diagram."""
+
+    text: str
+    colour: int = 0
+    """Cells, processes and messages with the same number have the same colour."""
+    is_settled: bool = False
+    """Whether it is drawn as final, like a committed entry."""
+    title: str = ""
+    """What it is, for the legend."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Look:
+    """How diagrams show a process."""
+
+    title: str
+    """Its state in one or two words."""
+    badge: str = ""
+    """The same in one to three letters, for the mark of a step."""
+    colour: int | None = None
+    weight: int = 1
+    """The thickness of its line: 1 to 3."""
+    cells: tuple[Cell, ...] = ()

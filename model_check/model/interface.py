@@ -1,0 +1,154 @@
+"""What users implement to have a protocol checked. Read ``core.model`` first.
+
+``Model`` adds the methods that the layers around the core call: channels, deadlock, liveness, and
+the texts of reports and diagrams.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from model_check.core.errors import ModelError
+from model_check.core.model import Action, CoreModel, Fact, Message, State
+from model_check.core.properties import Sent
+from model_check.core.values import names_in, show
+from model_check.model.diagram_style import Look
+from model_check.model.guards import guard
+from model_check.model.temporal import Goal
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Channel:
+    """The faults that messages from one process to another may suffer; by default, all of them."""
+
+    in_order: bool = False
+    """Do they arrive in the order in which they were sent?"""
+    loses: bool = True
+    """May a message never arrive?"""
+    repeats: bool = True
+    """May a message arrive more than once?"""
+    capacity: int | None = None
+    """The most messages in flight, or ``None`` for any number.
+
+    One more is lost; where none may be lost, a step that sends it has to wait.
+    """
+
+    def __post_init__(self) -> None:
+        """Reject a channel that can carry nothing."""
+        if self.capacity is not None and self.capacity < 1:
+            raise ModelError(f"the capacity of a channel must be at least 1, not {self.capacity}")
+
+    def __str__(self) -> str:
+        """Describe the channel in words."""
+        happens = [
+            "in order" if self.in_order else "in any order",
+            "some may be lost" if self.loses else "none is lost",
+            "some may be duplicated" if self.repeats else "none is duplicated",
+        ]
+        if self.capacity is not None:
+            happens.append(f"at most {self.capacity} at a time")
+        return "messages arrive " + ", ".join(happens)
+
+
+class Model(CoreModel[State, Message, Action, Fact]):
+    """A protocol of processes. Only ``processes`` and ``initial_states`` must be given."""
+
+    name: str = "model"
+    """By default, the name of the class."""
+    notation: str = ""
+    """How to read the output of ``show``, if that is not obvious."""
+
+    def __init_subclass__(cls, **arguments: object) -> None:
+        """Name a model after its class, unless it or a base class sets a name."""
+        super().__init_subclass__(**arguments)
+        owner = next(kind for kind in cls.__mro__ if "name" in vars(kind))
+        if owner is Model or vars(owner)["name"] == owner.__name__:
+            cls.name = cls.__name__
+        if not cls.__module__.startswith("model_check."):
+            guard(cls)
+
+    # Channels, and bounds on the whole state.
+
+    def initial_messages(self, states: tuple[State, ...]) -> Iterable[tuple[int, int, Message]]:
+        """Return the messages in flight in an initial state, as (sender, receiver, message)."""
+        return ()
+
+    def channel(self, source: int, target: int) -> Channel:
+        """Return the channel from one process to another.
+
+        The search is fastest if it may be anything: only then do the reductions hold.
+        """
+        return Channel()
+
+    def state_constraint(self, states: tuple[State, ...], messages: tuple[Sent, ...]) -> bool:
+        """Return whether to explore the successors of a state, like TLC's CONSTRAINT."""
+        return True
+
+    # Deadlock and liveness.
+
+    def may_end(self, states: tuple[State, ...]) -> bool:
+        """Return whether a run may end in these process states, with no message in flight.
+
+        It is asked where no process can do anything any more. A model that does not define it may
+        end anywhere.
+        """
+        return True
+
+    def need_not_happen(self, action: Action) -> bool:
+        """Return whether a run may end although this action, such as a crash, is enabled."""
+        return False
+
+    def goals(self) -> Sequence[Goal]:
+        """Return the goals and the liveness properties."""
+        return ()
+
+    def without_shortcuts(self) -> Model[State, Message, Action, Fact] | None:
+        """Return the model without its model-specific reductions, or ``None`` if it has none.
+
+        What was found with shortcuts is looked for again without them.
+        """
+        return None
+
+    # Names and texts for reports.
+
+    def description(self) -> str:
+        """Describe the model and its bounds. A checkpoint with another description is refused."""
+        return f"{self.name} of processes {', '.join(map(str, self.processes))}"
+
+    def weight(self, action: Action) -> float:
+        """Return the relative frequency with which a random walk takes an action."""
+        return 1.0
+
+    def show(self, value: object) -> str:
+        """Format a value for traces."""
+        return show(value)
+
+    # How it looks in diagrams.
+
+    def look(self, process: int, state: State) -> Look:
+        """Return how diagrams show a process in a state."""
+        return Look(title=self.show(state))
+
+    def label(self, value: Action | Message) -> str:
+        """Return an action or a message in a few words."""
+        return self.show(value)
+
+    def changes(self, before: State, after: State) -> Sequence[str]:
+        """Describe each change of a step in a few words.
+
+        By default, traces list the changed fields.
+        """
+        return ()
+
+    def is_crash(self, action: Action) -> bool:
+        """Return whether an action makes a process lose what it has not stored."""
+        return False
+
+    def parts(self, value: object) -> Sequence[str]:
+        """Return the fields that traces show when a value changes; none for the whole value."""
+        return names_in(value) or ()
+
+
+AnyModel = Model[Any, Any, Any, Any]
