@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
 import itertools
 import re
 from dataclasses import dataclass, replace
 from importlib import import_module
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from examples.alternating_bit import AlternatingBit, Reordered
 from examples.lock_server import Fenced, Unfenced
@@ -29,6 +32,7 @@ from model_check import (
     Sent,
     check,
 )
+from model_check.channels.network import Line
 from model_check.channels.stepper import Path
 from model_check.core.values import Numbering
 from tests.support.checker import UNREDUCED, main, simulate
@@ -400,6 +404,23 @@ def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
     assert "does not hold here: the model says what its lines do" in capsys.readouterr().err
     assert main([*model, "--reduction", "none"]) == 0
     assert "messages arrive in order, none is lost, none is duplicated" in capsys.readouterr().out
+
+
+@given(st.booleans(), st.booleans(), st.booleans(), st.lists(st.integers(-2, 1), max_size=10))
+@example(False, False, True, [-1, -2, 0, 1, 0])
+def test_an_unbounded_line_behaves_like_one_that_is_never_full(in_order, loses, repeats, events):
+    """A negative event sends a message; any other lets one arrive."""
+    channel = Channel(in_order=in_order, loses=loses, repeats=repeats)
+    lines = [Line(channel), Line(dataclasses.replace(channel, capacity=len(events) + 1))]
+    for event in events:
+        if event < 0:
+            lines = [line.after_sending(-event) for line in lines]
+        elif arriving := sorted(lines[0].arriving()):
+            lines = [line.after_arrival(arriving[event % len(arriving)]) for line in lines]
+        assert lines[0].arriving() == lines[1].arriving()
+        # An unbounded channel that reorders and repeats holds only one copy of each message.
+        is_set = repeats and not in_order and max(map(events.count, (-1, -2))) > 1
+        assert is_set or {*lines[0].certain()} == {*lines[1].certain()}
 
 
 def test_random_walks_respect_the_channel_guarantees():
