@@ -69,8 +69,9 @@ class LabelledSteps(RepeatingSteps):
                 numbers = [self.number("an action", action) for action in offered]
             except ModelError as error:
                 raise error.at(beginning_of(self.model.actions)) from None
-            every = (self._labelled(place, state, None, action) for action in numbers)
-            self._known[place, state] = [step for some in every for step in some]
+            found = self._known[place, state] = []
+            for action in numbers:
+                found += self._labelled(place, state, None, action)
         return self._known[place, state]
 
     def of_delivery(self, *key: int) -> list[LabelledStep]:

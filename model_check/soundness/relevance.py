@@ -207,7 +207,8 @@ class RelevanceCheck:
 
         Each is the next state, the messages sent, the facts recorded, and the violated properties.
         """
-        transitions, effects = self.transitions, list[object]()
+        effects: list[object] = []
+        transitions = self.transitions
         (p, before), (source, _, value) = transitions.states[state], transitions.tokens[message]
         call = transitions.table.call_of(p, before, source, value)
         outcomes = outcomes_of(transitions.processes, *call)

@@ -162,9 +162,9 @@ def test_the_result_of_a_check_is_readable():
     ("given", "complaint"),
     [
         ((Crossing,), r"Crossing is a class: give an instance, Crossing\(\)"),
-        (("up.py:Counter",), "'up.py:Counter' is no model_check.Model"),
-        ((Crossing(), "never_tree"), "unknown property 'never_tree': there are never_three"),
-        ((InOrder(), "less"), "unknown property 'less': there are few"),
+        (("up.py:Counter",), "'up.py:Counter' is not a model_check.Model"),
+        ((Crossing(), "never_tree"), "unknown property 'never_tree': choose from never_three"),
+        ((InOrder(), "less"), "unknown property 'less': choose from few"),
     ],
     ids=["class", "name", "property", "property-in-order"],
 )

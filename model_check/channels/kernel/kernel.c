@@ -65,12 +65,17 @@ static void emit_successors(struct graph *g, id state)
     const id *from = leaves_of(g, g->expanding = state);
     size_t n = g->processes;
     id flags = 0;
-    for (size_t p = 0; p < n - g->has_memory; p++)
-        for (size_t q = g->has_memory ? n - 1 : 0; q < n; q++) {
-            id line = g->has_memory ? from[q] : part_of(g, from[q], LINES + p);
-            if (line || p == q || g->has_memory)
-                flags |= emit_steps(g, from, p, q, line);
+    for (size_t p = 0; g->has_memory && p < n - 1; p++)
+        flags |= emit_steps(g, from, p, n - 1, from[n - 1]);
+    for (size_t p = 0; !g->has_memory && p < n; p++) {
+        id sources[n], count = 0;
+        for (size_t q = 0; q < n; q++) { /* without a branch, which could not be predicted */
+            sources[count] = q;
+            count += (part_of(g, from[q], LINES + p) != 0) | (p == q);
         }
+        for (id i = 0; i < count; i++)
+            flags |= emit_steps(g, from, p, sources[i], part_of(g, from[sources[i]], LINES + p));
+    }
     if (!(flags & GOES_ON))
         push(&g->ends, state);
 }
