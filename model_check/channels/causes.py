@@ -83,11 +83,12 @@ class LabelledSteps(RepeatingSteps):
     def _labelled(
         self, place: int, state: int, source: int | None, what: int
     ) -> list[LabelledStep]:
-        (kind, _), found = self.about(source, what), []
-        effects = self.effects(place, state, source, self.values[what], kind)
-        for i, (after, sends, facts, outcome) in enumerate(effects):
-            moves = after != state or isinstance(outcome, str)
-            cause = self.cause(kind, (place, source, what, i, tuple(sends), moves))
+        found: list[LabelledStep] = []
+        kind, value = self.about(source, what)[0], self.values[what]
+        for after, sends, facts, outcome in self.effects(place, state, source, value, kind):
+            moves = after != state or type(outcome) is str
+            cause = place, source, what, len(found), tuple(sends), moves
             recorded = self.sets[tuple(sorted({*facts}))] if facts else 0
-            found.append(LabelledStep(cause, after, recorded, outcome))
+            number = self.causes.get(cause) or self.cause(kind, cause)
+            found.append(LabelledStep(number, after, recorded, outcome))
         return found

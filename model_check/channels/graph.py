@@ -39,7 +39,7 @@ Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-FLAGS, MOVES_ONE, GOES_ON = lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
+LINES, FLAGS, MOVES_ONE, GOES_ON = lib.LINES, lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
 """The number of states between two checks of the limits in ``lose_all``."""
@@ -59,6 +59,10 @@ class Graph(Native):
         every = (channel_of(model, *way) if way[0] != way[1] else Channel() for way in ways)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
         """Indexed by the positions of source and target."""
+        self._loses = [
+            any(one.loses for q, one in enumerate(row) if q != p)
+            for p, row in enumerate(self.channels)
+        ]
         self.leaves = Numbered[tuple[int, int, Lines]]()
         self.lines = Numbered[tuple[int, int, Numbers]]((0, 0, ()))
         """The contents of channels, with their source and target; the first is an empty channel."""
@@ -100,10 +104,11 @@ class Graph(Native):
         rows = self.states.all().take(states, axis=0)
         messages = np.zeros(len(rows), np.uint32)
         if with_messages:
-            leaves, where = np.unique(rows[:, :-1], return_inverse=True)
+            leaves = np.flatnonzero(np.bincount(rows[:, :-1].reshape(-1)))
             lines = Numbered[tuple[int, Lines]]()
-            sent = np.array([lines[self.leaves.all[leaf][::2]] for leaf in leaves.tolist()])
-            networks = sent[where].reshape(len(rows), -1)
+            sent = np.zeros(len(self.leaves), np.uint32)
+            sent[leaves] = [lines[self.leaves.all[leaf][::2]] for leaf in leaves.tolist()]
+            networks = sent.take(rows[:, :-1])
             which, first = distinct(networks)
             tokens = [self._tokens(*line) for line in lines.all]
             sets = (sum(map(tokens.__getitem__, row), ()) for row in networks[first].tolist())
@@ -242,16 +247,19 @@ class Graph(Native):
 
     def leaf(self, place: int, state: int, sent: Lines) -> int:
         """Intern a process state together with the messages in flight from it."""
-        if (number := self.leaves.get(key := (place, state, sent))) is not None:
-            return number
-        lines, lossless = [0] * len(sent), sent
-        if any(sent):
-            lines = [self.lines[place, *to] if to[1] else 0 for to in enumerate(sent)]
-            lossless = self._lossless(place, sent)
-        without = self.leaves[key] if lossless == sent else self.leaf(place, state, lossless)
-        self._parts.extend([state, without, *lines])
-        self.struct.parts = address(self._parts)
-        return self.leaves[key]
+        new = len(self.leaves)
+        if (number := self.leaves[place, state, sent]) == new:
+            self._parts.extend([state, number, *[0] * len(sent)])
+            self.struct.parts = address(self._parts)
+            if any(sent):
+                first = number * (LINES + len(sent))
+                for target, content in enumerate(sent):
+                    if content:
+                        self._parts[first + LINES + target] = self.lines[place, target, content]
+                if self._loses[place]:
+                    lossless = self._lossless(place, sent)
+                    self._parts[first + lib.WITHOUT] = self.leaf(place, state, lossless)
+        return number
 
     def _lossless(self, place: int, sent: Lines) -> Lines:
         """Return the messages in flight that cannot be lost."""
