@@ -8,13 +8,13 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from model_check.channels.stepper import Path
 from model_check.cli.options import add_model_flags, add_refinement
 from model_check.cli.select_model import unreduced_model
 from model_check.explorer.traces import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
 from model_check.reporting.trace import Trace
-from model_check.reporting.trace_text import title_of
+from model_check.reporting.trace_step import title_of
+from model_check.runs.stepper import Path
 
 TEST = '''\
 """A regression test from a counterexample. It passes once this run is impossible or harmless."""

@@ -19,7 +19,7 @@ from model_check.diagrams.page import page_of
 from model_check.diagrams.svg import svg_of
 from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_of
 from model_check.reporting.trace import Trace, as_json, as_text
-from model_check.reporting.trace_text import title_of
+from model_check.reporting.trace_step import title_of
 
 
 def write(trace: Trace, path: Path, *, setup: str = "") -> None:

@@ -26,10 +26,10 @@ from importlib.resources import files
 from types import MappingProxyType
 from typing import Any
 
-from model_check.channels.stepper import Choice, Path
 from model_check.core.errors import ModelError
 from model_check.model import Model
-from model_check.reporting.trace_text import which
+from model_check.reporting.trace_step import which
+from model_check.runs.stepper import Choice, Path
 
 EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
 

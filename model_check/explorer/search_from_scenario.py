@@ -7,13 +7,13 @@ from dataclasses import replace
 from functools import partial, wraps
 from typing import Any
 
-from model_check.channels.stepper import Path, properties_to_check
 from model_check.checker import check
 from model_check.core.errors import ModelError
 from model_check.explorer.scenarios import BadScenario, parse, play
 from model_check.model import Model, Property, Witness
 from model_check.reporting.result import Result
 from model_check.reporting.trace import Trace
+from model_check.runs.stepper import Path, properties_to_check
 
 
 def check_after(model: Model[Any, Any, Any, Any], scenario: str, **options: Any) -> Result:

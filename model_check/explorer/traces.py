@@ -10,10 +10,10 @@ from pathlib import Path as File
 from typing import Any
 from xml.etree import ElementTree
 
-from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
 from model_check.core.values import show
-from model_check.reporting.trace_text import title_of
+from model_check.reporting.trace_step import title_of
+from model_check.runs.stepper import Path
 
 NUMBERED = re.compile(r"^\s*(?:\d+\.|·)\s+(\S.*)$", re.MULTILINE)
 EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>', re.DOTALL)

@@ -12,8 +12,6 @@ from itertools import chain
 
 import numpy as np
 
-from model_check.channels.graph import LOST
-from model_check.channels.shrinking import not_arrived
 from model_check.core.arrays import Words
 from model_check.core.values import among
 from model_check.liveness.fair_cycles import FairCycles, Lasso
@@ -31,6 +29,8 @@ from model_check.liveness.labels import Labels
 from model_check.model.temporal import Eventually, StepGroup
 from model_check.reporting.result import DeadEnd, Possible
 from model_check.reporting.trace import Trace
+from model_check.runs.shrinking import not_arrived
+from model_check.unreduced.graph import LOST
 
 
 class LivenessCheck:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from model_check.channels.graph import Graph
 from model_check.liveness import goals_unreduced
 from model_check.liveness.eventually import LivenessCheck
 from model_check.liveness.goal_values import nearest
 from model_check.liveness.labels import Labels
 from model_check.model.temporal import Eventually, Goal
 from model_check.reporting.result import DeadEnd, Possible
+from model_check.unreduced.graph import Graph
 
 
 def check_goals(

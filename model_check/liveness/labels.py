@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from model_check.channels.graph import LOST
 from model_check.channels.network import with_sent
 from model_check.core.arrays import Words, distinct
 from model_check.liveness.goals_unreduced import States
+from model_check.unreduced.graph import LOST
 
 Letter = tuple[int, int, int]
 """The places of a sender and a receiver, and the number of a message."""

@@ -12,9 +12,9 @@ from multiprocessing import get_context
 from multiprocessing.process import BaseProcess
 from types import TracebackType
 
-from model_check.core.trace import Violation
 from model_check.replay.checking import RunChecker
 from model_check.replay.merge import ReplayedStep
+from model_check.reporting.trace_step import Violation
 
 BATCH = 8000
 """The number of steps that one process checks."""

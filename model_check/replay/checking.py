@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from model_check.core.errors import FAULTS
-from model_check.core.trace import Violation
 from model_check.model import AnyState, AnyStep, Property
 from model_check.raft.properties import make_step
 from model_check.replay.history import History, check_each
@@ -19,6 +18,7 @@ from model_check.replay.log_suffixes import LogViews
 from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.model import ALL_PROPERTIES
 from model_check.replay.step_dedup import StepDedup
+from model_check.reporting.trace_step import Violation
 from spec.cluster import Fact
 from spec.properties.catalog import PROPERTIES
 from spec.state import Server, ServerId

@@ -22,12 +22,12 @@ from functools import cached_property
 from typing import Any
 
 from model_check.channels.shared_memory import Threads, Turn
-from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
-from model_check.core.trace import TraceStep
 from model_check.core.values import Content, names_in
 from model_check.model import Model
 from model_check.replay.json_values import matches, to_json
+from model_check.reporting.trace_step import TraceStep
+from model_check.runs.stepper import Path
 
 AnyModel = Model[Any, Any, Any, Any]
 
@@ -100,8 +100,7 @@ class Validation:
             if _first_mismatch(self.model, line, expected) is None:
                 longer = path.copy()
                 longer.take(step)
-                state = tuple(longer.states), frozenset(longer.facts), longer.network.content()
-                found.setdefault(Content((*state, bool(longer.violations))), longer)
+                found.setdefault(Content((longer.content(), bool(longer.violations))), longer)
         if len(found) > MAX_RUNS:
             raise ModelError(f"line {line.number}: over {MAX_RUNS} runs match; log more values")
         if not found:

@@ -10,15 +10,15 @@ from operator import or_, sub
 from pathlib import Path as File
 
 from impl.recording import RULES
-from model_check.channels.stepper import Path
 from model_check.core.errors import ModelError
-from model_check.core.trace import Violation
 from model_check.replay.batches import Batches, BatchFailed
 from model_check.replay.checking import RunChecker
 from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
 from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.observed import first_violation
 from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
+from model_check.reporting.trace_step import Violation
+from model_check.runs.stepper import Path
 from spec.events import Receive
 from spec.log import base_index
 from spec.snapshot import compacted, snapshot_up_to

@@ -6,10 +6,9 @@ from collections import Counter
 from dataclasses import dataclass
 from itertools import count, islice
 
-from model_check.core.trace import TraceStep, Violation
 from model_check.core.values import Content, show
 from model_check.model import AnyModel
-from model_check.reporting.trace_text import differences, title_of
+from model_check.reporting.trace_step import TraceStep, Violation, differences, title_of
 
 ASKED = "     the goal is asked for here:"
 

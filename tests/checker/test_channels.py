@@ -33,8 +33,8 @@ from model_check import (
     check,
 )
 from model_check.channels.network import Line
-from model_check.channels.stepper import Path
 from model_check.core.values import Numbering
+from model_check.runs.stepper import Path
 from tests.support.checker import UNREDUCED, main, simulate
 from tests.support.doc_runner import ROOT
 

@@ -9,10 +9,10 @@ from itertools import count
 import pytest
 
 from model_check import AnyFact, AnyState, Goal, Limits, Model, ModelError, Outcome, Property, check
-from model_check.channels.stepper import Path
-from model_check.core.trace import CheckerFault
+from model_check.core.errors import CheckerFault
 from model_check.diagrams.page import page_of
 from model_check.reporting.trace import as_json
+from model_check.runs.stepper import Path
 from tests.support.checker import simulate
 
 

@@ -20,8 +20,8 @@ from model_check import (
     rerun,
     small,
 )
-from model_check.channels.stepper import Path
-from model_check.reporting.trace_text import title_of
+from model_check.reporting.trace_step import title_of
+from model_check.runs.stepper import Path
 from model_check.scale.checkpoint import Checkpoints
 from tests.support.checker import UNREDUCED, simulate
 from tests.support.reference_search import Reference

@@ -8,7 +8,7 @@ from model_check.cli.command_line import main
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
 from model_check.raft.setup import Setup
-from model_check.simulation import simulate
+from model_check.runs.simulation import simulate
 
 pytestmark = pytest.mark.slow
 

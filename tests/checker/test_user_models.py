@@ -28,7 +28,7 @@ from model_check import (
 from model_check.cli.explore import explorer_of, flags
 from model_check.cli.report import summary
 from model_check.core.values import kind_of, show
-from model_check.reporting.trace_text import differences
+from model_check.reporting.trace_step import differences
 from tests.support.checker import main, simulate
 
 ROOT = File(__file__).parent.parent.parent

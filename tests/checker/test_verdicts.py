@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Model, Outcome, Property, Witness, check
+from model_check.core.errors import CheckerFault
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
-from model_check.core.trace import CheckerFault
 from model_check.liveness.kernel import lib
 from model_check.reporting.limits import LimitReached
 
@@ -46,7 +46,7 @@ class Landing(Stairs):
     [
         (Stairs(), "soundness.side_conditions.RelevanceCheck"),
         (Stairs(), "checker.GoalChecker.check"),
-        (Landing(), "channels.unreduced.deadlock_in"),
+        (Landing(), "unreduced.search.deadlock_in"),
     ],
     ids=["exploring", "judging progress", "one by one"],
 )

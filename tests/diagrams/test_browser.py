@@ -17,11 +17,11 @@ from selenium.webdriver.support.ui import WebDriverWait
 
 from impl.cli.local_cluster import LocalCluster
 from impl.cli.local_page import LocalPage
-from model_check.channels.stepper import Path
 from model_check.cli.explore import begin_run
 from model_check.diagrams.files import write
 from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.server import Explorer, Server
+from model_check.runs.stepper import Path
 from tests.diagrams.test_files import Odd
 from tests.support.processes import free_port
 

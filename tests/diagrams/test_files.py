@@ -14,7 +14,6 @@ import itf_py
 import pytest
 
 from model_check import AnyState, Model, Outcome, Property
-from model_check.channels.stepper import Path
 from model_check.cli.explore import begin_run
 from model_check.diagrams.files import write
 from model_check.diagrams.svg import shorten_distinctly, svg_of
@@ -22,6 +21,7 @@ from model_check.diagrams.timeline import Fate, timeline_of
 from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.traces import follow, read
 from model_check.reporting.trace import as_text
+from model_check.runs.stepper import Path
 
 HOSTILE = "</script><script>alert(1)</script> & \x07 ]]> #; " + "long " * 40
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from model_check import Reductions
 from model_check.cli.command_line import main
-from model_check.simulation import simulate
+from model_check.runs.simulation import simulate
 
 __all__ = ["MODELS", "UNREDUCED", "main", "simulate"]
 

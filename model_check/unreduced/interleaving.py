@@ -13,13 +13,13 @@ from typing import Any
 
 import numpy as np
 
-from model_check.channels.graph import FLAGS, GOES_ON, MOVES_ONE, Graph
 from model_check.channels.shared_memory import Shared, Threads, Turn
 from model_check.core.arrays import Words
 from model_check.core.errors import FAULTS, ModelError, beginning_of
 from model_check.core.model import AnyOutcome, Outcome
 from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
+from model_check.unreduced.graph import FLAGS, GOES_ON, MOVES_ONE, Graph
 
 NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
 """The outcome that action properties see for a thread's step."""

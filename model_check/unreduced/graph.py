@@ -13,9 +13,7 @@ from typing import Any
 
 import numpy as np
 
-from model_check.channels.causes import LabelledStep, LabelledSteps
 from model_check.channels.deadlock import must_go_on
-from model_check.channels.kernel import ffi, lib
 from model_check.channels.network import (
     Numbers,
     arrivals,
@@ -30,10 +28,13 @@ from model_check.core.arrays import Native, Rows, Words, address, assign, distin
 from model_check.core.model import AnyOutcome
 from model_check.core.properties import AllMessages, AllStates, truth
 from model_check.core.quantifiers import FACTS, Combinations
-from model_check.core.trace import TraceStep, steps_of
 from model_check.core.values import Numbered
 from model_check.model import AnyModel, Channel
 from model_check.reporting.trace import Trace
+from model_check.reporting.trace_step import TraceStep
+from model_check.runs.evaluation import steps_of
+from model_check.unreduced.causes import LabelledStep, LabelledSteps
+from model_check.unreduced.kernel import ffi, lib
 
 Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""

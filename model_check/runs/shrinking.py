@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from model_check.channels.stepper import Path
+from model_check.core.errors import CheckerFault
 from model_check.core.properties import Property, Sent
-from model_check.core.trace import CheckerFault, TraceStep
 from model_check.core.values import same
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
+from model_check.reporting.trace_step import TraceStep
+from model_check.runs.stepper import Path
 
 
 def taken_again(

@@ -13,14 +13,14 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from model_check.channels.shrinking import minimised
-from model_check.channels.stepper import Path, properties_to_check
 from model_check.core.calls import actions_of
-from model_check.core.trace import TraceStep
 from model_check.diagnostics.validation import refuse_unknown
 from model_check.diagnostics.watchdog import patience
 from model_check.model import AnyModel, AnyStep, Property, Witness
 from model_check.reporting.trace import Trace
+from model_check.reporting.trace_step import TraceStep
+from model_check.runs.shrinking import minimised
+from model_check.runs.stepper import Path, properties_to_check
 
 DELIVERIES = 0.8
 """How often a walk delivers a message, if there is one, rather than taking an action."""

@@ -1,4 +1,4 @@
-"""The steps of a run of the model itself, without reductions, and the violations in it.
+"""Evaluate a step of the model itself, without reductions, and find the violations in a run.
 
 Here a property is checked in one state or step, by its definition. The compiled search must agree.
 """
@@ -6,55 +6,15 @@ Here a property is checked in one state or step, by its definition. The compiled
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from itertools import zip_longest
 from typing import Any
 
 from model_check.core.calls import outcomes_of, refuse_unhashable
-from model_check.core.model import AnyCoreModel, AnyOutcome
+from model_check.core.model import AnyCoreModel
 from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
-from model_check.core.values import same
-
-
-class CheckerFault(Exception):
-    """The checker contradicts itself: a trace does not replay. Never the model's fault."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class TraceStep:
-    """An action of a process or the delivery of a message, and its outcome."""
-
-    process: int
-    action: object = None
-    source: int | None = None
-    message: object = None
-    before: object
-    outcome: AnyOutcome | None
-    """``None`` if the step raised ``error``."""
-    error: str = ""
-    alternative: int = 0
-    """Which of its outcomes this is, if the step has several: from 1 on."""
-
-    @property
-    def what(self) -> object:
-        """The action, or the message."""
-        return self.action if self.source is None else self.message
-
-    @property
-    def moves(self) -> bool:
-        """Whether the step changes the process, or fails."""
-        return self.outcome is None or not same(self.outcome.state, self.before)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Violation:
-    """The property that is violated, and the values for which it is."""
-
-    property: Property
-    values: Mapping[str, object]
-    failure: str = ""
-    """The exception, if one counts as the violation; it is among the values, too."""
+from model_check.reporting.trace_step import TraceStep, Violation
 
 
 def steps_of(

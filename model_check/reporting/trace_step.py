@@ -1,12 +1,51 @@
-"""One step of a trace in words: what happens, and what it changes."""
+"""One step of a trace and a violation, and the words for what a step does and changes."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, TypeGuard
 
-from model_check.core.trace import TraceStep
+from model_check.core.model import AnyOutcome
+from model_check.core.properties import Property
 from model_check.core.values import same, show
 from model_check.model import AnyModel
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TraceStep:
+    """An action of a process or the delivery of a message, and its outcome."""
+
+    process: int
+    action: object = None
+    source: int | None = None
+    message: object = None
+    before: object
+    outcome: AnyOutcome | None
+    """``None`` if the step raised ``error``."""
+    error: str = ""
+    alternative: int = 0
+    """Which of its outcomes this is, if the step has several: from 1 on."""
+
+    @property
+    def what(self) -> object:
+        """The action, or the message."""
+        return self.action if self.source is None else self.message
+
+    @property
+    def moves(self) -> bool:
+        """Whether the step changes the process, or fails."""
+        return self.outcome is None or not same(self.outcome.state, self.before)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Violation:
+    """The property that is violated, and the values for which it is."""
+
+    property: Property
+    values: Mapping[str, object]
+    failure: str = ""
+    """The exception, if one counts as the violation; it is among the values, too."""
 
 
 def differences(

@@ -6,12 +6,12 @@ from array import array
 from dataclasses import dataclass
 
 from model_check.channels.deadlock import must_happen
-from model_check.channels.kernel import lib
 from model_check.core.errors import ModelError, beginning_of
 from model_check.core.model import AnyOutcome
 from model_check.core.values import Numbered
 from model_check.model import AnyModel
 from model_check.soundness.purity import RepeatingSteps
+from model_check.unreduced.kernel import lib
 
 Cause = tuple[int, int | None, int, int, tuple[tuple[int, int], ...], bool]
 """The label of an edge, independent of the state in which it begins.

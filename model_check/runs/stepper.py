@@ -18,17 +18,16 @@ from model_check.core.properties import (
     Now,
     Property,
 )
-from model_check.core.trace import (
-    TraceStep,
-    Violation,
+from model_check.core.values import Content, among
+from model_check.model import AnyModel
+from model_check.reporting.trace import Trace
+from model_check.reporting.trace_step import TraceStep, Violation
+from model_check.runs.evaluation import (
     steps_of,
     violation_in_state,
     violation_in_step,
     violation_of,
 )
-from model_check.core.values import Content, among
-from model_check.model import AnyModel
-from model_check.reporting.trace import Trace
 
 
 class Choice(NamedTuple):
@@ -76,6 +75,10 @@ class Path:
             setattr(twin, name, copy(getattr(self, name)))
         twin.network = self.network.copy()
         return twin
+
+    def content(self) -> tuple[object, ...]:
+        """Return a key for the present state. Runs with equal keys have the same futures."""
+        return tuple(self.states), frozenset(self.facts), self.network.content()
 
     @property
     def violation(self) -> Violation | None:
