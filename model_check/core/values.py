@@ -8,7 +8,6 @@ them in words.
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass
 from enum import Enum
@@ -88,21 +87,6 @@ class Numbering(Generic[T]):
             return number
         return self._others.get(Content(value))
 
-    def refuse_changed(self) -> None:
-        """Raise ``ModelError`` if a value has changed since it got its number.
-
-        From 3.14 on, a change may not show in what a tuple holds that is a field of a dataclass.
-        """
-        anew = map(_without_hash, self.all) if sys.version_info >= (3, 14) else self.all
-        try:
-            is_there = all(self.find(value) == number for number, value in enumerate(anew))
-        except TypeError:
-            is_there = False
-        if not is_there:
-            raise ModelError(
-                "a step has changed a state, message or fact in place: it must make a new one"
-            )
-
 
 class Numbered(dict[T, int]):
     """Interns keys that are made of numbers, in the order in which they are looked up."""
@@ -115,12 +99,6 @@ class Numbered(dict[T, int]):
         number = self[key] = len(self.all)
         self.all.append(key)
         return number
-
-
-def _without_hash(value: Any) -> Any:
-    """Rebuild the tuples of a value: from 3.14 on, Python caches the hash of each."""
-    is_tuple = type(value) is tuple or (isinstance(value, tuple) and names_in(value))
-    return tuple.__new__(type(value), map(_without_hash, value)) if is_tuple else value
 
 
 def numbered(values: Iterable[Any]) -> list[int]:

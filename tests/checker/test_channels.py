@@ -35,6 +35,7 @@ from model_check import (
 from model_check.channels.network import Line
 from model_check.core.values import Numbering
 from model_check.runs.stepper import Path
+from model_check.soundness.purity import refuse_changed
 from tests.support.checker import UNREDUCED, main, simulate
 from tests.support.doc_runner import ROOT
 
@@ -391,10 +392,10 @@ def test_model_errors_are_reported_as_on_the_default_network(complaint, initial,
 def test_in_place_mutation_is_detected_in_nested_tuples():
     values, counter = Numbering(), Counter()
     values.of((1, Sent(0, 1, ((counter,),))))
-    values.refuse_changed()
+    refuse_changed(values)
     counter.count()
     with pytest.raises(ModelError, match="in place"):
-        values.refuse_changed()
+        refuse_changed(values)
 
 
 @pytest.mark.parametrize("reduction", ["symmetry", "saturation,obsolete"])
