@@ -106,10 +106,10 @@ def with_spin(flag: str, folder: Path) -> Search | None:
     run_process(["gcc", *SPIN_BUILD.split(), "-o", "pan", "pan.c"], folder)
 
     def search() -> tuple[int, float]:
-        said, usage = run_process(["./pan", "-m300000", "-w20"], folder)
-        stored = re.search(r"(\d+) states, stored", said)
-        if not stored or "errors: 0" not in said or "too small" in said:
-            raise Failed(said)
+        output, usage = run_process(["./pan", "-m300000", "-w20"], folder)
+        stored = re.search(r"(\d+) states, stored", output)
+        if not stored or "errors: 0" not in output or "too small" in output:
+            raise Failed(output)
         return int(stored[1]), usage.ru_utime + usage.ru_stime
 
     return search

@@ -186,12 +186,12 @@ def rows(election: Election, scratch: Path, cores: int) -> list[Row]:
             5,
         )
 
-    def spin(what: str, options: str) -> Row:
-        name = f"{' '.join(['SPIN', *spin_version()])}, {what}"
+    def spin(variant: str, options: str) -> Row:
+        name = f"{' '.join(['SPIN', *spin_version()])}, {variant}"
         return Row(name, partial(run_spin, election, scratch, options), 5)
 
-    def python(package: str, what: str, suffix: str, runs: int) -> Row:
-        name = f"{' '.join([package, *package_version(package)])}, {what}"
+    def python(package: str, variant: str, suffix: str, runs: int) -> Row:
+        name = f"{' '.join([package, *package_version(package)])}, {variant}"
         return Row(name, partial(run_python, package + suffix, election), runs)
 
     return [

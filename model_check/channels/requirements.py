@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from model_check.channels.deadlock import must_go_on
+from model_check.channels.deadlock import checks_deadlock
 from model_check.channels.network import channel_of
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
@@ -13,17 +13,17 @@ from model_check.model import AnyModel, Channel, Model
 from model_check.model.temporal import Eventually
 
 
-def promises(model: AnyModel) -> list[str]:
+def describe_channels(model: AnyModel) -> list[str]:
     """Describe the model's channels, except the default ones."""
-    ways: dict[str, list[str]] = {}
-    every = [*permutations(model.processes, 2)]
-    for source, target in every:
+    links: dict[str, list[str]] = {}
+    pairs = [*permutations(model.processes, 2)]
+    for source, target in pairs:
         if (channel := channel_of(model, source, target)) != Channel():
-            way = f"{model.name_of(source)} to {model.name_of(target)}"
-            ways.setdefault(str(channel), []).append(way)
-    if len(ways) == 1 and len(next(iter(ways.values()))) == len(every):
-        return list(ways)
-    return [f"{channel}: from {', '.join(found)}" for channel, found in ways.items()]
+            link = f"{model.name_of(source)} to {model.name_of(target)}"
+            links.setdefault(str(channel), []).append(link)
+    if len(links) == 1 and len(next(iter(links.values()))) == len(pairs):
+        return list(links)
+    return [f"{channel}: from {', '.join(found)}" for channel, found in links.items()]
 
 
 def has_constraint(model: AnyModel) -> bool:
@@ -31,12 +31,12 @@ def has_constraint(model: AnyModel) -> bool:
     return type(model).state_constraint is not Model.state_constraint
 
 
-def why_needed(model: AnyModel) -> str:
+def why_unreduced(model: AnyModel) -> str:
     """Return why the reductions do not apply to a model, or an empty string if they do."""
     properties = [*model.properties(), *model.witnesses()]
     reasons = {
         "the model says what its lines do": type(model).channel is not Model.channel,
-        "the model says where a run may end": must_go_on(model),
+        "the model says where a run may end": checks_deadlock(model),
         "it has a state constraint": has_constraint(model),
         "it has initial messages": type(model).initial_messages is not Model.initial_messages,
         "its threads share memory": isinstance(model, Threads),
@@ -50,4 +50,4 @@ def why_needed(model: AnyModel) -> str:
             isinstance(goal, Eventually) and len(goal.over) > 1 for goal in model.goals()
         ),
     }
-    return next((reason for reason, is_so in reasons.items() if is_so), "")
+    return next((reason for reason, applies in reasons.items() if applies), "")

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from model_check.core.errors import ModelError, beginning_of
+from model_check.core.errors import ModelError, definition_of
 from model_check.core.values import written
 from model_check.model import Model, Outcome
 
@@ -68,9 +68,9 @@ class Threads(Model[Shared, Any, Turn, Any]):
         thread, choice = action
         found: object = self.step(thread, state.threads[thread], state.memory, choice)
         if not isinstance(found, tuple) or len(found) != 2:
-            wrong = f"step() must return the thread's state and the memory, not {written(found)}"
-            wrong += "; choices() says what else may happen" * isinstance(found, list)
-            raise ModelError(wrong).at(beginning_of(self.step))
+            problem = f"step() must return the thread's state and the memory, not {written(found)}"
+            problem += "; choices() says what else may happen" * isinstance(found, list)
+            raise ModelError(problem).at(definition_of(self.step))
         own, memory = found
         threads = (*state.threads[:thread], own, *state.threads[thread + 1 :])
         return Outcome(state=Shared(threads, memory))

@@ -11,7 +11,7 @@ from typing import Any
 from model_check.cli.modules import read
 from model_check.cli.settings import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
-from model_check.diagnostics.validation import refuse_malformed
+from model_check.diagnostics.validation import validate_model
 from model_check.model import Model
 from model_check.raft.flags import RAFT_FLAGS, UsageError
 
@@ -55,7 +55,7 @@ def load_model(location: str, settings: Sequence[str]) -> Model[Any, Any, Any, A
         raise UsageError(f"--model {location}: {missing}; {hint}")
     if not isinstance(model, Model):
         raise UsageError(f"--model {location}: {name} is not a model_check.Model")
-    refuse_malformed(model)
+    validate_model(model)
     return model
 
 

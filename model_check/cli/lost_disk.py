@@ -12,7 +12,7 @@ from model_check.cli.report import SCHEMA_VERSION, summary, to_json
 from model_check.raft.flags import UsageError
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
-from model_check.reporting.limits import Limits, uncollected
+from model_check.reporting.limits import Limits, gc_disabled
 from model_check.reporting.result import EXIT_OK, Result
 
 SINGLE_SEARCH_FLAGS = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
@@ -46,7 +46,7 @@ def run_scenarios(
     return last.exit_code
 
 
-@uncollected()
+@gc_disabled()
 def _explore(
     model: LostDiskModel, options: argparse.Namespace, workers: int, earlier: Sequence[Result]
 ) -> Result:

@@ -10,16 +10,16 @@ from typing import Any, TypeVar
 from model_check.core.errors import (
     FAULTS,
     ModelError,
-    beginning_of,
+    definition_of,
     first_line,
     in_one_line,
-    place_of,
+    location_of,
 )
 from model_check.core.model import Action, AnyOutcome, CoreModel, Outcome
 from model_check.core.values import attributes_in, written
 
 T = TypeVar("T")
-INSTEAD_OF = {
+HASHABLE_TYPES = {
     **dict.fromkeys(("list", "deque", "ndarray"), "a tuple"),
     **dict.fromkeys(("dict", "defaultdict", "OrderedDict", "Counter"), "a tuple of pairs"),
     "mappingproxy": "a tuple of pairs",
@@ -34,12 +34,12 @@ def ask(method: Callable[..., T], *arguments: object) -> T:
     try:
         return method(*arguments)
     except ModelError as error:
-        error.at(place_of(error))
+        error.at(location_of(error))
         raise
     except FAULTS as error:
         name = getattr(method, "__name__", "a method")
-        wrong = ModelError(f"{name}() of the model raised {first_line(error)}")
-        raise wrong.at(place_of(error)) from error
+        problem = ModelError(f"{name}() of the model raised {first_line(error)}")
+        raise problem.at(location_of(error)) from error
 
 
 def actions_of(
@@ -48,10 +48,10 @@ def actions_of(
     """Return the actions that the model offers a process. A string is rejected, not iterated."""
     offered: object = model.actions(process, state)
     if isinstance(offered, str) or not isinstance(offered, Iterable):
-        wrong = ModelError(
+        problem = ModelError(
             f"actions() of the model must return a list of actions, not {written(offered)}"
         )
-        raise wrong.at(beginning_of(model.actions))
+        raise problem.at(definition_of(model.actions))
     return list(offered)
 
 
@@ -66,21 +66,21 @@ def outcomes_of(
         found = method(*arguments)
         outcomes = [*found] if type(found) in (list, GeneratorType) else [found]
     except ModelError as error:
-        error.at(beginning_of(method))
+        error.at(definition_of(method))
         raise
     except FAULTS as error:
         return in_one_line(error, method)
     if type(found) is tuple and found and all(isinstance(one, Outcome) for one in found):
         outcomes = [*found]
     for outcome in outcomes:
-        if wrong := _malformed(outcome):
+        if problem := _malformed(outcome):
             call = f"{getattr(method, '__name__', 'a step')}({', '.join(map(written, arguments))})"
-            raise ModelError(f"{call} {wrong}").at(beginning_of(method))
+            raise ModelError(f"{call} {problem}").at(definition_of(method))
         for target, _ in outcome.sends:
             if target == arguments[0] or target not in processes:
-                whom = f"{written(target)}, which is no process"
-                told = f"it sends a message to {'itself' if target in processes else whom}"
-                return str(ModelError(told).at(beginning_of(method)))
+                receiver = f"{written(target)}, which is no process"
+                problem = f"it sends a message to {'itself' if target in processes else receiver}"
+                return str(ModelError(problem).at(definition_of(method)))
     return outcomes
 
 
@@ -102,8 +102,8 @@ def _malformed(outcome: Any) -> str:
     return ""
 
 
-def refuse_unhashable(
-    what: str, values: Iterable[object], method: Callable[..., object] | None = None
+def reject_unhashable(
+    role: str, values: Iterable[object], method: Callable[..., object] | None = None
 ) -> None:
     """Raise ``ModelError`` if a value cannot be compared by content, and say what to do about it.
 
@@ -115,14 +115,16 @@ def refuse_unhashable(
         except TypeError as error:
             kind = str(error).rpartition("unhashable type: ")[2].strip("')")
             name = kind.rpartition(".")[2]
-            instead = f"declare {name} as a dataclass with frozen=True"
-            if name in INSTEAD_OF:
-                instead = f"use {INSTEAD_OF[name]} for the {name}"
-            told = f"{what} is not hashable (unhashable type: {kind}): {written(value)}; {instead}"
-            raise ModelError(told).at(beginning_of(method) if method else "") from None
+            advice = f"declare {name} as a dataclass with frozen=True"
+            if name in HASHABLE_TYPES:
+                advice = f"use {HASHABLE_TYPES[name]} for the {name}"
+            problem = (
+                f"{role} is not hashable (unhashable type: {kind}): {written(value)}; {advice}"
+            )
+            raise ModelError(problem).at(definition_of(method) if method else "") from None
 
 
-def refuse_incomparable(value: object) -> None:
+def reject_incomparable(value: object) -> None:
     """Raise ``ModelError`` if a value has fields, but no ``__eq__`` that compares them."""
     if type(value).__eq__ is not object.__eq__ or isinstance(value, Enum) or callable(value):
         return

@@ -173,6 +173,6 @@ class Loop(ABC):
             depth=counters.depth,
             spec_evaluations=self.table.count,
             bytes_per_state=self.size_bytes() / max(counters.states, 1),
-            tallies=tuple(tally.look_at_all(facts) for tally in self.checker.tallies.values()),
+            tallies=tuple(tally.check_exclusion(facts) for tally in self.checker.tallies.values()),
             coverage=tuple(coverage),
         )

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any
 
-from model_check.core.calls import actions_of, outcomes_of, refuse_incomparable, refuse_unhashable
-from model_check.core.errors import ModelError, beginning_of
+from model_check.core.calls import actions_of, outcomes_of, reject_incomparable, reject_unhashable
+from model_check.core.errors import ModelError, definition_of
 from model_check.core.kernel import lib
 from model_check.core.model import AnyCoreModel, AnyOutcome
 from model_check.core.values import Numbering
@@ -36,18 +36,18 @@ class Steps:
         try:
             number = self.numbering.of(value)
         except TypeError:
-            refuse_unhashable(role, [value])
+            reject_unhashable(role, [value])
             raise
         if number == new and type(value) is not tuple:
-            refuse_incomparable(value)
+            reject_incomparable(value)
         return number
 
     def values_of(self, numbers: Iterable[int]) -> list[Any]:
         return [*map(self.values.__getitem__, numbers)]
 
-    def kind_of(self, source: int | None, what: object) -> str:
+    def kind_of(self, source: int | None, event: object) -> str:
         """Return the kind of an action, or of a message from ``source``."""
-        kind = (self.model.kind_of_action if source is None else self.model.kind_of_message)(what)
+        kind = (self.model.kind_of_action if source is None else self.model.kind_of_message)(event)
         if kind not in self.kinds:
             kind = kind if len(self.kinds) < lib.KINDS - 1 else "all others"
             self.kinds.setdefault(kind, len(self.kinds))
@@ -57,11 +57,11 @@ class Steps:
         """Return the actions that the process at a position may take."""
         return actions_of(self.model, self.processes[p], state)
 
-    def call_of(self, p: int, state: object, source: int | None, what: object) -> tuple[Any, ...]:
+    def call_of(self, p: int, state: object, source: int | None, event: object) -> tuple[Any, ...]:
         """Return the method of the model that takes a step, and its arguments."""
         if source is None:
-            return self.model.act, self.processes[p], state, what
-        return self.model.deliver, self.processes[p], state, self.processes[source], what
+            return self.model.act, self.processes[p], state, event
+        return self.model.deliver, self.processes[p], state, self.processes[source], event
 
     def outcomes(self, kind: str, *call: Any) -> list[AnyOutcome] | str:
         """Count a step, and return ``outcomes_of`` it."""
@@ -70,12 +70,12 @@ class Steps:
         return outcomes_of(self.processes, *call)
 
     def effects(
-        self, p: int, state: int, source: int | None, what: object, kind: str | None
+        self, p: int, state: int, source: int | None, event: object, kind: str | None
     ) -> list[Effect]:
         """Evaluate an action, or a message from ``source``. Without a kind it is not counted."""
         found: list[Effect] = []
         before, number = self.values[state], self.number
-        call = self.call_of(p, before, source, what)
+        call = self.call_of(p, before, source, event)
         outcomes = (
             outcomes_of(self.processes, *call) if kind is None else self.outcomes(kind, *call)
         )
@@ -91,5 +91,5 @@ class Steps:
                     facts = [number("a fact", fact) for fact in outcome.facts]
                 found.append((after, sends, facts, outcome))
         except ModelError as error:
-            raise error.at(beginning_of(call[0])) from None
+            raise error.at(definition_of(call[0])) from None
         return found

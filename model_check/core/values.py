@@ -119,8 +119,8 @@ def _comparer(kind: Any) -> Callable[[Any, Any], bool]:
 
 
 def _are_tuples_same(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
-    for mine, yours in zip(one, other):  # noqa: B905 (to say that it is not strict takes time)
-        if mine is not yours and not same(mine, yours):
+    for left, right in zip(one, other):  # noqa: B905 (to say that it is not strict takes time)
+        if left is not right and not same(left, right):
             return False
     return len(one) == len(other)
 
@@ -132,7 +132,7 @@ def _are_sets_same(one: frozenset[Any], other: frozenset[Any]) -> bool:
 
 
 def _are_others_same(one: Any, other: Any) -> bool:
-    return _are_equal(one, other) and _have_the_same(one, other)
+    return _are_equal(one, other) and _have_same_parts(one, other)
 
 
 _COMPARERS: dict[type, Callable[[Any, Any], bool]] = {
@@ -148,14 +148,14 @@ def _are_equal(one: Any, other: Any) -> bool:
     return bool(one == other)
 
 
-def _have_the_same(one: Any, other: Any) -> bool:
+def _have_same_parts(one: Any, other: Any) -> bool:
     """Return whether two equal values of one type, which is no tuple, have the same parts."""
     names = names_in(one) or ()
     match one:
         case _ if names or type(one).__hash__ is None:
             pass
         case Mapping():
-            return _have_the_same({*one.items()}, {*other.items()})
+            return _have_same_parts({*one.items()}, {*other.items()})
         case Set():
             return len({*numbered([*one, *other])}) == len(one)
         case Sequence() if not isinstance(one, str | bytes | range):
@@ -163,21 +163,21 @@ def _have_the_same(one: Any, other: Any) -> bool:
         case _:
             names = attributes_in(one)
     for name in names:
-        mine, yours = getattr(one, name, None), getattr(other, name, None)
-        if _are_equal(mine, yours):
-            if not same(mine, yours):
+        left, right = getattr(one, name, None), getattr(other, name, None)
+        if _are_equal(left, right):
+            if not same(left, right):
                 return False
         elif not name.startswith("_"):  # else it may be a hash that was computed before
-            what = f"two values of {type(one).__name__} are equal that differ in {name}"
-            raise ModelError(f"{what}: let __eq__ compare it, or leave it out")
+            problem = f"two values of {type(one).__name__} are equal that differ in {name}"
+            raise ModelError(f"{problem}: let __eq__ compare it, or leave it out")
     kind: Any = type(one)
-    says_little = kind.__repr__ is object.__repr__ or issubclass(kind, int)
-    return bool(names) or says_little or repr(one) == repr(other)
+    has_trivial_repr = kind.__repr__ is object.__repr__ or issubclass(kind, int)
+    return bool(names) or has_trivial_repr or repr(one) == repr(other)
 
 
 # --- In words -------------------------------------------------------------------------------------
 
-UNSEEN = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
+CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
 """Characters that end a line, control a terminal or reverse the direction of text."""
 
 
@@ -200,7 +200,7 @@ def show(value: object) -> str:
         text = value.decode("utf-8", "backslashreplace") if isinstance(value, bytes) else str(value)
     except ValueError:  # Python writes no integer of more than 4,300 digits in decimal
         text = f"{value:#x}" if isinstance(value, int) else type(value).__name__
-    return UNSEEN.sub(lambda found: repr(found[0])[1:-1], text)
+    return CONTROL_CHARACTERS.sub(lambda found: repr(found[0])[1:-1], text)
 
 
 def written(value: object) -> str:

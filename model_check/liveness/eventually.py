@@ -73,8 +73,8 @@ class LivenessCheck:
         for failure, cases in self._cases:
             fairness = self._fairness(failure, assumptions)
             for case in cases:
-                region = states.inside if self._goal.for_good else states.inside & ~case.there
-                cycles = FairCycles(states, fairness, region, wanted=~case.there)
+                region = states.inside if self._goal.for_good else states.inside & ~case.reached
+                cycles = FairCycles(states, fairness, region, wanted=~case.reached)
                 if (case.asking & cycles.leads).any():
                     yield failure, case, cycles
 
@@ -90,7 +90,7 @@ class LivenessCheck:
 
     def _report(self, lasso: Lasso, case: Case, failure: Failure) -> DeadEnd:
         states, goal = self._states, self._goal
-        prefix, loop = states.way_to(lasso.start), states.steps_along(lasso.cycle)
+        prefix, loop = states.path_to(lasso.start), states.steps_along(lasso.cycle)
         steps = (*prefix.steps, *states.steps_along(lasso.stem), *loop)
         trace = replace(prefix, steps=steps, loop=len(loop), asked_after=len(prefix.steps))
         notes = [
@@ -104,15 +104,15 @@ class LivenessCheck:
             notes.append(f"only this run is excluded by strong fairness of {'; '.join(neglected)}")
         elif not remedy and undelivered:
             notes.append("to exclude this run, the channel has to deliver that message")
-        what = "this fair run repeats its cycle for ever" if loop else "this fair run stops here"
-        return dead_end(goal, case.mark, trace, failure.down, what, [*filter(None, notes)])
+        summary = "this fair run repeats its cycle for ever" if loop else "this fair run stops here"
+        return dead_end(goal, case.value, trace, failure.down, summary, [*filter(None, notes)])
 
     # --- Which further assumption would exclude a violation -------------------------------------
 
     def _remedy(self) -> str:
         """Return the least further fairness under which the property holds, if there is any."""
         steps, unit = self._states.graph.steps, default_unit(self._states.graph)
-        causes = [(source, what) for _, source, what, *_ in steps.causes.all[1:]]
+        causes = [(source, event) for _, source, event, *_ in steps.causes.all[1:]]
         actions = frozenset(steps.about(*cause)[0] for cause in causes if cause[0] is None)
         every = frozenset(steps.about(*cause)[0] for cause in causes)
         ladder = [(how, per, actions) for per in (unit, "action") for how in (WEAK, STRONG)]
@@ -144,12 +144,12 @@ class LivenessCheck:
             labels = (self._labels.all[n] for n in self._labels.of_edges[edges].tolist())
             numbers = {label.cause for label in labels if not label.stutters} - {LOST}
             causes = (steps.causes.all[n] for n in numbers if failure.allows[n])
-            return {(place, what) for place, source, what, *_ in causes if source is None}
+            return {(position, event) for position, source, event, *_ in causes if source is None}
 
         visited = [lasso.entry, *states.after[lasso.cycle]]
         enabled = np.concatenate([np.arange(*states.first[s : s + 2]) for s in visited])
         neglected = actions(enabled) - actions(np.array(lasso.cycle, np.int64))
-        return sorted({states.graph.model.show(steps.values[what]) for _, what in neglected})
+        return sorted({states.graph.model.show(steps.values[event]) for _, event in neglected})
 
 
 def _undelivered(trace: Trace) -> str:
@@ -158,5 +158,5 @@ def _undelivered(trace: Trace) -> str:
     sent = [(step.process, *one) for step in loop if step.outcome for one in step.outcome.sends]
     delivered = [(step.source, step.process, step.message) for step in loop]
     lost = [one for one in sent if not among(one, delivered)] if loop else not_arrived(trace)
-    names = dict.fromkeys(f"{model.show(what)} to {model.name_of(to)}" for _, to, what in lost)
+    names = dict.fromkeys(f"{model.show(event)} to {model.name_of(to)}" for _, to, event in lost)
     return f"never delivered: {'; '.join(names)}" if names else ""

@@ -94,7 +94,7 @@ class FairCycles:
     def _path(self, start: int, is_last: Callable[[int], bool]) -> list[int]:
         """Return the edges of a shortest path within a fair component that ends like this."""
         states, banned, component = self._states, self._arrays["banned"], self._arrays["component"]
-        came_by, queue = {start: -1}, deque([start])
+        parent_edge, queue = {start: -1}, deque([start])
         while True:
             for edge in self._edges_of(queue.popleft()):
                 after = int(states.after[edge])
@@ -102,11 +102,11 @@ class FairCycles:
                     continue
                 if is_last(edge):
                     path = [edge]
-                    while (earlier := came_by[int(states.before[path[-1]])]) >= 0:
+                    while (earlier := parent_edge[int(states.before[path[-1]])]) >= 0:
                         path.append(earlier)
                     return path[::-1]
-                if after not in came_by:
-                    came_by[after] = edge
+                if after not in parent_edge:
+                    parent_edge[after] = edge
                     queue.append(after)
 
     def _edges_of(self, state: int) -> range:
@@ -114,7 +114,9 @@ class FairCycles:
 
     def _roles(self, edge: int, role: int) -> set[int]:
         """Return the conditions in which an edge has this role."""
-        return {number for its, number in self._notes[self._labels[edge]] if its == role}
+        return {
+            number for edge_role, number in self._notes[self._labels[edge]] if edge_role == role
+        }
 
     def _enabled(self, state: int, role: int) -> set[int]:
         return {number for edge in self._edges_of(state) for number in self._roles(edge, role)}

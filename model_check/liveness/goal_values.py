@@ -10,7 +10,7 @@ from typing import Any
 import numpy as np
 
 from model_check.core.arrays import Words, distinct
-from model_check.core.errors import ModelError, beginning_of
+from model_check.core.errors import ModelError, definition_of
 from model_check.core.quantifiers import AT_ONCE, Combinations, Numbers
 from model_check.core.values import Numbering
 from model_check.model.temporal import Eventually, Goal, itself
@@ -23,7 +23,7 @@ NOTHING = -1
 """The rank of ``None``, which is no mark."""
 
 
-def places_down(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
+def down_masks(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
     """For each set of processes that a goal names as down: [position] -> is it in the set?"""
     for down in goal.down:
         if not down <= set(processes):
@@ -36,8 +36,8 @@ def states_in(tuples: Words) -> Words:
     return np.flatnonzero(np.bincount(tuples.reshape(-1) - np.int64(DOWN))[1:])
 
 
-def marks_of(
-    goal: Goal, numbers: Numbers, tuples: Words, look: Callable[[], None], sets: Words | None = None
+def progress_values(
+    goal: Goal, numbers: Numbers, tuples: Words, poll: Callable[[], None], sets: Words | None = None
 ) -> tuple[list[Any], Words, Words]:
     """All marks, ascending; and the ranks of those that each tuple asks for, and has reached.
 
@@ -49,16 +49,16 @@ def marks_of(
         states = states_in(tuples)
         view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last is for who is down
         for number, state in zip(states, numbers.states_of(states.tolist()), strict=True):
-            look()
+            poll()
             view_of[number] = views.of(goal.ask(goal.view, state))
         tuples = view_of[tuples]
     which, first = distinct(tuples if sets is None else np.column_stack([tuples, sets]))
     found: tuple[list[Any], list[Any]] = [], []
     for begin in range(0, len(first), AT_ONCE):
-        look()
+        poll()
         rows = tuples[first[begin : begin + AT_ONCE]]
-        there = rows[rows != DOWN].tolist()
-        values = [views.all[n] for n in there] if views.all else numbers.states_of(there)
+        running = rows[rows != DOWN].tolist()
+        values = [views.all[n] for n in running] if views.all else numbers.states_of(running)
         seen = np.full(rows.shape, None)
         seen[rows != DOWN] = np.fromiter(values, object)
         arguments = [[*map(tuple, seen.tolist())]]
@@ -67,12 +67,12 @@ def marks_of(
             arguments += map(
                 list, zip(*more.values(sets[first[begin : begin + AT_ONCE]]), strict=True)
             )
-        for marks, function in zip(found, (goal.asked, goal.reached), strict=True):
-            marks += goal.ask(list, map(function, *arguments))
-    marks = _ordered(goal, [*found[0], *found[1]])
-    rank = {None: NOTHING, False: NOTHING} | {mark: i for i, mark in enumerate(marks)}
+        for progress, function in zip(found, (goal.asked, goal.reached), strict=True):
+            progress += goal.ask(list, map(function, *arguments))
+    progress = _ordered(goal, [*found[0], *found[1]])
+    rank = {None: NOTHING, False: NOTHING} | {value: i for i, value in enumerate(progress)}
     asked, reached = (np.array([*map(rank.__getitem__, some)])[which] for some in found)
-    return marks, asked, reached
+    return progress, asked, reached
 
 
 def _ordered(goal: Goal, values: list[Any]) -> list[Any]:
@@ -84,21 +84,21 @@ def _ordered(goal: Goal, values: list[Any]) -> list[Any]:
         with suppress(TypeError):
             return sorted({*values} - {None})
     names = " and ".join(sorted(kind.__name__ for kind in kinds))
-    what = "must both return True or False, or both progress values of one ordered type"
-    wrong = ModelError(f"asked and reached of {goal.name} {what}, not {names}")
-    raise wrong.at(beginning_of(goal.reached))
+    expected = "must both return True or False, or both progress values of one ordered type"
+    error = ModelError(f"asked and reached of {goal.name} {expected}, not {names}")
+    raise error.at(definition_of(goal.reached))
 
 
 def nearest(
-    judged: Iterable[tuple[Possible, DeadEnd | None]],
+    results: Iterable[tuple[Possible, DeadEnd | None]],
 ) -> tuple[tuple[Possible, ...], DeadEnd | None]:
     """What became of all goals, and the dead end of least depth, if there is one."""
-    found = [*judged]
+    found = [*results]
     ends = [end for _, end in found if end]
     return tuple(one for one, _ in found), min(ends, key=lambda end: end.trace.length, default=None)
 
 
-def nothing_follows(states: int) -> str:
+def why_unreachable(states: int) -> str:
     """Why a goal is not possible any more."""
     return f"none of the {states:,} states that can follow reaches it"
 
@@ -108,16 +108,16 @@ def dead_end(
     asked: object,
     trace: Trace,
     down: Collection[int],
-    what: str,
+    summary: str,
     why: Sequence[str],
     searched: int = 0,
 ) -> DeadEnd:
-    """The dead end that a trace leads to; ``what`` it is, and ``why``, are said in words."""
+    """The dead end that a trace leads to; ``expected`` it is, and ``why``, are said in words."""
     model = trace.model
     final = [*zip(model.processes, trace.final, strict=True)]
     names = [model.name_of(process) for process in model.processes if process in down]
     ending = (
-        f"{goal.full_name}: {what}" + (f", {', '.join(names)} down" if names else ""),
+        f"{goal.full_name}: {summary}" + (f", {', '.join(names)} down" if names else ""),
         *filter(None, [goal.sentence]),
         *[f"asked = {model.show(asked)}"] * (asked is not True),
         *(

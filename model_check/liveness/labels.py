@@ -16,7 +16,7 @@ from model_check.core.arrays import Words, distinct
 from model_check.liveness.goals_unreduced import States
 from model_check.unreduced.graph import LOST
 
-Letter = tuple[int, int, int]
+Envelope = tuple[int, int, int]
 """The places of a sender and a receiver, and the number of a message."""
 
 
@@ -26,9 +26,9 @@ class Label(NamedTuple):
     cause: int
     stutters: bool = False
     """Does the step change nothing and send nothing?"""
-    accepted: tuple[Letter, ...] | None = None
+    accepted: tuple[Envelope, ...] | None = None
     """The messages that get onto their channels, if a full one may drop some."""
-    refused: tuple[Letter, ...] = ()
+    rejected: tuple[Envelope, ...] = ()
     """On the last edge of a state: the messages on lossy channels that cannot be delivered."""
 
 
@@ -42,13 +42,13 @@ class Labels:
         self.of_edges = states.causes
         self._label_stuttering()
         self._label_dropping()
-        self._label_refusing()
+        self._label_rejecting()
 
     def _label_stuttering(self) -> None:
         states, channels = self._states, self._graph.channels
         may_stutter = [
-            not (moves or sends) and (source is None or channels[source][place].repeats)
-            for place, source, _, _, sends, moves in self._causes[1:]
+            not (moves or sends) and (source is None or channels[source][position].repeats)
+            for position, source, _, _, sends, moves in self._causes[1:]
         ]
         if any(may_stutter):
             edges = np.flatnonzero(np.array([False, *may_stutter])[states.causes])
@@ -58,40 +58,42 @@ class Labels:
     def _label_dropping(self) -> None:
         states, channels = self._states, self._graph.channels
         may_drop = [
-            any(channels[place][to].loses and channels[place][to].capacity for to, _ in sends)
-            for place, _, _, _, sends, _ in self._causes
+            any(channels[position][to].loses and channels[position][to].capacity for to, _ in sends)
+            for position, _, _, _, sends, _ in self._causes
         ]
         if any(may_drop):
             edges = np.flatnonzero(np.array(may_drop)[states.causes])
             causes = states.causes[edges]
-            places = np.array([cause[0] for cause in self._causes])[causes]
-            self._relabel(edges, [causes, states.rows[states.before[edges], places]], self._sending)
+            positions = np.array([cause[0] for cause in self._causes])[causes]
+            self._relabel(
+                edges, [causes, states.rows[states.before[edges], positions]], self._sending
+            )
 
     def _sending(self, cause: int, leaf: int) -> Label:
-        place, _, lines = self._graph.leaves.all[leaf]
+        position, _, lines = self._graph.leaves.all[leaf]
         contents, accepted = [*lines], []
         for target, message in self._causes[cause][4]:
-            channel = self._graph.channels[place][target]
+            channel = self._graph.channels[position][target]
             if channel.capacity is None or len(contents[target]) < channel.capacity:
-                accepted.append((place, target, message))
+                accepted.append((position, target, message))
                 contents[target] = with_sent(channel, contents[target], message) or ()
         return Label(cause, accepted=tuple(accepted))
 
-    def _label_refusing(self) -> None:
+    def _label_rejecting(self) -> None:
         graph, states = self._graph, self._states
-        links = sorted({graph.lines.all[line][:2] for _, line in graph.refused})
-        places = sorted({place for link in links for place in link})
+        links = sorted({graph.lines.all[line][:2] for _, line in graph.rejected})
+        positions = sorted({position for link in links for position in link})
 
-        def refusing(*row: int) -> Label:
-            leaves, refused = dict(zip(places, row, strict=True)), list[Letter]()
+        def rejecting(*row: int) -> Label:
+            leaves, rejected = dict(zip(positions, row, strict=True)), list[Envelope]()
             for source, target in links:
                 line = graph.lines[source, target, graph.leaves.all[leaves[source]][2][target]]
-                messages = graph.refused.get((leaves[target], line), ())
-                refused += [(source, target, message) for message in messages]
-            return Label(LOST, refused=tuple(refused))
+                messages = graph.rejected.get((leaves[target], line), ())
+                rejected += [(source, target, message) for message in messages]
+            return Label(LOST, rejected=tuple(rejected))
 
         if links:
-            self._relabel(states.first[1:] - 1, [*states.rows[:, places].T], refusing)
+            self._relabel(states.first[1:] - 1, [*states.rows[:, positions].T], rejecting)
 
     def _relabel(self, edges: Words, keys: list[Words], label: Callable[..., Label]) -> None:
         """Give these edges new labels; ``label`` is called once for each distinct row of keys."""

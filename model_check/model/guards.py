@@ -18,10 +18,10 @@ from typing import Any
 from model_check.core.errors import (
     FAULTS,
     ModelError,
-    beginning_of,
+    definition_of,
     first_line,
     is_checker,
-    place_of,
+    location_of,
 )
 from model_check.core.model import CoreModel
 from model_check.core.values import show, written
@@ -30,7 +30,7 @@ from model_check.model.diagram_style import Look
 
 def guard(kind: type) -> None:
     """Wrap the methods of a new class, and let other files import its module."""
-    for name in vars(kind).keys() & ANSWERS.keys():
+    for name in vars(kind).keys() & CONVERTERS.keys():
         setattr(kind, name, _guarded(name, vars(kind)[name]))
     if kind.__module__ == "__main__":
         _name_program()
@@ -53,12 +53,12 @@ def _list(found: Any, *_: object) -> Any:
     return found
 
 
-def _value(found: Any, *_: object) -> Any:
+def _hashable(found: Any, *_: object) -> Any:
     hash(found)
     return found
 
 
-def _other(found: Any, *_: object) -> Any:
+def _model_or_none(found: Any, *_: object) -> Any:
     if not isinstance(found, CoreModel | None):
         raise TypeError
     return found
@@ -80,16 +80,18 @@ def _look(found: Look, *_: object) -> Look:
     return replace(found, title=_text(found.title), badge=_text(found.badge))
 
 
-ANSWERS: dict[str, tuple[Callable[..., object], str]] = {
+CONVERTERS: dict[str, tuple[Callable[..., object], str]] = {
     **dict.fromkeys(("description", "name_of", "kind_of_action", "kind_of_message"), (_text, "")),
     **dict.fromkeys(("show", "label"), (_text, "")),
     **dict.fromkeys(("kinds", "changes"), (_texts, "a list of texts")),
     **dict.fromkeys(("initial_states", "initial_messages", "interchangeable"), (_list, "a list")),
     **dict.fromkeys(("properties", "witnesses", "goals"), (_list, "a list")),
-    **dict.fromkeys(("rename_state", "rename_message", "rename_fact"), (_value, "what has a hash")),
+    **dict.fromkeys(
+        ("rename_state", "rename_message", "rename_fact"), (_hashable, "what has a hash")
+    ),
     "actions": (_list, "a list of actions"),
     "choices": (_list, "a list of choices"),
-    "without_shortcuts": (_other, "a Model or None"),
+    "without_shortcuts": (_model_or_none, "a Model or None"),
     "parts": (_fields, "a list of names of fields"),
     "weight": (_number, "a number that is not negative"),
     "look": (_look, "a Look"),
@@ -107,7 +109,7 @@ def _guarded(name: str, given: Any) -> Any:
         return type(given)(_guarded(name, given.__func__))
     if not callable(given):
         return given  # validation rejects it before the search
-    fitted, wanted = ANSWERS[name]
+    convert, expected = CONVERTERS[name]
 
     @wraps(given)
     def method(*arguments: Any, **named: Any) -> Any:
@@ -118,13 +120,15 @@ def _guarded(name: str, given: Any) -> Any:
         except ModelError:
             raise
         except FAULTS as error:
-            wrong = ModelError(f"{name}() of the model raised {first_line(error)}")
-            raise wrong.at(place_of(error) or beginning_of(given)) from error
+            problem = ModelError(f"{name}() of the model raised {first_line(error)}")
+            raise problem.at(location_of(error) or definition_of(given)) from error
         try:
-            return fitted(found, *arguments[-1:])
+            return convert(found, *arguments[-1:])
         except (TypeError, ValueError, ArithmeticError, AttributeError):
-            wrong = ModelError(f"{name}() of the model must return {wanted}, not {written(found)}")
-            raise wrong.at(beginning_of(given)) from None
+            problem = ModelError(
+                f"{name}() of the model must return {expected}, not {written(found)}"
+            )
+            raise problem.at(definition_of(given)) from None
 
     return method
 
@@ -137,5 +141,7 @@ def _name_program() -> None:
     if name and name not in sys.stdlib_module_names:
         copy = sys.modules.setdefault(name, program)
         if copy is not program and getattr(copy, "__file__", None) == file:
-            what = f"{file} was also imported as {name}, which has other classes of the same names"
-            warnings.warn(f"{what}: define the classes before that import", stacklevel=4)
+            problem = (
+                f"{file} was also imported as {name}, which has other classes of the same names"
+            )
+            warnings.warn(f"{problem}: define the classes before that import", stacklevel=4)

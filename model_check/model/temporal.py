@@ -124,12 +124,14 @@ class Eventually(Goal):
             given = getattr(self, name)
             for one in given if isinstance(given, list | tuple) else [given]:
                 if not callable(one) and not isinstance(one, StepGroup):
-                    what = "a function, as in lambda action: True, a StepGroup, or a list of these"
-                    raise ModelError(f"{name} of {self.name} must be {what}")
+                    expected = (
+                        "a function, as in lambda action: True, a StepGroup, or a list of these"
+                    )
+                    raise ModelError(f"{name} of {self.name} must be {expected}")
         first, *more = self.over if isinstance(self.over, list | tuple) and self.over else [None]
         if first != AllStates() or not all(isinstance(q, AllMessages | AllFacts) for q in more):
-            what = "(AllStates(),), followed by any of AllMessages() and AllFacts()"
-            raise ModelError(f"over of {self.name} must be {what}")
+            expected = "(AllStates(),), followed by any of AllMessages() and AllFacts()"
+            raise ModelError(f"over of {self.name} must be {expected}")
 
     def is_fair(self, action: object) -> bool:
         """Return whether ``fair`` selects an action, in some process."""

@@ -22,12 +22,12 @@ class LimitReached(Exception):
     """The search stopped before its end; the message names the limit."""
 
 
-ENDS = (LimitReached, MemoryError, KeyboardInterrupt)
+STOP_ERRORS = (LimitReached, MemoryError, KeyboardInterrupt)
 """The exceptions that end a search early."""
 
 
 def ending(error: BaseException) -> tuple[str, str]:
-    """Return the result and the reason of a search that one of ``ENDS`` has ended."""
+    """Return the result and the reason of a search that one of ``STOP_ERRORS`` has ended."""
     if isinstance(error, KeyboardInterrupt):
         return "interrupted", "interrupted"
     return "stopped", "the limit of memory" if isinstance(error, MemoryError) else str(error)
@@ -129,7 +129,7 @@ def peak_memory_bytes() -> int:
 
 
 @contextmanager
-def uncollected() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable the cycle collector: the tables of a search are large and live to its end."""
     was_enabled = gc.isenabled()
     gc.disable()

@@ -10,7 +10,7 @@ from model_check.core.values import Content, show
 from model_check.model import AnyModel
 from model_check.reporting.trace_step import TraceStep, Violation, differences, title_of
 
-ASKED = "     the goal is asked for here:"
+OBLIGATION_BEGINS = "     the goal is asked for here:"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -65,17 +65,17 @@ class Trace:
 
 def repeated(trace: Trace) -> set[int]:
     """Return the positions of the steps that deliver a duplicate."""
-    on_the_way: Counter[Content] = Counter()
+    in_flight: Counter[Content] = Counter()
     found = set()
-    for place, step in enumerate(trace.steps):
+    for position, step in enumerate(trace.steps):
         if step.source is not None:
-            letter = Content((step.source, step.process, step.message))
-            if on_the_way[letter]:
-                on_the_way[letter] -= 1
-            elif letter in on_the_way:
-                found.add(place)
+            envelope = Content((step.source, step.process, step.message))
+            if in_flight[envelope]:
+                in_flight[envelope] -= 1
+            elif envelope in in_flight:
+                found.add(position)
         for target, message in step.outcome.sends if step.outcome else ():
-            on_the_way[Content((step.process, target, message))] += 1
+            in_flight[Content((step.process, target, message))] += 1
     return found
 
 
@@ -94,13 +94,13 @@ def as_text(trace: Trace) -> str:
     ]
     number = 0
     again = repeated(trace)
-    for place, step in enumerate(trace.steps):
+    for position, step in enumerate(trace.steps):
         number += step.moves
-        mark = f"{number:3}." if step.moves else "  · "
-        lines += [ASKED] * (place == trace.asked_after)
-        if trace.loop and place == len(trace.steps) - trace.loop:
+        prefix = f"{number:3}." if step.moves else "  · "
+        lines += [OBLIGATION_BEGINS] * (position == trace.asked_after)
+        if trace.loop and position == len(trace.steps) - trace.loop:
             lines.append("     and from now on, again and again:")
-        lines.append(f"{mark} {title_of(model, step, again=place in again)}")
+        lines.append(f"{prefix} {title_of(model, step, again=position in again)}")
         if step.outcome is None:
             lines.append(f"       fails: {step.error}")
             continue
@@ -111,7 +111,7 @@ def as_text(trace: Trace) -> str:
                 lines.append(
                     f"       sends to {show(model.name_of(target))}: {model.show(message)}"
                 )
-    lines += [ASKED] * (len(trace.steps) == trace.asked_after)
+    lines += [OBLIGATION_BEGINS] * (len(trace.steps) == trace.asked_after)
     if trace.violation:
         prop = trace.violation.property
         lines += ["", f"{prop.full_name} is violated."]

@@ -85,7 +85,7 @@ def _needed(path: Path, prop: Property | None) -> tuple[TraceStep, ...]:
     if prop and prop.speaks_of(AnyStep):
         needed.add(len(steps) - 1)
     elif prop:
-        now = next(path.moments(prop))
+        now = next(path.global_states(prop))
         values = next(v for v in now.combinations(prop.over) if prop.verdict(*v) is False)
         facts = [v for q, v in zip(prop.over, values, strict=True) if isinstance(q, AnyFact)]
         needed |= {origin[Content((fact,))] for fact in facts}

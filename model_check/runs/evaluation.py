@@ -11,28 +11,28 @@ from dataclasses import replace
 from itertools import zip_longest
 from typing import Any
 
-from model_check.core.calls import outcomes_of, refuse_unhashable
+from model_check.core.calls import outcomes_of, reject_unhashable
 from model_check.core.model import AnyCoreModel
 from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
 from model_check.reporting.trace_step import TraceStep, Violation
 
 
 def steps_of(
-    model: AnyCoreModel, process: int, before: object, source: int | None, what: object
+    model: AnyCoreModel, process: int, before: object, source: int | None, event: object
 ) -> list[TraceStep]:
     """Return each outcome of an action, or of a message from ``source``, as a step."""
-    method, cause = (model.act, (what,)) if source is None else (model.deliver, (source, what))
+    method, cause = (model.act, (event,)) if source is None else (model.deliver, (source, event))
     outcomes = outcomes_of(model.processes, method, process, before, *cause)
-    told: dict[str, Any] = {"action" if source is None else "message": what}
-    told |= {"process": process, "source": source, "before": before}
+    fields: dict[str, Any] = {"action" if source is None else "message": event}
+    fields |= {"process": process, "source": source, "before": before}
     if isinstance(outcomes, str):
-        return [TraceStep(outcome=None, error=outcomes, **told)]
+        return [TraceStep(outcome=None, error=outcomes, **fields)]
     for outcome in outcomes:
-        refuse_unhashable("a state", [outcome.state], method)
-        refuse_unhashable("a message", [message for _, message in outcome.sends], method)
-        refuse_unhashable("a fact", outcome.facts, method)
+        reject_unhashable("a state", [outcome.state], method)
+        reject_unhashable("a message", [message for _, message in outcome.sends], method)
+        reject_unhashable("a fact", outcome.facts, method)
     numbered = enumerate(outcomes, len(outcomes) > 1)
-    return [TraceStep(outcome=outcome, alternative=i, **told) for i, outcome in numbered]
+    return [TraceStep(outcome=outcome, alternative=i, **fields) for i, outcome in numbered]
 
 
 def violation_in_step(prop: Property, step: TraceStep) -> Violation | None:

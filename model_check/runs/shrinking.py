@@ -14,7 +14,7 @@ from model_check.reporting.trace_step import TraceStep
 from model_check.runs.stepper import Path
 
 
-def taken_again(
+def replay_steps(
     model: AnyModel,
     prop: Property | None,
     initial: tuple[Any, ...],
@@ -34,8 +34,8 @@ def taken_again(
 
 def not_arrived(trace: Trace) -> list[Sent]:
     """Return the messages that a run has sent and that may still arrive for the first time."""
-    network = taken_again(trace.model, None, trace.initial, trace.steps).network
-    return [Sent(*letter) for *letter, has_arrived in network.arriving() if not has_arrived]
+    network = replay_steps(trace.model, None, trace.initial, trace.steps).network
+    return [Sent(*envelope) for *envelope, has_arrived in network.arriving() if not has_arrived]
 
 
 def minimised(walk: Path) -> Trace:

@@ -14,8 +14,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from model_check.core.calls import actions_of
-from model_check.diagnostics.validation import refuse_unknown
-from model_check.diagnostics.watchdog import patience
+from model_check.diagnostics.validation import reject_unknown_names
+from model_check.diagnostics.watchdog import watchdog
 from model_check.model import AnyModel, AnyStep, Property, Witness
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
@@ -52,7 +52,7 @@ def choose(path: Path, rng: random.Random) -> TraceStep | None:
     """
     found = None
     for _ in range(ATTEMPTS):
-        steps = [*filter(path.has_room, _any_steps(path, rng))]
+        steps = [*filter(path.can_send, _any_steps(path, rng))]
         if steps:
             found = rng.choice(steps) if len(steps) > 1 else steps[0]
             if path.does_something(found):
@@ -72,7 +72,7 @@ def _any_steps(path: Path, rng: random.Random) -> list[TraceStep]:
     return path.steps_of(process, None, rng.choices(offered, weights)[0]) if offered else []
 
 
-@patience()
+@watchdog()
 def simulate(
     model: AnyModel,
     *,
@@ -83,7 +83,7 @@ def simulate(
 ) -> Simulation:
     """Walk ``runs`` times ``depth`` steps, or until a property is violated."""
     named = set(only)
-    refuse_unknown(named, model.properties())
+    reject_unknown_names(named, model.properties())
     properties, witnesses = properties_to_check(model, named), model.witnesses()
     steps = moves = walks = 0
     lengths: Counter[int] = Counter()
@@ -135,7 +135,9 @@ def _reached(witnesses: Sequence[Witness], walk: Path, step: TraceStep, seen: se
         if isinstance(witness.over[0], AnyStep):
             shown = bool(step.outcome.step) and bool(witness.verdict(*step.outcome.step))
         else:
-            values = (v for now in walk.moments(witness) for v in now.combinations(witness.over))
+            values = (
+                v for now in walk.global_states(witness) for v in now.combinations(witness.over)
+            )
             shown = any(witness.verdict(*chosen) for chosen in values)
         if shown:
             found.add(witness.name)

@@ -6,7 +6,12 @@ from collections.abc import Collection, Iterator, Sequence
 from copy import copy
 from typing import Any, NamedTuple, Self
 
-from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on, must_happen
+from model_check.channels.deadlock import (
+    NO_DEADLOCK,
+    checks_deadlock,
+    deadlock_in,
+    prevents_deadlock,
+)
 from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
 from model_check.core.calls import actions_of
@@ -70,11 +75,11 @@ class Path:
 
     def copy(self) -> Self:
         """Return a copy, to be continued differently."""
-        twin = copy(self)
+        clone = copy(self)
         for name in ("states", "facts", "steps", "violations", "_known", "_images"):
-            setattr(twin, name, copy(getattr(self, name)))
-        twin.network = self.network.copy()
-        return twin
+            setattr(clone, name, copy(getattr(self, name)))
+        clone.network = self.network.copy()
+        return clone
 
     def content(self) -> tuple[object, ...]:
         """Return a key for the present state. Runs with equal keys have the same futures."""
@@ -95,7 +100,7 @@ class Path:
             if key not in known:
                 known[key] = self.steps_of(target, source, message)
             found += [Choice(step, has_arrived) for step in known[key]]
-        return [choice for choice in found if self.has_room(choice.step)]
+        return [choice for choice in found if self.can_send(choice.step)]
 
     def _actions(self) -> Iterator[TraceStep]:
         for process, state, known in zip(
@@ -111,9 +116,9 @@ class Path:
     def state_of(self, process: int) -> Any:
         return self.states[self.model.processes.index(process)]
 
-    def steps_of(self, process: int, source: int | None, what: object) -> list[TraceStep]:
+    def steps_of(self, process: int, source: int | None, event: object) -> list[TraceStep]:
         """Return each outcome of an action, or of a message from ``source``, from here."""
-        return steps_of(self.model, process, self.state_of(process), source, what)
+        return steps_of(self.model, process, self.state_of(process), source, event)
 
     def again(self, step: TraceStep) -> TraceStep | None:
         """Return the step that repeats the choice of a step of another run, if it is enabled."""
@@ -124,12 +129,12 @@ class Path:
             is_possible = self.network.may_arrive(step.source, step.process, step.message)
         steps = self.steps_of(step.process, step.source, step.what) if is_possible else []
         return next(
-            (s for s in steps if s.alternative == step.alternative and self.has_room(s)), None
+            (s for s in steps if s.alternative == step.alternative and self.can_send(s)), None
         )
 
-    def has_room(self, step: TraceStep) -> bool:
+    def can_send(self, step: TraceStep) -> bool:
         """Return whether a step can send all its messages, or is blocked."""
-        return self.network.has_room(step.process, step.outcome.sends if step.outcome else ())
+        return self.network.can_send(step.process, step.outcome.sends if step.outcome else ())
 
     def does_something(self, step: TraceStep) -> bool:
         """Return whether a step changes a process, sends something new, or fails."""
@@ -147,12 +152,12 @@ class Path:
         steps = [
             step
             for step in self._actions()
-            if must_happen(self.model, None, step.action)
+            if prevents_deadlock(self.model, None, step.action)
             and (step.moves or (step.outcome and step.outcome.sends) or self.records(step))
         ]
         for source, target, message in self.network.certain():
             steps += self.steps_of(target, source, message)
-        return None if any(map(self.has_room, steps)) else deadlock_in(self.model, self.states)
+        return None if any(map(self.can_send, steps)) else deadlock_in(self.model, self.states)
 
     # --- Going on ---------------------------------------------------------------------------------
 
@@ -162,9 +167,9 @@ class Path:
         if step.source is not None:
             self.network.arrive(step.source, step.process, step.message)
         if step.outcome is not None:
-            place = self.model.processes.index(step.process)
-            if step.outcome.state is not self.states[place]:
-                self.states[place], self._known[place] = step.outcome.state, {}
+            position = self.model.processes.index(step.process)
+            if step.outcome.state is not self.states[position]:
+                self.states[position], self._known[position] = step.outcome.state, {}
             self.network.send(step.process, step.outcome.sends)
             self.facts |= {Content(fact): fact for fact in step.outcome.facts}
         self._check(step)
@@ -179,7 +184,7 @@ class Path:
             violation=last[1] if last else None,
         )
 
-    def moments(self, prop: Property) -> Iterator[Now]:
+    def global_states(self, prop: Property) -> Iterator[Now]:
         """Yield the global states on which to check a property.
 
         There are several if the property reads messages and some may have been lost.
@@ -202,14 +207,14 @@ class Path:
                 violation = violation_in_step(prop, step) if step else None
             elif isinstance(prop, Refines):
                 before = self._images.get(prop.name)
-                (values,) = next(self.moments(prop)).combinations(prop.over)
+                (values,) = next(self.global_states(prop)).combinations(prop.over)
                 after = self._images[prop.name] = prop.image(values)
                 violation = (
                     None if prop.verdict(before, after) else violation_of(prop, (before, after))
                 )
             elif is_new or prop.speaks_of(AnyMessage, AllMessages):
                 violations = (
-                    violation_in_state(self.model, prop, now) for now in self.moments(prop)
+                    violation_in_state(self.model, prop, now) for now in self.global_states(prop)
                 )
                 violation = next(filter(None, violations), None)
             if violation:
@@ -219,4 +224,4 @@ class Path:
 def properties_to_check(model: AnyModel, only: Collection[str] = ()) -> list[Property]:
     """Return the properties that are checked in each run, or only those that are named."""
     properties = [p for p in model.properties() if not only or p.name in only]
-    return [NO_EXCEPTION, *properties, *[NO_DEADLOCK] * (must_go_on(model) and not only)]
+    return [NO_EXCEPTION, *properties, *[NO_DEADLOCK] * (checks_deadlock(model) and not only)]

@@ -36,7 +36,7 @@ from model_check.soundness.read_set_cache import ReadSetCache
 LOW = (1 << 32) - 1
 PAIRS_AT_ONCE = 1 << 18
 """The batch size for verifying pairs of a step and a message."""
-MOST_VERDICTS = 1 << 18
+MAX_VERDICTS = 1 << 18
 """Up to this many verdicts, action properties are checked for every dropped or merged step."""
 RENAMED = "what is obsolete or merged is so after renaming the processes"
 
@@ -58,11 +58,13 @@ class RelevanceCheck:
         is_running = np.array([state is not STOPPED for _, state in transitions.states])
         self._asked = asked[is_running[asked[:, 0]]]
         """The questions of the search: a state, a token, and the token that was kept."""
-        claims = [*properties]
-        self.properties = [prop for prop in claims if prop.speaks_of(AnyFact)]
-        self.of_steps = [c for c in claims if c.speaks_of(AnyStep) and c is not NO_EXCEPTION]
+        all_properties = [*properties]
+        self.properties = [prop for prop in all_properties if prop.speaks_of(AnyFact)]
+        self.of_steps = [
+            c for c in all_properties if c.speaks_of(AnyStep) and c is not NO_EXCEPTION
+        ]
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
-        self.stride = 1 if checked <= MOST_VERDICTS else 64
+        self.stride = 1 if checked <= MAX_VERDICTS else 64
         """Steps that the search skips are checked in one out of this many states."""
         self.pairs = 0
         """The number of (state, message) and (step, message) pairs that were verified."""
@@ -86,10 +88,10 @@ class RelevanceCheck:
 
     def failures(self) -> Iterator[SideConditionFailure]:
         """Yield every violated condition: first those about messages, then those about facts."""
-        yield from self._about_messages()
-        yield from self._about_facts()
+        yield from self._verify_messages()
+        yield from self._verify_facts()
 
-    def _about_messages(self) -> Iterator[SideConditionFailure]:
+    def _verify_messages(self) -> Iterator[SideConditionFailure]:
         """Verify the conditions about messages."""
         transitions = self.transitions
         if not self._all_messages():
@@ -106,8 +108,8 @@ class RelevanceCheck:
             if not messages:
                 continue
             table = kept[np.ix_(states, messages)]
-            yield from self._cells(states, messages, table, column)
-            yield from self._steps(states, messages, table, column)
+            yield from self._verify_cells(states, messages, table, column)
+            yield from self._verify_steps(states, messages, table, column)
 
     def _states(self, numbers: Iterable[int]) -> list[list[int]]:
         """Group process states by their process."""
@@ -118,7 +120,7 @@ class RelevanceCheck:
             states[self.transitions.states[number][0]].append(number)
         return states
 
-    def _alike(self, states: list[int]) -> ReadSetCache:
+    def _cache_for(self, states: list[int]) -> ReadSetCache:
         return ReadSetCache(states, [self.transitions.state(state) for state in states])
 
     def _messages(self, p: int) -> list[int]:
@@ -140,17 +142,17 @@ class RelevanceCheck:
         while sum(map(len, found)) < len(self._all_messages()):
             for p, columns in enumerate(found):  # a representative may be a message never sent
                 everywhere = np.arange(len(states[p]))
-                with self._alike(states[p]) as alike:
+                with self._cache_for(states[p]) as cache:
                     for message in self._messages(p)[len(columns) :]:
                         self._poll()
-                        columns.append(alike.answers(everywhere, transitions.kept_for, message))
+                        columns.append(cache.answers(everywhere, transitions.kept_for, message))
         names = transitions.token_orbits.images()
         table = np.full((len(images), len(names)), OBSOLETE, np.int32)  # it is large
         for p, columns in enumerate(found):
-            there = np.array(columns, np.int64).reshape(len(columns), len(states[p])).T
+            kept = np.array(columns, np.int64).reshape(len(columns), len(states[p])).T
             for number in range(len(transitions.renamings)):
-                place = np.ix_(images[states[p], number], names[self._messages(p), number])
-                table[place] = np.where(there == OBSOLETE, OBSOLETE, names[there, number])
+                cells = np.ix_(images[states[p], number], names[self._messages(p), number])
+                table[cells] = np.where(kept == OBSOLETE, OBSOLETE, names[kept, number])
         self._compare(states, found, table)
         return table
 
@@ -171,34 +173,38 @@ class RelevanceCheck:
                 SideConditionFailure("obsolete", RENAMED, int(used[i]), int(asked[i]))
             )
 
-    def _cells(
+    def _verify_cells(
         self, states: list[int], messages: list[int], table: Words, column: Words
     ) -> Iterator[SideConditionFailure]:
         """Verify each cell of the [state, message] table of kept messages."""
         self.pairs += table.size
         again = np.take_along_axis(table, column[np.where(table == OBSOLETE, messages, table)], 1)
-        wrong = [
+        violated = [
             (states[i], messages[j], "a representative stands for itself")
             for i, j in np.argwhere((table != OBSOLETE) & (table != again)).tolist()
         ]
-        with self._alike(states) as alike:
+        with self._cache_for(states) as cache:
             for message, cells in zip(messages, table.T, strict=True):
                 self._poll()
                 for kept in set(cells.tolist()) - {message}:
-                    places = np.flatnonzero(cells == kept)
-                    properties = alike.answers(places, self._property, message, kept, alike)
-                    if any(properties):
-                        there = zip(places.tolist(), properties, strict=True)
-                        wrong += [(states[i], message, prop) for i, prop in there if prop]
-        for state, message, prop in sorted(wrong):
-            yield SideConditionFailure("obsolete", prop, state, message)
+                    positions = np.flatnonzero(cells == kept)
+                    conditions = cache.answers(
+                        positions, self._violated_condition, message, kept, cache
+                    )
+                    if any(conditions):
+                        pairs = zip(positions.tolist(), conditions, strict=True)
+                        violated += [
+                            (states[i], message, condition) for i, condition in pairs if condition
+                        ]
+        for state, message, condition in sorted(violated):
+            yield SideConditionFailure("obsolete", condition, state, message)
 
-    def _property(self, state: int, message: int, kept: int, alike: ReadSetCache) -> str:
+    def _violated_condition(self, state: int, message: int, kept: int, cache: ReadSetCache) -> str:
         """Return the condition violated if ``kept`` replaces a message, or an empty string."""
         effects = self._effects(state, message)
         if kept == OBSOLETE:
             return "an obsolete message has no effect" if effects else ""
-        if not _are_same_sets(alike.once(self._effects, state, kept), effects):
+        if not _are_same_sets(cache.once(self._effects, state, kept), effects):
             return "a message and its representative have the same effect"
         return ""
 
@@ -217,13 +223,13 @@ class RelevanceCheck:
         for outcome in outcomes:
             sends, facts = outcome.sends, outcome.facts if transitions.table.with_facts else ()
             checked = self.of_steps if outcome.step and state % self.stride == 0 else ()
-            wrong = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
-            if sends or facts or wrong or not same(outcome.state, transitions.state(state)):
+            violated = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
+            if sends or facts or violated or not same(outcome.state, transitions.state(state)):
                 added = (frozenset(map(Content, values)) for values in (sends, facts))
-                effects.append((outcome.state, *added, wrong))
+                effects.append((outcome.state, *added, violated))
         return effects
 
-    def _steps(
+    def _verify_steps(
         self,
         states: list[int],
         messages: list[int],
@@ -243,18 +249,18 @@ class RelevanceCheck:
             self.pairs += old.size
             lost = (old == OBSOLETE) & (new != OBSOLETE)
             merged = (old != OBSOLETE) & (old != identity)
-            there = column[np.where(merged, old, identity)]
-            parted = merged & (new != np.take_along_axis(new, there, axis=1))
-            for wrong, prop in (
+            representatives = column[np.where(merged, old, identity)]
+            separated = merged & (new != np.take_along_axis(new, representatives, axis=1))
+            for violated, condition in (
                 (lost, "an obsolete message stays obsolete"),
-                (parted, "messages that were merged stay merged"),
+                (separated, "messages that were merged stay merged"),
             ):
-                for i, j in np.argwhere(wrong)[:1].tolist():
-                    yield SideConditionFailure("obsolete", prop, states[after[i]], messages[j])
+                for i, j in np.argwhere(violated)[:1].tolist():
+                    yield SideConditionFailure("obsolete", condition, states[after[i]], messages[j])
 
     # --- Facts ------------------------------------------------------------------------------------
 
-    def _about_facts(self) -> Iterator[SideConditionFailure]:
+    def _verify_facts(self) -> Iterator[SideConditionFailure]:
         """Verify the conditions about facts."""
         transitions = self.transitions
         facts = transitions.facts()
@@ -264,9 +270,9 @@ class RelevanceCheck:
         past = self._past(facts, column)
         self.pairs += past.size
 
-        def failures(prop: str, wrong: Words) -> Iterator[SideConditionFailure]:
-            for state, j in np.argwhere(wrong)[:1].tolist():
-                yield SideConditionFailure("obsolete", prop, state, facts[j])
+        def failures(condition: str, violated: Words) -> Iterator[SideConditionFailure]:
+            for state, j in np.argwhere(violated)[:1].tolist():
+                yield SideConditionFailure("obsolete", condition, state, facts[j])
 
         used = np.zeros_like(past)
         for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
@@ -276,17 +282,17 @@ class RelevanceCheck:
             return
         violations = self._conflicts(facts)
         before, after, recorded = self._taken.T
-        wrong = np.zeros_like(past)
+        violated = np.zeros_like(past)
         lost = np.zeros_like(past)
         np.logical_or.at(lost, before, past[before] & ~past[after])
-        for there in unique(recorded).tolist():
-            states = before[recorded == there]
-            for fact in self._sets.all[there]:
-                wrong[states] |= past[states] & violations[:, column[fact]]
+        for fact_set in unique(recorded).tolist():
+            states = before[recorded == fact_set]
+            for fact in self._sets.all[fact_set]:
+                violated[states] |= past[states] & violations[:, column[fact]]
         yield from failures("a fact that is past stays past", lost)
-        yield from failures("no recorded fact violates a property with a past one", wrong)
-        wrong = self._false_of(facts, past)
-        yield from failures("no state violates a property with a past fact", wrong)
+        yield from failures("no recorded fact violates a property with a past one", violated)
+        violated = self._state_conflicts(facts, past)
+        yield from failures("no state violates a property with a past fact", violated)
 
     def _past(self, facts: list[int], column: dict[int, int]) -> Words:
         """Return [state, fact] -> whether it is past.
@@ -303,8 +309,8 @@ class RelevanceCheck:
             if transitions.state(state) is STOPPED:
                 continue
             answers = [transitions.is_past(state, fact) for fact in facts]
-            for image, there in zip(images[state].tolist(), columns, strict=True):
-                past[image, there] = answers
+            for image, renamed in zip(images[state].tolist(), columns, strict=True):
+                past[image, renamed] = answers
         return past
 
     def _conflicts(self, facts: list[int]) -> Words:
@@ -323,9 +329,9 @@ class RelevanceCheck:
                             violations[i, j] |= prop.verdict(f, g) is False
         return violations | violations.T
 
-    def _false_of(self, facts: list[int], past: Words) -> Words:
+    def _state_conflicts(self, facts: list[int], past: Words) -> Words:
         """Return [state, fact] -> whether the fact is past, yet the pair may violate a property."""
-        wrong, values = np.zeros_like(past), self.transitions.values_of(facts)
+        violated, values = np.zeros_like(past), self.transitions.values_of(facts)
         for prop in self.properties:
             kinds = tuple(q.kind for q in prop.over if isinstance(q, AnyFact))
             about = past & [isinstance(value, kinds) for value in values]
@@ -335,11 +341,11 @@ class RelevanceCheck:
                 case AnyFact(), AnyState():
                     for state, j in np.argwhere(about).tolist():
                         self.pairs += 1
-                        says = prop.verdict(values[j], self.transitions.state(state))
-                        wrong[state, j] |= says is False
+                        verdict = prop.verdict(values[j], self.transitions.state(state))
+                        violated[state, j] |= verdict is False
                 case _:
-                    wrong |= about
-        return wrong
+                    violated |= about
+        return violated
 
 
 def _are_same_sets(some: list[object], others: list[object]) -> bool:

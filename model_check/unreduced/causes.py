@@ -5,8 +5,8 @@ from __future__ import annotations
 from array import array
 from dataclasses import dataclass
 
-from model_check.channels.deadlock import must_happen
-from model_check.core.errors import ModelError, beginning_of
+from model_check.channels.deadlock import prevents_deadlock
+from model_check.core.errors import ModelError, definition_of
 from model_check.core.model import AnyOutcome
 from model_check.core.values import Numbered
 from model_check.model import AnyModel
@@ -48,11 +48,14 @@ class LabelledSteps(RepeatingSteps):
         self._about: dict[tuple[bool, int], tuple[str, bool]] = {}
         self._known: dict[tuple[int, ...], list[LabelledStep]] = {}
 
-    def about(self, source: int | None, what: int) -> tuple[str, bool]:
+    def about(self, source: int | None, event: int) -> tuple[str, bool]:
         """Return the kind of an action or a message, and whether it prevents a run from ending."""
-        if (key := (source is None, what)) not in self._about:
-            value = self.values[what]
-            self._about[key] = self.kind_of(source, value), must_happen(self.model, source, value)
+        if (key := (source is None, event)) not in self._about:
+            value = self.values[event]
+            self._about[key] = (
+                self.kind_of(source, value),
+                prevents_deadlock(self.model, source, value),
+            )
         return self._about[key]
 
     def cause(self, kind: str, cause: Cause) -> int:
@@ -61,18 +64,18 @@ class LabelledSteps(RepeatingSteps):
             self.kind_of_cause.append(self.kinds[kind])
         return number
 
-    def of_actions(self, place: int, state: int) -> list[LabelledStep]:
+    def of_actions(self, position: int, state: int) -> list[LabelledStep]:
         """Return the outcomes of all actions of a process in a state."""
-        if (place, state) not in self._known:
-            offered = self.actions(place, self.values[state])
+        if (position, state) not in self._known:
+            offered = self.actions(position, self.values[state])
             try:
                 numbers = [self.number("an action", action) for action in offered]
             except ModelError as error:
-                raise error.at(beginning_of(self.model.actions)) from None
-            found = self._known[place, state] = []
+                raise error.at(definition_of(self.model.actions)) from None
+            found = self._known[position, state] = []
             for action in numbers:
-                found += self._labelled(place, state, None, action)
-        return self._known[place, state]
+                found += self._labelled(position, state, None, action)
+        return self._known[position, state]
 
     def of_delivery(self, *key: int) -> list[LabelledStep]:
         """Return the outcomes of a delivery, given receiver, its state, sender and message."""
@@ -81,13 +84,13 @@ class LabelledSteps(RepeatingSteps):
         return self._known[key]
 
     def _labelled(
-        self, place: int, state: int, source: int | None, what: int
+        self, position: int, state: int, source: int | None, event: int
     ) -> list[LabelledStep]:
         found: list[LabelledStep] = []
-        kind, value = self.about(source, what)[0], self.values[what]
-        for after, sends, facts, outcome in self.effects(place, state, source, value, kind):
+        kind, value = self.about(source, event)[0], self.values[event]
+        for after, sends, facts, outcome in self.effects(position, state, source, value, kind):
             moves = after != state or type(outcome) is str
-            cause = place, source, what, len(found), tuple(sends), moves
+            cause = position, source, event, len(found), tuple(sends), moves
             recorded = self.sets[tuple(sorted({*facts}))] if facts else 0
             number = self.causes.get(cause) or self.cause(kind, cause)
             found.append(LabelledStep(number, after, recorded, outcome))

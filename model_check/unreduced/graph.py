@@ -13,7 +13,7 @@ from typing import Any
 
 import numpy as np
 
-from model_check.channels.deadlock import must_go_on
+from model_check.channels.deadlock import checks_deadlock
 from model_check.channels.network import (
     Numbers,
     arrivals,
@@ -40,7 +40,7 @@ Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-LINES, FLAGS, MOVES_ONE, GOES_ON = lib.LINES, lib.FLAGS, lib.MOVES_ONE, lib.GOES_ON
+LINES, FLAGS, CHANGES_PROCESS, CONTINUES = lib.LINES, lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUES
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
 """The number of states between two checks of the limits in ``lose_all``."""
@@ -56,8 +56,8 @@ class Graph(Native):
         self.counters = self.struct.counters
         self.model, self.processes = model, tuple(model.processes)
         self.steps = LabelledSteps(model, with_facts=with_facts)
-        ways = product(self.processes, repeat=2)
-        every = (channel_of(model, *way) if way[0] != way[1] else Channel() for way in ways)
+        links = product(self.processes, repeat=2)
+        every = (channel_of(model, *link) if link[0] != link[1] else Channel() for link in links)
         self.channels = [[next(every) for _ in self.processes] for _ in self.processes]
         """Indexed by the positions of source and target."""
         self._loses = [
@@ -69,9 +69,9 @@ class Graph(Native):
         """The contents of channels, with their source and target; the first is an empty channel."""
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
-        self.refused: dict[tuple[int, int], list[int]] = {}
+        self.rejected: dict[tuple[int, int], list[int]] = {}
         """By leaf and lossy channel to it: the messages that could arrive but enable no step."""
-        self._must_go_on, self._has_constraint = must_go_on(model), has_constraint(model)
+        self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
         self._parts = array("I")
         self.serve(self.struct.steps, self._steps_of)
         self.serve(self.struct.leaves, self._with_line)
@@ -94,8 +94,8 @@ class Graph(Native):
             sends[self.processes.index(source)].append(send)
         lines = (self._after_sending(p, ((),) * len(states), one) for p, one in enumerate(sends))
         return [
-            self.leaf(place, self.steps.number("a state", state), sent or ())
-            for place, (state, sent) in enumerate(zip(states, lines, strict=True))
+            self.leaf(position, self.steps.number("a state", state), sent or ())
+            for position, (state, sent) in enumerate(zip(states, lines, strict=True))
         ]
 
     # --- What properties see ----------------------------------------------------------------------
@@ -123,13 +123,13 @@ class Graph(Native):
         ]
         return of_leaves.take(self.states.all().take(states, axis=0)[:, :-1])
 
-    def _tokens(self, place: int, sent: Lines) -> Numbers:
+    def _tokens(self, position: int, sent: Lines) -> Numbers:
         """Return the messages in flight from a position."""
-        ways = zip(self.channels[place], self.processes, sent, strict=True)
+        links = zip(self.channels[position], self.processes, sent, strict=True)
         return tuple(
             self.steps.numbering.of(one)
-            for channel, to, line in ways
-            for one in listed(channel, (self.processes[place], to), self.values_of(line))
+            for channel, to, line in links
+            for one in listed(channel, (self.processes[position], to), self.values_of(line))
         )
 
     def values_of(self, tokens: Iterable[int]) -> list[Any]:
@@ -150,7 +150,7 @@ class Graph(Native):
 
     # --- Paths ------------------------------------------------------------------------------------
 
-    def way_to(self, state: int) -> Trace:
+    def path_to(self, state: int) -> Trace:
         """Return a shortest run to this state."""
         edges, visits = [], self.visits()
         while (before := int(visits["parent"][state])) != state:
@@ -164,19 +164,19 @@ class Graph(Native):
         steps = []
         for state, number in edges:
             if number != LOST:
-                place, source, what, outcome, *_ = self.steps.causes.all[number]
+                position, source, event, outcome, *_ = self.steps.causes.all[number]
                 sender = None if source is None else self.processes[source]
-                cause = self.at(state)[place], sender, self.steps.values[what]
-                steps.append(steps_of(self.model, self.processes[place], *cause)[outcome])
+                cause = self.at(state)[position], sender, self.steps.values[event]
+                steps.append(steps_of(self.model, self.processes[position], *cause)[outcome])
         return tuple(steps)
 
     # --- The search -------------------------------------------------------------------------------
 
-    def expand(self, most: int) -> None:
-        """Expand up to ``most`` states."""
+    def expand(self, limit: int) -> None:
+        """Expand up to ``limit`` states."""
         if self._has_constraint:  # it has to be evaluated before a state is expanded
-            most = min(most, self.counters.queued)
-        self.call(lib.expand_states, self.counters.expanded + most)
+            limit = min(limit, self.counters.queued)
+        self.call(lib.expand_states, self.counters.expanded + limit)
         self._apply_constraint()
 
     def _apply_constraint(self) -> None:
@@ -239,32 +239,32 @@ class Graph(Native):
         return [len(row) // 4, *row]
 
     def _with_line(self, leaf: int, line: int) -> list[int]:
-        place, state, sent = self.leaves.all[leaf]
+        position, state, sent = self.leaves.all[leaf]
         _, target, content = self.lines.all[line]
-        return [self.leaf(place, state, _with(sent, target, content))]
+        return [self.leaf(position, state, _with(sent, target, content))]
 
     def _union(self, facts: int, more: int) -> list[int]:
         return [self.steps.sets[(*sorted({*self.tokens_of(facts), *self.tokens_of(more)}),)]]
 
-    def leaf(self, place: int, state: int, sent: Lines) -> int:
+    def leaf(self, position: int, state: int, sent: Lines) -> int:
         """Intern a process state together with the messages in flight from it."""
         new = len(self.leaves)
-        if (number := self.leaves[place, state, sent]) == new:
+        if (number := self.leaves[position, state, sent]) == new:
             self._parts.extend([state, number, *[0] * len(sent)])
             self.struct.parts = address(self._parts)
             if any(sent):
                 first = number * (LINES + len(sent))
                 for target, content in enumerate(sent):
                     if content:
-                        self._parts[first + LINES + target] = self.lines[place, target, content]
-                if self._loses[place]:
-                    lossless = self._lossless(place, sent)
-                    self._parts[first + lib.WITHOUT] = self.leaf(place, state, lossless)
+                        self._parts[first + LINES + target] = self.lines[position, target, content]
+                if self._loses[position]:
+                    lossless = self._lossless(position, sent)
+                    self._parts[first + lib.WITHOUT] = self.leaf(position, state, lossless)
         return number
 
-    def _lossless(self, place: int, sent: Lines) -> Lines:
+    def _lossless(self, position: int, sent: Lines) -> Lines:
         """Return the messages in flight that cannot be lost."""
-        channels = self.channels[place]
+        channels = self.channels[position]
         return tuple(() if channels[to].loses else line for to, line in enumerate(sent))
 
     # --- What a process can do --------------------------------------------------------------------
@@ -274,48 +274,48 @@ class Graph(Native):
 
         Each is four numbers, a ``struct step``.
         """
-        place, state, sent = self.leaves.all[leaf]
+        position, state, sent = self.leaves.all[leaf]
         source, _, content = self.lines.all[line]
         row: list[int] = []
         if line:
-            for message, rest in arrivals(self.channels[source][place], content):
+            for message, rest in arrivals(self.channels[source][position], content):
                 length = len(row)
-                for step in self.steps.of_delivery(place, state, source, message):
-                    row += self._effect(leaf, step, line, self.lines[source, place, rest])
-                if len(row) == length and self.channels[source][place].loses:
-                    self.refused.setdefault((leaf, line), []).append(message)
+                for step in self.steps.of_delivery(position, state, source, message):
+                    row += self._effect(leaf, step, line, self.lines[source, position, rest])
+                if len(row) == length and self.channels[source][position].loses:
+                    self.rejected.setdefault((leaf, line), []).append(message)
             return row
-        for step in self.steps.of_actions(place, state):
+        for step in self.steps.of_actions(position, state):
             row += self._effect(leaf, step, 0, 0)
         for target, content in enumerate(sent):
-            for rest in losses(self.channels[place][target], content) if content else ():
-                row += self.leaf(place, state, _with(sent, target, rest)), 0, 0, LOST
+            for rest in losses(self.channels[position][target], content) if content else ():
+                row += self.leaf(position, state, _with(sent, target, rest)), 0, 0, LOST
         return row
 
     def _effect(self, leaf: int, step: LabelledStep, line: int, rest: int) -> Numbers:
         """Return a step's effect on a leaf and on the channel that it reads, unless blocked."""
-        place, _, sent = self.leaves.all[leaf]
-        _, source, what, _, sends, moves = self.steps.causes.all[step.cause]
-        after = self._after_sending(place, sent, sends) if sends else sent
+        position, _, sent = self.leaves.all[leaf]
+        _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
+        after = self._after_sending(position, sent, sends) if sends else sent
         if after is None:
             return ()
         if step.unchecked is not None:
             self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
             step.unchecked = None
-        cause = step.cause << FLAGS | moves * MOVES_ONE
-        may_be_lost = source is not None and self.channels[source][place].loses
-        if self._must_go_on and not may_be_lost and self.steps.about(source, what)[1]:
-            certain = () if moves or rest != line else self._lossless(place, sent)
-            is_idle = certain and self._after_sending(place, certain, sends) == certain
-            cause |= lib.MUST if is_idle else GOES_ON
-        return self.leaf(place, step.after, after), rest, step.facts, cause
+        cause = step.cause << FLAGS | moves * CHANGES_PROCESS
+        may_be_lost = source is not None and self.channels[source][position].loses
+        if self._checks_deadlock and not may_be_lost and self.steps.about(source, event)[1]:
+            certain = () if moves or rest != line else self._lossless(position, sent)
+            is_idle = certain and self._after_sending(position, certain, sends) == certain
+            cause |= lib.CONTINUES_IF_NEW_FACT if is_idle else CONTINUES
+        return self.leaf(position, step.after, after), rest, step.facts, cause
 
     def _after_sending(
-        self, place: int, sent: Lines, sends: Iterable[tuple[int, int]]
+        self, position: int, sent: Lines, sends: Iterable[tuple[int, int]]
     ) -> Lines | None:
         """Return the messages in flight from a process after a step; ``None`` if blocked."""
         for target, message in sends:
-            line = with_sent(self.channels[place][target], sent[target], message)
+            line = with_sent(self.channels[position][target], sent[target], message)
             if line is None:
                 return None
             sent = _with(sent, target, line)

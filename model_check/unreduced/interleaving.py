@@ -15,11 +15,11 @@ import numpy as np
 
 from model_check.channels.shared_memory import Shared, Threads, Turn
 from model_check.core.arrays import Words
-from model_check.core.errors import FAULTS, ModelError, beginning_of
+from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.model import AnyOutcome, Outcome
 from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
-from model_check.unreduced.graph import FLAGS, GOES_ON, MOVES_ONE, Graph
+from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Graph
 
 NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
 """The outcome that action properties see for a thread's step."""
@@ -29,15 +29,15 @@ class Interleaving(Graph):
     """The graph of a ``Threads`` model. Each global state is the state of its one process."""
 
     model: Threads
-    _places = 0
+    _positions = 0
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
         """Return the leaves of an initial state: one per thread, and the memory."""
         (shared,) = states
-        if not isinstance(shared, Shared) or self._places not in (0, len(shared.threads) + 1):
-            wrong = ModelError("begin() must list values of Shared, all with as many threads")
-            raise wrong.at(beginning_of(self.model.begin))
-        self._places, self.struct.has_memory = len(shared.threads) + 1, True
+        if not isinstance(shared, Shared) or self._positions not in (0, len(shared.threads) + 1):
+            error = ModelError("begin() must list values of Shared, all with as many threads")
+            raise error.at(definition_of(self.model.begin))
+        self._positions, self.struct.has_memory = len(shared.threads) + 1, True
         self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
         """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
@@ -64,7 +64,7 @@ class Interleaving(Graph):
         """Return the steps of a thread, given its state and the memory."""
         row: list[int] = []
         steps, number, expanding = self.steps, self.steps.number, self.struct.expanding
-        own, thread = divmod(leaf, self._places)
+        own, thread = divmod(leaf, self._positions)
         state, memory = steps.values[own], steps.values[line]
         for choice in self.model.choices(thread, state, memory):
             key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
@@ -83,9 +83,9 @@ class Interleaving(Graph):
 
     def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)
-        kind, must_happen = self.steps.about(None, number)
+        kind, prevents_deadlock = self.steps.about(None, number)
         cause = self.steps.cause(kind, (0, None, number, 0, (), True)) << FLAGS
-        self._turns[key] = number, kind, cause | MOVES_ONE | must_happen * GOES_ON
+        self._turns[key] = number, kind, cause | CHANGES_PROCESS | prevents_deadlock * CONTINUES
         return self._turns[key]
 
     def _step(self, turn: int, kind: str, thread: int, own: Any, memory: Any, choice: Any) -> Any:

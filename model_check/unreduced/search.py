@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from model_check.channels.deadlock import NO_DEADLOCK, deadlock_in, must_go_on
+from model_check.channels.deadlock import NO_DEADLOCK, checks_deadlock, deadlock_in
 from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
 from model_check.core.arrays import Words, distinct, unique, view
@@ -27,7 +27,7 @@ from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import Violation
 from model_check.runs.evaluation import violation_in_state
-from model_check.runs.shrinking import minimised, not_arrived, taken_again
+from model_check.runs.shrinking import minimised, not_arrived, replay_steps
 from model_check.unreduced.graph import LOST, Graph
 from model_check.unreduced.interleaving import Interleaving
 
@@ -51,7 +51,7 @@ class UnreducedSearch(Loop):
         self.graph = kind(model, with_facts=with_facts, with_edges=with_edges)
         checker = PropertyChecker(model, self.graph, only=only, with_facts=with_facts)
         super().__init__(self.graph.steps, self.graph.counters, checker, stopwatch)
-        if must_go_on(model) and not only:
+        if checks_deadlock(model) and not only:
             checker.tallies[NO_DEADLOCK.name] = Tally(NO_DEADLOCK)
             checker.properties.append(NO_DEADLOCK)
         self._refines = [
@@ -95,7 +95,7 @@ class UnreducedSearch(Loop):
         self._expanded = self.counters.expanded
         return self._found
 
-    def _note(self, prop: Property, state: int, cause: int = LOST) -> None:
+    def _add_finding(self, prop: Property, state: int, cause: int = LOST) -> None:
         depth = int(self.graph.visits()["depth"][state]) + self.graph.steps.causes.all[cause][-1]
         self._found.append(Finding(depth, self.checker.order_of(prop), int(state), int(cause)))
 
@@ -108,7 +108,7 @@ class UnreducedSearch(Loop):
     def _check_states(self) -> None:
         states, self._queued = self.graph.queue(self._queued), self.counters.states
         for prop, row in self.checker.check_states(self._rows_of(states)) if len(states) else ():
-            self._note(prop, states[row])
+            self._add_finding(prop, states[row])
 
     def _check_steps(self) -> None:
         """Check the steps that are newly enabled, and the new edges for refinements."""
@@ -116,7 +116,7 @@ class UnreducedSearch(Loop):
         verdicts = self.checker.check_steps([outcome for *_, outcome in steps])
         for row, prop in np.argwhere(verdicts == FAILS).tolist():
             state, cause, _ = steps[row]
-            self._note(self.checker.of_steps[prop].property, state, cause)
+            self._add_finding(self.checker.of_steps[prop].property, state, cause)
         for refines in self._refines if self._expanded < self.counters.expanded else ():
             self._check_edges(*refines)
 
@@ -147,7 +147,7 @@ class UnreducedSearch(Loop):
                 known[pair] = prop.verdict(*map(images.all.__getitem__, pair))
                 self.checker.tallies[prop.name].count(np.array([HOLDS if known[pair] else FAILS]))
             for edge in () if known[pair] else np.flatnonzero(which == number).tolist():
-                self._note(prop, states[edge], causes[edge])
+                self._add_finding(prop, states[edge], causes[edge])
 
     def _check_ends(self) -> None:
         """Check ``may_end`` in the states in which no step is required after all losses."""
@@ -157,7 +157,7 @@ class UnreducedSearch(Loop):
             tally.count(np.full(self.counters.expanded - self._expanded, HOLDS))
             for state in ends[distinct(graph.processes_in(ends))[1]].tolist():
                 if deadlock_in(self.model, graph.at(state)):
-                    return self._note(NO_DEADLOCK, state)
+                    return self._add_finding(NO_DEADLOCK, state)
         return None
 
     # --- The result -------------------------------------------------------------------------------
@@ -167,22 +167,22 @@ class UnreducedSearch(Loop):
         assert self.finding
         graph, prop, (*_, state, cause) = self.graph, self.violated(), self.finding
         self.checker.tallies[prop.name].holds = False
-        way = graph.way_to(state)
+        path = graph.path_to(state)
         if prop is NO_DEADLOCK:
-            return replace(way, violation=deadlock_in(self.model, way.final))
+            return replace(path, violation=deadlock_in(self.model, path.final))
         if prop.speaks_of(AnyMessage, AllMessages):
-            return replace(way, violation=self._violation_in_messages(prop, state, way))
-        steps = way.steps + graph.steps_along([(state, cause)])
-        return minimised(taken_again(self.model, prop, way.initial, steps))
+            return replace(path, violation=self._violation_in_messages(prop, state, path))
+        steps = path.steps + graph.steps_along([(state, cause)])
+        return minimised(replay_steps(self.model, prop, path.initial, steps))
 
-    def _violation_in_messages(self, prop: Property, state: int, way: Trace) -> Violation:
+    def _violation_in_messages(self, prop: Property, state: int, path: Trace) -> Violation:
         """Describe a violation in a state, with the lost messages, which are not steps."""
         graph, (*_, facts, messages) = self.graph, self._rows_of(np.array([state]))[0].tolist()
         sets = (graph.values_of(graph.tokens_of(number)) for number in (facts, messages))
-        now = Now(dict(zip(graph.processes, way.final, strict=True)), *sets)
+        now = Now(dict(zip(graph.processes, path.final, strict=True)), *sets)
         violation = violation_in_state(self.model, prop, now)
         assert violation, "a violation that was found is reproducible"
-        lost = tuple(one for one in not_arrived(way) if not among(one, now.messages))
+        lost = tuple(one for one in not_arrived(path) if not among(one, now.messages))
         return (
             replace(violation, values={**violation.values, "lost on the way": lost})
             if lost

@@ -35,7 +35,7 @@ from model_check import (
 from model_check.channels.network import Line
 from model_check.core.values import Numbering
 from model_check.runs.stepper import Path
-from model_check.soundness.purity import refuse_changed
+from model_check.soundness.purity import reject_mutated_values
 from tests.support.checker import UNREDUCED, main, simulate
 from tests.support.doc_runner import ROOT
 
@@ -392,10 +392,10 @@ def test_model_errors_are_reported_as_on_the_default_network(complaint, initial,
 def test_in_place_mutation_is_detected_in_nested_tuples():
     values, counter = Numbering(), Counter()
     values.of((1, Sent(0, 1, ((counter,),))))
-    refuse_changed(values)
+    reject_mutated_values(values)
     counter.count()
     with pytest.raises(ModelError, match="in place"):
-        refuse_changed(values)
+        reject_mutated_values(values)
 
 
 @pytest.mark.parametrize("reduction", ["symmetry", "saturation,obsolete"])

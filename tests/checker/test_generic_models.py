@@ -163,7 +163,7 @@ def test_an_exception_in_a_step_is_a_violation_with_a_trace() -> None:
 
 
 def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("model_check.diagnostics.watchdog.PATIENCE_S", 1.0)
+    monkeypatch.setattr("model_check.diagnostics.watchdog.TIMEOUT_S", 1.0)
 
     class Endless(TwoPhaseCommit):
         def deliver(self, process: int, state: State, source: int, message: str) -> Step:
@@ -178,7 +178,7 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
 
 
 def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("model_check.diagnostics.watchdog.PATIENCE_S", 1.0)
+    monkeypatch.setattr("model_check.diagnostics.watchdog.TIMEOUT_S", 1.0)
 
     def endless(_states: object) -> None:
         while True:

@@ -128,7 +128,7 @@ def test_every_combination_sees_the_same_features_of_clients_and_disks(
 @pytest.fixture(autouse=True)
 def _ranks_from_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let searches by rank be so from their first level on."""
-    monkeypatch.setattr("model_check.core.search.NEARBY", 0)
+    monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
 
 
 def see_the_same(explore: Callable[..., Search]) -> None:

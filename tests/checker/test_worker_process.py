@@ -17,7 +17,7 @@ MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch):
-    monkeypatch.setattr("model_check.core.search.NEARBY", 20)
+    monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 20)
     monkeypatch.setattr("model_check.core.loop.CHUNK", 10)
     fork, started = os.fork, []
     monkeypatch.setattr(os, "fork", lambda: started.append(fork()) or started[-1])

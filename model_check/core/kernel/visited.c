@@ -156,7 +156,7 @@ static void grow(struct search *s, struct antichain *chain)
 }
 
 /* Make these tokens the marked ones, and return their Bloom filters. */
-static inline struct member mark_and_sign(struct search *s, const id *tokens, id count)
+static inline struct member mark_tokens(struct search *s, const id *tokens, id count)
 {
     struct member signature = {0};
     unmark_all(s);
@@ -177,7 +177,7 @@ static void link_node(struct search *s, id number)
     if (chain->count == chain->capacity)
         grow(s, chain);
     struct member *member = members_of(s, chain) + chain->count++;
-    *member = mark_and_sign(s, tokens, node->count);
+    *member = mark_tokens(s, tokens, node->count);
     member->node = number;
 }
 
@@ -204,7 +204,7 @@ static inline bool covers(struct search *s, id number, const struct candidate *n
 static bool is_covered(struct search *s, const struct candidate *new, const id *tokens)
 {
     const struct antichain *chain = antichain_of(s, new->tuple, tokens, new->count);
-    struct member signature = mark_and_sign(s, tokens, new->count), *all = members_of(s, chain);
+    struct member signature = mark_tokens(s, tokens, new->count), *all = members_of(s, chain);
     for (id i = chain->count; i--;)
         if (may_contain(all[i], signature) && covers(s, all[i].node, new, false)) {
             struct member found = all[i]; /* it is likely to cover the next candidate too */
@@ -219,7 +219,7 @@ static bool is_covered(struct search *s, const struct candidate *new, const id *
 static void evict_covered(struct search *s, const struct candidate *new, const id *tokens)
 {
     struct antichain *chain = antichain_of(s, new->tuple, tokens, new->count);
-    struct member signature = mark_and_sign(s, tokens, new->count), *all = members_of(s, chain);
+    struct member signature = mark_tokens(s, tokens, new->count), *all = members_of(s, chain);
     for (id i = chain->count; i--;)
         if (may_contain(signature, all[i]) && covers(s, all[i].node, new, true)) {
             push(&s->evicted, all[i].node);

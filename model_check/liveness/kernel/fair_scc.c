@@ -166,7 +166,7 @@ static bool mark_fair_cycles(struct cycles *g, word begin, word end)
 /* --- The whole region ------------------------------------------------------------------------- */
 
 /* Return whether an edge leads from a component to a state that leads to a fair cycle. */
-static bool leads_on(const struct cycles *g, word begin, word end)
+static bool reaches_fair_cycle(const struct cycles *g, word begin, word end)
 {
     for (word i = begin; i < end; i++)
         for (word edge = g->first[g->order[i]]; edge < g->first[g->order[i] + 1]; edge++)
@@ -189,7 +189,7 @@ API void find_fair_cycles(struct cycles *g)
     bool found = false;
     for (word begin = 0, end; begin < count; begin = end) {
         end = end_of(g, begin, count);
-        bool leads = found && leads_on(g, begin, end);
+        bool leads = found && reaches_fair_cycle(g, begin, end);
         if (!leads || g->marks_all)
             leads |= mark_fair_cycles(g, begin, end);
         for (word i = begin; i < end; i++)

@@ -41,16 +41,16 @@ static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q,
     g->counters.transitions += row.value;
     for (id i = 0; i < row.value; i++, step++) {
         id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
-        flags |= step->cause | (step->cause & MUST && facts != from[n] ? GOES_ON : 0);
-        g->counters.moves += step->cause & MOVES_ONE;
+        flags |= step->cause | (step->cause & CONTINUES_IF_NEW_FACT && facts != from[n] ? CONTINUES : 0);
+        g->counters.moves += step->cause & CHANGES_PROCESS;
         if (step->leaf == from[p] && step->line == line && facts == from[n] && !g->has_edges)
             continue;
         id other = g->has_memory        ? step->line
                    : step->line == line ? from[q]
                                         : recall(&g->leaves, from[q], step->line).value;
         id *to = append(&g->batch, n + 2);
-        for (size_t place = 0; place < n; place++)
-            to[place] = from[place];
+        for (size_t position = 0; position < n; position++)
+            to[position] = from[position];
         to[q] = other;
         to[p] = step->leaf;
         to[n] = facts;
@@ -76,7 +76,7 @@ static void emit_successors(struct graph *g, id state)
         for (id i = 0; i < count; i++)
             flags |= emit_steps(g, from, p, sources[i], part_of(g, from[sources[i]], LINES + p));
     }
-    if (!(flags & GOES_ON))
+    if (!(flags & CONTINUES))
         push(&g->ends, state);
 }
 
@@ -95,7 +95,7 @@ static void enqueue(struct graph *g, id state)
 static inline id reach(struct graph *g, id from, const id *to, id cause)
 {
     size_t known = g->states.count;
-    id state = intern(&g->states, to, g->states.width), moves = cause & MOVES_ONE;
+    id state = intern(&g->states, to, g->states.width), moves = cause & CHANGES_PROCESS;
     if (state == known)
         append(&g->visits, WORDS(struct visit));
     else if (moves || g->is_losing || visit_of(g, state)->depth <= g->counters.level)
@@ -141,9 +141,9 @@ static void expand_together(struct graph *g, size_t count)
     size_t starts[AT_ONCE + 1] = {0}, width = g->states.width;
     g->batch.count = 0;
     append(&g->batch, 0);
-    for (size_t i = 0, place = g->counters.expanded; i < count; i++, place++) {
-        if (place >= g->outside.count || !g->outside.at[place])
-            emit_successors(g, g->queue.at[place]);
+    for (size_t i = 0, position = g->counters.expanded; i < count; i++, position++) {
+        if (position >= g->outside.count || !g->outside.at[position])
+            emit_successors(g, g->queue.at[position]);
         starts[i + 1] = g->batch.count;
     }
     const id *batch = g->batch.at, *end = batch + g->batch.count;
@@ -153,7 +153,7 @@ static void expand_together(struct graph *g, size_t count)
         id known = *home_slot(&g->states, to, width);
         known -= known > 0;
         __builtin_prefetch(leaves_of(g, known));
-        if (!(to[width] & MOVES_ONE))
+        if (!(to[width] & CHANGES_PROCESS))
             __builtin_prefetch(visit_of(g, known));
     }
     for (size_t i = 0; i < count; i++)
@@ -188,7 +188,7 @@ API int add_initial_leaves(struct graph *g, const id *leaves)
     return 0;
 }
 
-/* Expand the states in the queue up to the place `end`. */
+/* Expand the states in the queue up to the position `end`. */
 API int expand_states(struct graph *g, size_t end)
 {
     CATCH_FAILURE();

@@ -12,9 +12,9 @@
 
 /* The flags of a step, in the lowest bits of its cause. */
 enum {
-    MOVES_ONE = 1, /* it changes its process */
-    GOES_ON = 2,   /* it keeps a run from ending, even after every possible loss */
-    MUST = 4,      /* the same, if it records a new fact */
+    CHANGES_PROCESS = 1, /* it changes its process */
+    CONTINUES = 2,   /* it keeps a run from ending, even after every possible loss */
+    CONTINUES_IF_NEW_FACT = 4,      /* the same, if it records a new fact */
     FLAGS = 3
 };
 
@@ -43,11 +43,11 @@ struct graph {
     struct array queue;   /* all states up to the present level; those before `expanded` are done */
     struct array later;   /* the states of the next level */
     struct array ends;    /* the states in which a run may end */
-    struct array outside; /* [place in the queue] -> does it violate the state constraint? */
+    struct array outside; /* [position in the queue] -> does it violate the state constraint? */
     uint32_t expanding;   /* the state whose steps are being looked up */
     struct array batch;   /* the successors of a few states, each a row followed by its cause */
 
-    struct array first;        /* [place in the queue] -> its first edge */
+    struct array first;        /* [position in the queue] -> its first edge */
     struct array after, cause; /* [edge] */
     size_t lost;               /* so many states have their last edge redirected */
 };
