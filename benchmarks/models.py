@@ -144,7 +144,7 @@ def in_the_end(processes: int, runs: int) -> str:
     searching = statistics.median(searched[1] for searched, _ in turns)
     return (
         f"A ring of {processes} has {turns[0][0][0]:,} states. Searching them takes "
-        f"{searching:.1f} s, and judging that it elects in every run {more:.1f} s more."
+        f"{searching:.1f} s, and checking that every run elects a leader {more:.1f} s more."
     )
 
 
@@ -154,7 +154,7 @@ def main() -> int:
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()
     check(Ring())  # warm up, so that loading is not timed
-    lines = [machine(), "", "| model | states | `model_check` | dumb search | minicheck | SPIN |"]
+    lines = [machine(), "", "| model | states | `model_check` | naive search | minicheck | SPIN |"]
     lines.append("|---" * 6 + "|")
     try:
         for one in ROWS:

@@ -41,7 +41,7 @@ class Packed:
     """An ``Election`` whose states are integers."""
 
     def __init__(self, election: Election) -> None:
-        """Number the servers' states and the messages."""
+        """Assign numbers to the servers' states and the messages."""
         self._election = election
         self._numbered = [self._states(p) for p in election.processes]
         self._width = max(map(len, self._numbered)).bit_length()

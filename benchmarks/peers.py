@@ -141,7 +141,7 @@ def run_spin(election: Election, scratch: Path, options: str = "", model: Path =
     def number(pattern: str) -> float:
         found = re.search(pattern, out)
         if found is None:
-            raise Failed(f"pan does not say {pattern}:\n{out}")
+            raise Failed(f"pan's output does not match {pattern}:\n{out}")
         return float(found[1])
 
     transitions = int(number(r"(\d+) transitions \(")) - 1  # minus the initial state
@@ -200,10 +200,10 @@ def rows(election: Election, scratch: Path, cores: int) -> list[Row]:
         spin("depth first, every step", EVERY_STEP),
         spin("depth first, `-DCOLLAPSE`", "-DCOLLAPSE"),
         spin("breadth first, `-DBFS`", "-DBFS"),
-        python("minicheck", "packed by hand", "-packed", 5),
-        python("musil", "packed by hand", "-packed", 5),
-        python("minicheck", "the model as it stands", "", 1),
-        python("musil", "the model as it stands", "", 1),
+        python("minicheck", "bit-packed states", "-packed", 5),
+        python("musil", "bit-packed states", "-packed", 5),
+        python("minicheck", "unmodified model", "", 1),
+        python("musil", "unmodified model", "", 1),
     ]
 
 

@@ -35,14 +35,15 @@ def why_unreduced(model: AnyModel) -> str:
     """Return why the reductions do not apply to a model, or an empty string if they do."""
     properties = [*model.properties(), *model.witnesses()]
     reasons = {
-        "the model says what its lines do": type(model).channel is not Model.channel,
-        "the model says where a run may end": checks_deadlock(model),
-        "it has a state constraint": has_constraint(model),
-        "it has initial messages": type(model).initial_messages is not Model.initial_messages,
-        "its threads share memory": isinstance(model, Threads),
-        "it is one process, and something must happen": len(model.processes) == 1
+        "the model defines channel()": type(model).channel is not Model.channel,
+        "the model defines may_end()": checks_deadlock(model),
+        "the model has a state constraint": has_constraint(model),
+        "the model has initial messages": type(model).initial_messages
+        is not Model.initial_messages,
+        "the model's threads share memory": isinstance(model, Threads),
+        "the model has one process and a liveness property": len(model.processes) == 1
         and any(isinstance(goal, Eventually) for goal in model.goals()),
-        "it refines another model": any(isinstance(prop, Refines) for prop in properties),
+        "a property is a refinement": any(isinstance(prop, Refines) for prop in properties),
         "a property refers to messages, or to all facts": any(
             prop.speaks_of(AnyMessage, AllMessages, AllFacts) for prop in properties
         ),

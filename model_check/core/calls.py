@@ -30,7 +30,7 @@ HASHABLE_TYPES = {
 
 
 def ask(method: Callable[..., T], *arguments: object) -> T:
-    """Call a method of the model that must not fail."""
+    """Call a method of the model, and convert any exception to a ``ModelError``."""
     try:
         return method(*arguments)
     except ModelError as error:
@@ -60,7 +60,7 @@ def outcomes_of(
 ) -> list[AnyOutcome] | str:
     """Call ``act`` or ``deliver``. Return the outcomes, or the error as a string.
 
-    A step that fails is a finding. Raises ``ModelError`` if what it returns cannot be read.
+    An exception in a step is a violation. Raises ``ModelError`` if the result is malformed.
     """
     try:
         found = method(*arguments)
@@ -78,7 +78,7 @@ def outcomes_of(
             raise ModelError(f"{call} {problem}").at(definition_of(method))
         for target, _ in outcome.sends:
             if target == arguments[0] or target not in processes:
-                receiver = f"{written(target)}, which is no process"
+                receiver = f"{written(target)}, which is not a process"
                 problem = f"it sends a message to {'itself' if target in processes else receiver}"
                 return str(ModelError(problem).at(definition_of(method)))
     return outcomes
@@ -89,7 +89,7 @@ def _malformed(outcome: Any) -> str:
     if not issubclass(type(outcome), Outcome):
         return f"must return an Outcome, not {written(outcome)}"
     if type(outcome.sends) is not tuple and isinstance(outcome.sends, Iterator):
-        return "sends what can be read only once: put tuple() around it"
+        return "sends an iterator, which can be read only once: put tuple() around it"
     try:
         for _, _ in outcome.sends:
             pass
@@ -105,9 +105,9 @@ def _malformed(outcome: Any) -> str:
 def reject_unhashable(
     role: str, values: Iterable[object], method: Callable[..., object] | None = None
 ) -> None:
-    """Raise ``ModelError`` if a value cannot be compared by content, and say what to do about it.
+    """Raise ``ModelError``, with a remedy, if a value is not hashable.
 
-    The ``method`` of the model has returned it.
+    The error points to ``method``, the method of the model that returned the values.
     """
     for value in values:
         try:

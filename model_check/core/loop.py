@@ -20,14 +20,14 @@ CHUNK = 1 << 13
 
 
 class Finding(NamedTuple):
-    """A property that is false in a state, or of a step from it. The least one is reported."""
+    """A violation in a state, or in a step from it. The smallest tuple is reported."""
 
     depth: int
     order: int
-    """Of the property among all."""
+    """The position of the property among all properties."""
     node: int
     step: int = 0
-    """Which step from that state, if the search can tell."""
+    """The violating step from that state, if the search records it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +36,7 @@ class Coverage:
 
     kind: str
     evaluated: int
-    """Distinct (state, action or message) for which the model was asked, up to renaming."""
+    """The distinct (state, action or message) pairs that were evaluated, up to renaming."""
     fired: int
     """Transitions of this kind that change a state of the search."""
     fresh: int
@@ -74,17 +74,17 @@ class Stopwatch:
 
 
 class Extension:
-    """The points at which a layer takes part in a search. By default it does nothing."""
+    """The hooks by which a layer takes part in a search. By default they do nothing."""
 
     def before_chunk(self, search: Any) -> None:
-        """Act while the state space is consistent. An exception stops the search."""
+        """Run between chunks, when the state space is consistent. An exception stops the search."""
 
     def checks_elsewhere(self, search: Any) -> bool:
         """Return whether something else checks the new states, and has found nothing so far."""
         return False
 
     def after_check(self, search: Any) -> None:
-        """Act when new steps and states have been checked."""
+        """Run after new steps and states have been checked."""
 
 
 class Loop(ABC):
@@ -93,7 +93,7 @@ class Loop(ABC):
     def __init__(
         self, table: Steps, counters: Any, checker: PropertyChecker, stopwatch: Stopwatch
     ) -> None:
-        """Prepare to check the states whose number a kernel keeps in ``counters``."""
+        """Prepare a search; ``counters`` is the kernel's ``struct counters``."""
         self.table, self.counters, self.checker = table, counters, checker
         self.stopwatch, self.extensions = stopwatch, list[Extension]()
         self.finding: Finding | None = None
@@ -101,7 +101,7 @@ class Loop(ABC):
 
     @abstractmethod
     def expand(self, count: int) -> None:
-        """Expand so many states, or as many as are queued."""
+        """Expand up to ``count`` queued states."""
 
     @abstractmethod
     def find_violations(self) -> list[Finding]:
@@ -116,7 +116,7 @@ class Loop(ABC):
         """Return the memory of the visited set and the queue."""
 
     def is_finished(self) -> bool:
-        """Return whether all is explored, or there is a finding that no later one can precede."""
+        """Return whether the queue is empty, or no better violation can be found."""
         counters, finding = self.counters, self.finding
         if finding and (counters.by_rank or counters.level > finding.depth):
             return True
@@ -134,7 +134,7 @@ class Loop(ABC):
                 extension.before_chunk(self)
             self.is_between_chunks = False
             try:
-                with self.stopwatch.timing("expanding states, and asking the model"):
+                with self.stopwatch.timing("expanding states and evaluating steps"):
                     self.expand(min(32 + self.counters.expanded // 2, CHUNK))
             except ModelError:  # it may come from a state that violates a property
                 self.check_new()
@@ -143,7 +143,7 @@ class Loop(ABC):
                 self.counters.queued = 0
 
     def check_new(self) -> None:
-        """Check what is new, and keep the least finding."""
+        """Check the new states and steps, and keep the nearest violation."""
         with self.stopwatch.timing("checking properties"):
             found = [self.finding] if self.finding else []
             self.finding = min(found + self.find_violations(), default=None)

@@ -18,7 +18,7 @@ the facts. Last comes the outcome itself, or the error of a step that fails and 
 
 
 class Steps:
-    """The values of one search, and how often it has evaluated each kind of step."""
+    """The interned values of one search, and the number of evaluated steps of each kind."""
 
     def __init__(self, model: AnyCoreModel, *, with_facts: bool = True) -> None:
         self.model, self.with_facts, self.processes = model, with_facts, tuple(model.processes)
@@ -64,7 +64,7 @@ class Steps:
         return self.model.deliver, self.processes[p], state, self.processes[source], event
 
     def outcomes(self, kind: str, *call: Any) -> list[AnyOutcome] | str:
-        """Count a step, and return ``outcomes_of`` it."""
+        """Count and evaluate a step. Return its outcomes, or its error."""
         self.count += 1
         self.by_kind[kind] += 1
         return outcomes_of(self.processes, *call)

@@ -1,8 +1,8 @@
 """Interning by content: two values are the same only if all their parts have the same types.
 
 Python calls ``1`` and ``True`` equal, and two records of different ``NamedTuple`` classes with the
-same fields. A model can distinguish them, and so does whatever remembers its values. Traces show
-them in words.
+same fields. A model can distinguish them, so every cache of its values must too. This module also
+formats values for traces.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ class Numbered(dict[T, int]):
 
 
 def numbered(values: Iterable[Any]) -> list[int]:
-    """Number the values, so that those that are the ``same`` have the same number."""
+    """Return a number for each value; values that are the ``same`` share one."""
     return [*map(Numbering[Any]().of, values)]
 
 
@@ -119,7 +119,7 @@ def _comparer(kind: Any) -> Callable[[Any, Any], bool]:
 
 
 def _are_tuples_same(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
-    for left, right in zip(one, other):  # noqa: B905 (to say that it is not strict takes time)
+    for left, right in zip(one, other):  # noqa: B905 (passing strict= is slower)
         if left is not right and not same(left, right):
             return False
     return len(one) == len(other)
@@ -149,7 +149,7 @@ def _are_equal(one: Any, other: Any) -> bool:
 
 
 def _have_same_parts(one: Any, other: Any) -> bool:
-    """Return whether two equal values of one type, which is no tuple, have the same parts."""
+    """Return whether two equal values of one type, other than tuple, have the same parts."""
     names = names_in(one) or ()
     match one:
         case _ if names or type(one).__hash__ is None:
@@ -168,14 +168,14 @@ def _have_same_parts(one: Any, other: Any) -> bool:
             if not same(left, right):
                 return False
         elif not name.startswith("_"):  # else it may be a hash that was computed before
-            problem = f"two values of {type(one).__name__} are equal that differ in {name}"
-            raise ModelError(f"{problem}: let __eq__ compare it, or leave it out")
+            problem = f"two values of {type(one).__name__} compare equal but differ in {name}"
+            raise ModelError(f"{problem}: compare that field in __eq__, or remove it")
     kind: Any = type(one)
     has_trivial_repr = kind.__repr__ is object.__repr__ or issubclass(kind, int)
     return bool(names) or has_trivial_repr or repr(one) == repr(other)
 
 
-# --- In words -------------------------------------------------------------------------------------
+# --- Formatting -----------------------------------------------------------------------------------
 
 CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]")
 """Characters that end a line, control a terminal or reverse the direction of text."""
@@ -184,8 +184,8 @@ CONTROL_CHARACTERS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]
 def show(value: object) -> str:
     """Format a value on one line: with the names of its fields, sets sorted, bytes as text."""
     if isinstance(value, Enum) and type(value).__str__ in (Enum.__str__, int.__repr__):
-        return value.name or str(value)  # without its type, unless it says itself what to write
-    if type(value).__str__ is object.__str__:  # it does not say itself what to write
+        return value.name or str(value)  # without its type, unless it defines __str__
+    if type(value).__str__ is object.__str__:  # it does not define __str__
         names = attributes_in(value) if type(value).__repr__ is object.__repr__ else names_in(value)
         if names is not None:
             inner = ", ".join(f"{name}={show(getattr(value, name))}" for name in names)
@@ -204,7 +204,7 @@ def show(value: object) -> str:
 
 
 def written(value: object) -> str:
-    """Return the ``repr`` of a value on one line; that of an array has several."""
+    """Return the ``repr`` of a value on one line, even that of a NumPy array."""
     try:
         return " ".join(repr(value).split())
     except ValueError:  # there is an integer in it that is too long
@@ -212,9 +212,9 @@ def written(value: object) -> str:
 
 
 def kind_of(value: object) -> str:
-    """Return the kind of a value.
+    """Return the kind under which a value is counted.
 
-    A string or ``Enum`` member that it is or begins with, or its type.
+    That is the string or ``Enum`` member that the value is or begins with, or else its type's name.
     """
     first = value
     if isinstance(value, tuple) and value and names_in(value) is None:
@@ -223,10 +223,7 @@ def kind_of(value: object) -> str:
 
 
 def names_in(value: object) -> tuple[str, ...] | None:
-    """Return the names of the fields of a dataclass or a ``NamedTuple``.
-
-    ``None`` for other values.
-    """
+    """Return the field names of a dataclass or a ``NamedTuple``; ``None`` for other values."""
     kind: Any = type(value)
     return _names_in(kind)
 

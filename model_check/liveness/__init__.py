@@ -1,6 +1,6 @@
 """Goals, which must stay possible, and liveness properties, which must happen in every fair run.
 
-``goal_values`` evaluates what a goal asks for and has reached. ``goals`` checks goals after a
+``goal_values`` evaluates a goal's ``asked`` and ``reached``. ``goals`` checks goals after a
 search with reductions. After one without reductions, ``graph_goals`` checks them on its graph:
 possibility in ``goals_unreduced``, liveness in ``eventually``. For liveness, ``labels`` says what
 happens on each edge, ``fairness`` turns the assumptions into conditions on these labels, and

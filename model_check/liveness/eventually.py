@@ -1,4 +1,4 @@
-"""Check a liveness property: it holds unless a fair run avoids its goal for ever.
+"""Check a liveness property: it holds unless a fair run never reaches its goal.
 
 The verdict "holds" would be vacuous where no fair run exists. So it is given only if every
 reachable state can be extended to a fair run (machine closure; Abadi and Lamport, 1991).
@@ -68,7 +68,7 @@ class LivenessCheck:
     def _violations(
         self, assumptions: Sequence[Assumption]
     ) -> Iterator[tuple[Failure, Case, FairCycles]]:
-        """Yield each case in which a fair run is asked for the goal and avoids it."""
+        """Yield each case in which ``asked`` holds and a fair run then never reaches the goal."""
         states = self._states
         for failure, cases in self._cases:
             fairness = self._fairness(failure, assumptions)
@@ -98,19 +98,19 @@ class LivenessCheck:
             undelivered := _undelivered(trace),
             f"the property is {goal.formula}",
             (remedy := self._remedy())
-            or "no further fairness of actions or deliveries makes it hold",
+            or "no additional fairness of actions or deliveries makes it hold",
         ]
         if not remedy and (neglected := self._neglected(lasso, failure)):
-            notes.append(f"only this run is excluded by strong fairness of {'; '.join(neglected)}")
+            notes.append(f"to exclude this run, assume strong fairness of {'; '.join(neglected)}")
         elif not remedy and undelivered:
             notes.append("to exclude this run, the channel has to deliver that message")
-        summary = "this fair run repeats its cycle for ever" if loop else "this fair run stops here"
+        summary = "this fair run repeats its cycle forever" if loop else "this fair run stops here"
         return dead_end(goal, case.value, trace, failure.down, summary, [*filter(None, notes)])
 
     # --- Which further assumption would exclude a violation -------------------------------------
 
     def _remedy(self) -> str:
-        """Return the least further fairness under which the property holds, if there is any."""
+        """Describe the weakest additional fairness that makes the property hold, if any."""
         steps, unit = self._states.graph.steps, default_unit(self._states.graph)
         causes = [(source, event) for _, source, event, *_ in steps.causes.all[1:]]
         actions = frozenset(steps.about(*cause)[0] for cause in causes if cause[0] is None)
@@ -123,11 +123,11 @@ class LivenessCheck:
                 if not any(self._violations(self._with(how, per, kinds - {kind}))):
                     kinds -= {kind}
             if not self._without_fair_run(enough := self._with(how, per, kinds)):
-                return f"it holds if this is also {enough[-1]}: {', '.join(sorted(kinds))}"
+                return f"it holds if you also assume {enough[-1]}: {', '.join(sorted(kinds))}"
         return ""
 
     def _with(self, strength: int, per: str, kinds: Set[str]) -> list[Assumption]:
-        """Return the assumptions, and that the steps of these kinds are fair."""
+        """Return the assumptions, extended by fairness of the steps of these kinds."""
         model = self._states.graph.model
         group = StepGroup(
             actions=lambda action: model.kind_of_action(action) in kinds,

@@ -22,7 +22,7 @@ class Lasso(NamedTuple):
     entry: int
     cycle: list[int]
     length: int
-    """From an initial state to the entry."""
+    """The number of steps from an initial state to the entry."""
 
 
 class FairCycles:
@@ -31,7 +31,7 @@ class FairCycles:
     def __init__(
         self, states: States, fairness: Fairness, region: Words, wanted: Words | None = None
     ) -> None:
-        """Search. Without ``wanted`` any cycle will do, and no lasso can be constructed."""
+        """Find the cycles. Without ``wanted`` any counts, and no lasso can be constructed."""
         labels, allowed = fairness.labels, fairness.allowed
         self._states, self._labels, self._notes = states, labels, fairness.notes
         self._allowed, self._region, count = allowed, region, len(region)
@@ -53,7 +53,7 @@ class FairCycles:
         fields |= {"states": count, "marks_all": wanted is not None}
         lib.find_fair_cycles(ffi.new("struct cycles *", fields))
         self.leads = arrays["leads"]
-        """[state] Does such a run start in it?"""
+        """[state] -> whether such a run starts there."""
 
     def lasso(self, starts: Words) -> Lasso:
         """Return a fair run through one of these states that gets to its cycle soonest."""
@@ -92,7 +92,7 @@ class FairCycles:
         return cycle
 
     def _path(self, start: int, is_last: Callable[[int], bool]) -> list[int]:
-        """Return the edges of a shortest path within a fair component that ends like this."""
+        """Return the edges of a shortest path in a fair component, to an ``is_last`` edge."""
         states, banned, component = self._states, self._arrays["banned"], self._arrays["component"]
         parent_edge, queue = {start: -1}, deque([start])
         while True:

@@ -1,4 +1,4 @@
-"""What a goal asks for and has reached in each state, and what became of it."""
+"""Evaluate the progress values of a goal in each state, and describe a dead end."""
 
 from __future__ import annotations
 
@@ -20,34 +20,34 @@ from model_check.reporting.trace import Trace
 DOWN = -1
 """Stands for the state of a process that is down."""
 NOTHING = -1
-"""The rank of ``None``, which is no mark."""
+"""The rank of ``None``, which is not a progress value."""
 
 
 def down_masks(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
-    """For each set of processes that a goal names as down: [position] -> is it in the set?"""
+    """Return a mask by position for each set of processes that a goal names as down."""
     for down in goal.down:
         if not down <= set(processes):
-            raise ModelError(f"goal {goal.name}: {sorted(down)} are not all processes")
+            raise ModelError(f"goal {goal.name}: down has an unknown process in {sorted(down)}")
     return [np.array([process in down for process in processes]) for down in goal.down]
 
 
 def states_in(tuples: Words) -> Words:
-    """Each state of a process that is not down, ascending."""
+    """Return the distinct states of the processes that are not down, ascending."""
     return np.flatnonzero(np.bincount(tuples.reshape(-1) - np.int64(DOWN))[1:])
 
 
 def progress_values(
     goal: Goal, numbers: Numbers, tuples: Words, poll: Callable[[], None], sets: Words | None = None
 ) -> tuple[list[Any], Words, Words]:
-    """All marks, ascending; and the ranks of those that each tuple asks for, and has reached.
+    """Return the sorted progress values, and the ranks of each tuple's ``asked`` and ``reached``.
 
-    The goal is asked once for all tuples that look alike to it. ``sets`` has a column for each
+    The goal is evaluated once for all tuples with the same views. ``sets`` has a column for each
     further argument of a liveness property.
     """
     views = Numbering[Any]()
     if goal.view is not itself:
         states = states_in(tuples)
-        view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last is for who is down
+        view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last entry is for DOWN
         for number, state in zip(states, numbers.states_of(states.tolist()), strict=True):
             poll()
             view_of[number] = views.of(goal.ask(goal.view, state))
@@ -92,15 +92,15 @@ def _ordered(goal: Goal, values: list[Any]) -> list[Any]:
 def nearest(
     results: Iterable[tuple[Possible, DeadEnd | None]],
 ) -> tuple[tuple[Possible, ...], DeadEnd | None]:
-    """What became of all goals, and the dead end of least depth, if there is one."""
+    """Return the results of all goals, and the dead end with the shortest trace, if any."""
     found = [*results]
     ends = [end for _, end in found if end]
     return tuple(one for one, _ in found), min(ends, key=lambda end: end.trace.length, default=None)
 
 
 def why_unreachable(states: int) -> str:
-    """Why a goal is not possible any more."""
-    return f"none of the {states:,} states that can follow reaches it"
+    """Explain why a goal is no longer reachable."""
+    return f"none of the {states:,} states reachable from here satisfies it"
 
 
 def dead_end(
@@ -112,7 +112,7 @@ def dead_end(
     why: Sequence[str],
     searched: int = 0,
 ) -> DeadEnd:
-    """The dead end that a trace leads to; ``expected`` it is, and ``why``, are said in words."""
+    """Build the report of a dead end from its trace, a ``summary`` and the lines of ``why``."""
     model = trace.model
     final = [*zip(model.processes, trace.final, strict=True)]
     names = [model.name_of(process) for process in model.processes if process in down]

@@ -1,7 +1,7 @@
 """Label each edge of the state graph with all that fairness depends on.
 
 That is its cause, and three things that the cause alone does not show: whether the step stutters,
-which of its messages a full channel drops, and which messages their receivers refuse.
+which of its messages a full channel drops, and which messages their receivers reject.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from model_check.liveness.goals_unreduced import States
 from model_check.unreduced.graph import LOST
 
 Envelope = tuple[int, int, int]
-"""The places of a sender and a receiver, and the number of a message."""
+"""The positions of a sender and a receiver, and the number of a message."""
 
 
 class Label(NamedTuple):
-    """What happens on an edge."""
+    """The label of an edge: its cause, and its effect on the channels."""
 
     cause: int
     stutters: bool = False
-    """Does the step change nothing and send nothing?"""
+    """Whether the step changes nothing and sends nothing."""
     accepted: tuple[Envelope, ...] | None = None
     """The messages that get onto their channels, if a full one may drop some."""
     rejected: tuple[Envelope, ...] = ()

@@ -1,4 +1,4 @@
-"""The names with which a model is written.
+"""The public classes for writing a model.
 
 ``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
 ``diagram_style`` what diagrams show. ``guards`` validates what the methods of a user's model

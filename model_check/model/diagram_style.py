@@ -15,7 +15,7 @@ class Cell:
     is_settled: bool = False
     """Whether it is drawn as final, like a committed entry."""
     title: str = ""
-    """What it is, for the legend."""
+    """The description of the cell in the legend."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +25,7 @@ class Look:
     title: str
     """Its state in one or two words."""
     badge: str = ""
-    """The same in one to three letters, for the mark of a step."""
+    """The state in one to three letters, for the marker of a step."""
     colour: int | None = None
     weight: int = 1
     """The thickness of its line: 1 to 3."""

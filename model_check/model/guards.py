@@ -83,16 +83,16 @@ def _look(found: Look, *_: object) -> Look:
 CONVERTERS: dict[str, tuple[Callable[..., object], str]] = {
     **dict.fromkeys(("description", "name_of", "kind_of_action", "kind_of_message"), (_text, "")),
     **dict.fromkeys(("show", "label"), (_text, "")),
-    **dict.fromkeys(("kinds", "changes"), (_texts, "a list of texts")),
+    **dict.fromkeys(("kinds", "changes"), (_texts, "a list of strings")),
     **dict.fromkeys(("initial_states", "initial_messages", "interchangeable"), (_list, "a list")),
     **dict.fromkeys(("properties", "witnesses", "goals"), (_list, "a list")),
     **dict.fromkeys(
-        ("rename_state", "rename_message", "rename_fact"), (_hashable, "what has a hash")
+        ("rename_state", "rename_message", "rename_fact"), (_hashable, "a hashable value")
     ),
     "actions": (_list, "a list of actions"),
     "choices": (_list, "a list of choices"),
     "without_shortcuts": (_model_or_none, "a Model or None"),
-    "parts": (_fields, "a list of names of fields"),
+    "parts": (_fields, "a list of field names"),
     "weight": (_number, "a number that is not negative"),
     "look": (_look, "a Look"),
     "is_crash": (lambda found, *_: bool(found), ""),

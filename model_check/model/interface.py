@@ -1,4 +1,4 @@
-"""What users implement to have a protocol checked. Read ``core.model`` first.
+"""The interface that users implement to check a protocol. Read ``core.model`` first.
 
 ``Model`` adds the methods that the layers around the core call: channels, deadlock, liveness, and
 the texts of reports and diagrams.
@@ -24,15 +24,15 @@ class Channel:
     """The faults that messages from one process to another may suffer; by default, all of them."""
 
     in_order: bool = False
-    """Do they arrive in the order in which they were sent?"""
+    """Whether messages arrive in the order in which they were sent (FIFO)."""
     loses: bool = True
-    """May a message never arrive?"""
+    """Whether a message may be lost."""
     repeats: bool = True
-    """May a message arrive more than once?"""
+    """Whether a message may be duplicated."""
     capacity: int | None = None
-    """The most messages in flight, or ``None`` for any number.
+    """The maximum number of messages in flight, or ``None`` for no limit.
 
-    One more is lost; where none may be lost, a step that sends it has to wait.
+    A full lossy channel drops a new message; a full reliable channel blocks the sender.
     """
 
     def __post_init__(self) -> None:
@@ -78,7 +78,7 @@ class Model(CoreModel[State, Message, Action, Fact]):
     def channel(self, source: int, target: int) -> Channel:
         """Return the channel from one process to another.
 
-        The search is fastest if it may be anything: only then do the reductions hold.
+        Overriding this method disables the reductions, which hold only for the default channel.
         """
         return Channel()
 
@@ -91,8 +91,8 @@ class Model(CoreModel[State, Message, Action, Fact]):
     def may_end(self, states: tuple[State, ...]) -> bool:
         """Return whether a run may end in these process states, with no message in flight.
 
-        It is asked where no process can do anything any more. A model that does not define it may
-        end anywhere.
+        It is called in states in which no step is enabled; false reports a deadlock. By default a
+        run may end anywhere.
         """
         return True
 
@@ -107,14 +107,14 @@ class Model(CoreModel[State, Message, Action, Fact]):
     def without_shortcuts(self) -> Model[State, Message, Action, Fact] | None:
         """Return the model without its model-specific reductions, or ``None`` if it has none.
 
-        What was found with shortcuts is looked for again without them.
+        A violation that was found with shortcuts is confirmed by a search without them.
         """
         return None
 
     # Names and texts for reports.
 
     def description(self) -> str:
-        """Describe the model and its bounds. A checkpoint with another description is refused."""
+        """Describe the model and its bounds. A checkpoint with another one is rejected."""
         return f"{self.name} of processes {', '.join(map(str, self.processes))}"
 
     def weight(self, action: Action) -> float:
@@ -125,7 +125,7 @@ class Model(CoreModel[State, Message, Action, Fact]):
         """Format a value for traces."""
         return show(value)
 
-    # How it looks in diagrams.
+    # Diagrams.
 
     def look(self, process: int, state: State) -> Look:
         """Return how diagrams show a process in a state."""

@@ -46,7 +46,7 @@ class Goal:
     """Sets of processes that are down: the goal is checked once for each set."""
 
     def ask(self, function: Callable[..., T], *arguments: object) -> T:
-        """Call one of the goal's functions, which must not fail."""
+        """Call one of the goal's functions, and convert any exception to a ``ModelError``."""
         try:
             return function(*arguments)
         except FAULTS as error:
@@ -69,7 +69,7 @@ class StepGroup:
     """
 
     actions: Callable[[Any], bool] | None = None
-    """Selects actions; of ``Threads``, it gets a ``Turn``."""
+    """Selects actions; in a ``Threads`` model it gets a ``Turn``."""
     messages: Callable[[Sent], bool] | None = None
     """Selects deliveries."""
     processes: Collection[int] | None = None
@@ -90,7 +90,7 @@ class StepGroup:
 
 
 Fair = Callable[[Any], bool] | StepGroup
-"""A function selects actions. Each of them is fair on its own; of ``Threads``, each thread is."""
+"""A bare function selects actions. Fairness applies to each action, or to each thread."""
 
 
 def as_groups(given: Fair | Sequence[Fair], per: str) -> list[StepGroup]:
@@ -109,13 +109,13 @@ class Eventually(Goal):
     fair: Fair | Sequence[Fair] = ()
     """Weak fairness, WF: steps that stay enabled are eventually taken."""
     strongly_fair: Fair | Sequence[Fair] = ()
-    """Strong fairness, SF: steps that are enabled again and again are eventually taken."""
+    """Strong fairness, SF: steps that are enabled infinitely often are eventually taken."""
     fair_channels: bool = True
     """Assume that channels are fair: see ``model_check.liveness.fairness``."""
     for_good: bool = False
-    """Must ``reached`` stay true from some point on?"""
+    """Whether ``reached`` must stay true from some point on (eventually always)."""
     once: bool = False
-    """Is the goal asked for in initial states only?"""
+    """Whether ``asked`` is evaluated in initial states only."""
     over: tuple[Quantifier, ...] = (AllStates(),)
     """The arguments of ``asked`` and ``reached``; ``AllMessages`` and ``AllFacts`` may follow."""
 

@@ -1,4 +1,4 @@
-"""What a check reports to its caller, while it runs and at its end.
+"""The progress reports, results and traces of a check.
 
 ``limits`` has the progress of a check and the limits on it, and ``result`` the verdict and the exit
 code. ``trace`` is a counterexample as users get it, and ``trace_step`` one of its steps.

@@ -15,7 +15,7 @@ from model_check.core.loop import Extension, Loop, Stopwatch
 from model_check.reporting.result import Sharing
 
 ESTIMATE_AFTER = 1 << 15
-"""The time left is estimated once so many states are expanded."""
+"""The time left is estimated once this many states are expanded."""
 
 
 class LimitReached(Exception):
@@ -30,7 +30,7 @@ def ending(error: BaseException) -> tuple[str, str]:
     """Return the result and the reason of a search that one of ``STOP_ERRORS`` has ended."""
     if isinstance(error, KeyboardInterrupt):
         return "interrupted", "interrupted"
-    return "stopped", "the limit of memory" if isinstance(error, MemoryError) else str(error)
+    return "stopped", "the memory limit" if isinstance(error, MemoryError) else str(error)
 
 
 @dataclass(slots=True)
@@ -52,12 +52,12 @@ class Progress:
     sharing: Sharing | None = None
     """How shards share the states, if there are any."""
     economy: str = ""
-    """What was done to stay within the memory limit, if anything."""
+    """A note on the measures taken to stay within the memory limit, such as spilling to disk."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits:
-    """Where to stop before the end; ``None`` is no limit."""
+    """The limits at which a search stops early; ``None`` is no limit."""
 
     states: int | None = None
     seconds: float | None = None

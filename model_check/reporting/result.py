@@ -1,4 +1,4 @@
-"""What a check found, and the exit code that says so."""
+"""The result of a check, and its exit code."""
 
 from __future__ import annotations
 
@@ -33,18 +33,18 @@ class Refuted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Possible:
-    """The result of one goal."""
+    """The result of one goal or liveness property."""
 
     name: str
     judged: int
-    """Tuples of process states, those with processes down counted apart."""
+    """The number of states checked, counted once for each set of processes that are down."""
     applicable: int
-    """Those of them that are asked for something."""
+    """The number of those in which ``asked`` holds."""
     shortest: int = 0
-    """Of the paths found from these, in steps; 0 if the goal is reached at once."""
+    """The length of the shortest path found to the goal; 0 if the goal is reached at once."""
     longest: int = 0
     searched: int = 0
-    """Tuples that needed a search of their own."""
+    """The number of states that needed their own search."""
     holds: bool
     in_the_end: bool = False
     """Whether it is a liveness property, and not a possibility property."""
@@ -56,34 +56,34 @@ class Possible:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadEnd:
-    """Reachable process states from which a goal is not possible any more."""
+    """Reachable process states from which a goal is no longer reachable."""
 
     goal: Goal
     asked: object
     states: tuple[object, ...]
-    """In the order of the processes, ``None`` for those that are down."""
+    """The state of each process, or ``None`` if it is down."""
     searched: int
-    """States that can still be reached from here by what the goal allows."""
+    """The number of states reachable from here by the steps that the goal allows."""
     trace: Trace
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sharing:
-    """How the shards share the states of a search, so far."""
+    """Statistics of the shards of a distributed search."""
 
     states: tuple[int, ...]
-    """How many each of them holds."""
+    """The number of states in each shard."""
     replaced: int = 0
-    """How many died, and others took their place."""
+    """The number of shards that crashed and were replaced."""
     crossings: int = 0
     """Successors that were sent to a shard."""
     bytes_exchanged: int = 0
     searching: float = 0.0
-    """Seconds that they were busy, on average."""
+    """The mean seconds that a shard was busy."""
     waiting: float = 0.0
-    """Seconds that they then waited for the slowest of them."""
+    """The mean seconds that a shard waited for the slowest one."""
     exchanging: float = 0.0
-    """Seconds in which none was busy, while the search waited for an answer."""
+    """The seconds spent on communication, in which no shard was busy."""
 
     def __str__(self) -> str:
         """Summarise the statistics in one line."""
@@ -99,7 +99,7 @@ class Sharing:
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
 class Result:
-    """What a check found. ``exit_code`` is that of the command line."""
+    """The verdict and the statistics of a check. ``exit_code`` is that of the command line."""
 
     model: AnyModel
     result: str
@@ -119,27 +119,27 @@ class Result:
     equivariance_evaluations: int = 0
     peak_memory_bytes: int
     bytes_per_state: float = 0.0
-    """Of the visited set and the queue."""
+    """The memory of the visited set and the queue, divided by the number of states."""
     tallies: tuple[Tally, ...]
     coverage: tuple[Coverage, ...]
     side_conditions: dict[str, int] = field(default_factory=dict)
     sampled_side_conditions: tuple[str, ...] = ()
-    """Those that were verified only for a sample, because the search was large."""
+    """The side conditions that were verified only for a sample, because the search was large."""
     spent: dict[str, float] = field(default_factory=dict)
     """Most of the elapsed seconds, by activity."""
     sharing: Sharing | None = None
-    """How other processes shared the states, if any did."""
+    """The statistics of the shards, if the search was distributed."""
     economy: str = ""
-    """What was done to keep to the limit of memory, if anything."""
+    """A note on the measures taken to stay within the memory limit, such as spilling to disk."""
     goals: tuple[Possible, ...] = ()
-    """Judged once everything was explored and every property holds."""
+    """The results of the goals, which are checked only after an exhaustive search that passed."""
     dead_end: DeadEnd | None = None
     trace: Trace | None = None
-    """To the violation or to the dead end."""
+    """The run that leads to the violation or the dead end."""
     last: tuple[object, ...] = ()
     """If the run was stopped, the process states found last: they show what grows without bound."""
     under_way: int = 0
-    """The number of messages in flight there, if the model defines its channels."""
+    """The number of messages in flight in the ``last`` state, if the model defines its channels."""
 
     def __repr__(self) -> str:
         """Summarise the result: all of it would fill a screen."""
@@ -163,21 +163,23 @@ class Result:
                 return "holds: every property, in every behaviour within these bounds (exhausted)"
             case "violated":
                 assert self.trace, "a violation has a trace"
-                assert self.trace.violation, "and says what is violated"
+                assert self.trace.violation, "the trace names the violated property"
                 failure = (
                     f": {self.trace.violation.failure}" if self.trace.violation.failure else ""
                 )
                 return f"violated: {self.trace.violation.property.full_name}{failure}{remark}"
             case "dead end":
-                assert self.dead_end, "which is shown"
+                assert self.dead_end, "a dead end has a report"
                 goal = self.dead_end.goal
                 if isinstance(goal, Eventually):
-                    return f"liveness violation: {goal.full_name}: a fair run avoids it{remark}"
-                return f"dead end: {goal.full_name}: no more from here{remark}"
+                    return (
+                        f"liveness violation: {goal.full_name}: a fair run never reaches it{remark}"
+                    )
+                return f"dead end: {goal.full_name}: the goal is no longer reachable{remark}"
             case "interrupted":
-                return f"{self.reason}: nothing is known of what was not explored"
+                return f"{self.reason}: the search is incomplete"
             case _:
-                return f"stopped at {self.reason}: nothing is known of what was not explored"
+                return f"stopped at {self.reason}: the search is incomplete"
 
     @property
     def properties(self) -> tuple[Tally, ...]:
@@ -186,18 +188,18 @@ class Result:
 
     @property
     def witnesses(self) -> tuple[Tally, ...]:
-        """The tallies of witnesses; one is reached if it no longer ``holds`` as never true."""
+        """The tallies of witnesses; ``holds`` is false for one that was reached."""
         return tuple(t for t in self.tallies if isinstance(t.property, Witness))
 
     @property
     def idle(self) -> tuple[str, ...]:
-        """Properties that never applied, and goals never asked for: they would hold of anything."""
+        """The names of the properties and goals that never applied, and so hold vacuously."""
         unasked = [goal.name for goal in self.goals if not goal.applicable]
         return (*(t.property.name for t in self.properties if not t.applies()), *unasked)
 
     @property
     def holds(self) -> bool:
-        """Whether all was explored, something happened, and each property applied and held."""
+        """Whether the search was exhaustive and not vacuous, and every property held."""
         return self.exit_code == EXIT_OK and not self.warning and not self.idle
 
     @property
@@ -230,7 +232,7 @@ class Result:
 
     @property
     def exit_code(self) -> int:
-        """0 only if everything was explored, holds, and happened."""
+        """The exit code: 0 only if the search was exhaustive, passed, and reached all witnesses."""
         match self.result:
             case "exhausted":
                 return EXIT_WITNESS if self.missing_witnesses else EXIT_OK

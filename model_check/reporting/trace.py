@@ -10,7 +10,7 @@ from model_check.core.values import Content, show
 from model_check.model import AnyModel
 from model_check.reporting.trace_step import TraceStep, Violation, differences, title_of
 
-OBLIGATION_BEGINS = "     the goal is asked for here:"
+OBLIGATION_BEGINS = "     from here on, the goal must eventually be reached:"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -24,9 +24,9 @@ class Trace:
     ending: tuple[str, ...] = ()
     """For a dead end or a lasso, the lines that explain it."""
     loop: int = 0
-    """For a lasso, the number of steps at the end that repeat for ever."""
+    """For a lasso, the number of steps at the end that repeat forever."""
     asked_after: int | None = None
-    """The number of steps after which a liveness property is asked for in vain."""
+    """The number of steps after which ``asked`` holds, for a liveness violation."""
 
     def __repr__(self) -> str:
         """Summarise the trace: all of it would fill a screen."""
@@ -38,7 +38,7 @@ class Trace:
 
     @property
     def clash(self) -> Violation | None:
-        """The released name of ``violation``."""
+        """An alias of ``violation``, kept for compatibility."""
         return self.violation
 
     @property
@@ -48,7 +48,7 @@ class Trace:
 
     @property
     def states(self) -> list[tuple[object, ...]]:
-        """The process states at first and after each step."""
+        """The initial process states, and those after each step."""
         found = [self.initial]
         for step in self.steps:
             now = list(found[-1])
@@ -99,7 +99,7 @@ def as_text(trace: Trace) -> str:
         prefix = f"{number:3}." if step.moves else "  · "
         lines += [OBLIGATION_BEGINS] * (position == trace.asked_after)
         if trace.loop and position == len(trace.steps) - trace.loop:
-            lines.append("     and from now on, again and again:")
+            lines.append("     the following steps repeat forever:")
         lines.append(f"{prefix} {title_of(model, step, again=position in again)}")
         if step.outcome is None:
             lines.append(f"       fails: {step.error}")

@@ -1,4 +1,4 @@
-"""One step of a trace and a violation, and the words for what a step does and changes."""
+"""The steps of a trace, violations, and the text that describes a step."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class TraceStep:
     """``None`` if the step raised ``error``."""
     error: str = ""
     alternative: int = 0
-    """Which of its outcomes this is, if the step has several: from 1 on."""
+    """The number of this outcome, starting at 1, if the step has several; else 0."""
 
     @property
     def what(self) -> object:
@@ -40,7 +40,7 @@ class TraceStep:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Violation:
-    """The property that is violated, and the values for which it is."""
+    """The property that is violated, and the values that violate it."""
 
     property: Property
     values: Mapping[str, object]

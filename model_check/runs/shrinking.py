@@ -20,7 +20,7 @@ def replay_steps(
     initial: tuple[Any, ...],
     steps: Iterable[TraceStep],
 ) -> Path:
-    """Replay steps. Raise ``CheckerFault`` if they have other outcomes than before."""
+    """Replay steps. Raise ``CheckerFault`` if an outcome differs from the original."""
     walk = Path(model, initial, [prop] if prop else [])
     for step in steps:
         again = walk.again(step)

@@ -1,9 +1,8 @@
 """Random walks in the unreduced system, for bounds that cannot be exhausted.
 
-A walk takes enabled steps at random and checks every property in every state and step. Nothing is
-reduced and nothing is remembered between walks; a clean run shows nothing but that these walks met
-no violation. A violating walk is cut down, step by step, to one from which no step can be left out,
-before it is shown.
+A walk takes enabled steps at random and checks every property in every state and step. There are
+no reductions and no visited set, so a pass shows only that these walks found no violation. A
+violating walk is shrunk until no single step can be removed.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from model_check.runs.shrinking import minimised
 from model_check.runs.stepper import Path, properties_to_check
 
 DELIVERIES = 0.8
-"""How often a walk delivers a message, if there is one, rather than taking an action."""
+"""The probability that a walk delivers a message, if there is one, instead of taking an action."""
 RECENT = 4
 ATTEMPTS = 4
 
@@ -46,9 +45,9 @@ class Simulation:
 
 
 def choose(path: Path, rng: random.Random) -> TraceStep | None:
-    """Return a random step that is possible, or nothing if there is none.
+    """Return a random enabled step, or ``None`` if there is none.
 
-    Steps that do nothing are mostly passed over: a few others are tried first.
+    A step without an effect is returned only after ``ATTEMPTS`` tries to find another.
     """
     found = None
     for _ in range(ATTEMPTS):
@@ -61,11 +60,11 @@ def choose(path: Path, rng: random.Random) -> TraceStep | None:
 
 
 def _any_steps(path: Path, rng: random.Random) -> list[TraceStep]:
-    """Return the outcomes of one action or message."""
+    """Return the outcomes of one randomly chosen action or delivery."""
     model, process = path.model, rng.choice(path.model.processes)
     inbox = [(q, message) for q, to, message, _ in path.network.arriving() if to == process]
     if inbox and rng.random() < DELIVERIES:
-        # Every second time one of the latest messages, otherwise any, however old.
+        # Half of the time prefer a recent message, since old ones rarely have an effect.
         return path.steps_of(process, *rng.choice(inbox[-RECENT:] if rng.random() < 0.5 else inbox))
     offered = actions_of(model, process, path.state_of(process))
     weights = [model.weight(action) for action in offered]
@@ -81,7 +80,7 @@ def simulate(
     seed: int,
     only: Iterable[str] = (),
 ) -> Simulation:
-    """Walk ``runs`` times ``depth`` steps, or until a property is violated."""
+    """Take ``runs`` random walks of up to ``depth`` steps; stop at the first violation."""
     named = set(only)
     reject_unknown_names(named, model.properties())
     properties, witnesses = properties_to_check(model, named), model.witnesses()

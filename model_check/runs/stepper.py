@@ -54,7 +54,7 @@ class Path:
     ) -> None:
         """Begin in this initial state of the model, or in the first, and check it.
 
-        ``claims`` are the properties to check; by default, all those of the model.
+        By default, all ``properties`` of the model are checked.
         """
         self.model = model
         self.initial = tuple(initial or next(iter(model.initial_states())))
@@ -90,7 +90,7 @@ class Path:
         """The first violation."""
         return next((violation for _, violation in self.violations.values()), None)
 
-    # --- What is possible -------------------------------------------------------------------------
+    # --- Enabled steps ----------------------------------------------------------------------------
 
     def choices(self) -> list[Choice]:
         """Return every possible step, always in the same order: actions, then messages as sent."""
@@ -159,7 +159,7 @@ class Path:
             steps += self.steps_of(target, source, message)
         return None if any(map(self.can_send, steps)) else deadlock_in(self.model, self.states)
 
-    # --- Going on ---------------------------------------------------------------------------------
+    # --- Taking a step ----------------------------------------------------------------------------
 
     def take(self, step: TraceStep) -> None:
         """Take a step, and check every property that it may affect."""

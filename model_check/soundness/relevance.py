@@ -6,7 +6,7 @@ dropped and those sent later included:
 * if m is obsolete in s, receiving it changes nothing, sends nothing, records nothing and violates
   no property of steps;
 * if m is represented by another message in s, both have the same effect, and the representative
-  stands for itself;
+  is its own representative;
 * along every step s -> s' of p: obsolete messages stay obsolete, and a message and its
   representative still have one representative or are both obsolete;
 * all this commutes with renaming.
@@ -14,7 +14,7 @@ dropped and those sent later included:
 And for every fact f ever recorded, if p in s is past f:
 
 * p stays past f along every step, and no fact that p records on it conflicts with f;
-* s does not conflict with f, and no property speaks of f and of more than one other value;
+* s does not conflict with f, and no property quantifies over f and more than one other value;
 * all this commutes with renaming.
 """
 
@@ -38,11 +38,11 @@ PAIRS_AT_ONCE = 1 << 18
 """The batch size for verifying pairs of a step and a message."""
 MAX_VERDICTS = 1 << 18
 """Up to this many verdicts, action properties are checked for every dropped or merged step."""
-RENAMED = "what is obsolete or merged is so after renaming the processes"
+RENAMED = "obsolete and merged messages are the same after renaming the processes"
 
 
 class RelevanceCheck:
-    """The verification of one finished exploration."""
+    """Verifies these conditions for one finished search."""
 
     def __init__(
         self,
@@ -180,7 +180,7 @@ class RelevanceCheck:
         self.pairs += table.size
         again = np.take_along_axis(table, column[np.where(table == OBSOLETE, messages, table)], 1)
         violated = [
-            (states[i], messages[j], "a representative stands for itself")
+            (states[i], messages[j], "a representative is its own representative")
             for i, j in np.argwhere((table != OBSOLETE) & (table != again)).tolist()
         ]
         with self._cache_for(states) as cache:
@@ -277,7 +277,7 @@ class RelevanceCheck:
         used = np.zeros_like(past)
         for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
             used[state, column[fact]] = past[state, column[fact]] != (kept == NONE)
-        yield from failures("a fact that is past is so after renaming", used)
+        yield from failures("past facts are the same after renaming the processes", used)
         if not past.any():
             return
         violations = self._conflicts(facts)

@@ -70,7 +70,7 @@ class Graph(Native):
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
         self.rejected: dict[tuple[int, int], list[int]] = {}
-        """By leaf and lossy channel to it: the messages that could arrive but enable no step."""
+        """By leaf and incoming lossy channel: the deliverable messages that enable no step."""
         self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
         self._parts = array("I")
         self.serve(self.struct.steps, self._steps_of)
@@ -231,7 +231,7 @@ class Graph(Native):
             poll()
             self.expand(LOST_AT_ONCE)
 
-    # --- What the kernel asks ---------------------------------------------------------------------
+    # --- Kernel callbacks -------------------------------------------------------------------------
 
     def _steps_of(self, leaf: int, line: int) -> list[int]:
         row = self.row(leaf, line)
@@ -267,7 +267,7 @@ class Graph(Native):
         channels = self.channels[position]
         return tuple(() if channels[to].loses else line for to, line in enumerate(sent))
 
-    # --- What a process can do --------------------------------------------------------------------
+    # --- The steps of a process -------------------------------------------------------------------
 
     def row(self, leaf: int, line: int) -> list[int]:
         """Return the steps of a leaf for an incoming channel, or else its actions and its losses.

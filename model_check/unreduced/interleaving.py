@@ -35,7 +35,7 @@ class Interleaving(Graph):
         """Return the leaves of an initial state: one per thread, and the memory."""
         (shared,) = states
         if not isinstance(shared, Shared) or self._positions not in (0, len(shared.threads) + 1):
-            error = ModelError("begin() must list values of Shared, all with as many threads")
+            error = ModelError("begin() must list Shared values with the same number of threads")
             raise error.at(definition_of(self.model.begin))
         self._positions, self.struct.has_memory = len(shared.threads) + 1, True
         self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}

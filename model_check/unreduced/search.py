@@ -125,7 +125,7 @@ class UnreducedSearch(Loop):
     ) -> None:
         """Check that each new edge is a step of the simpler model.
 
-        An initial state follows ``None``.
+        An initial state is checked as a step from ``None``.
         """
         graph = self.graph
         first, after, causes = graph.edges(self._expanded)
@@ -184,7 +184,7 @@ class UnreducedSearch(Loop):
         assert violation, "a violation that was found is reproducible"
         lost = tuple(one for one in not_arrived(path) if not among(one, now.messages))
         return (
-            replace(violation, values={**violation.values, "lost on the way": lost})
+            replace(violation, values={**violation.values, "lost messages": lost})
             if lost
             else violation
         )

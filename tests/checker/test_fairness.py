@@ -69,10 +69,10 @@ def test_fairness_demands_no_step_that_cannot_be_taken(run, name, flags, code):
 
 def test_a_violation_is_a_lasso_with_its_assumptions_and_a_remedy(run, tmp_path):
     _, output = run("Lock", "--json", str(tmp_path / "result.json"))
-    assumption = "weakly fair, each thread: thread 0, thread 1"
+    assumption = "weak fairness per thread: thread 0, thread 1"
     assert f"enters assumes:\n  {assumption}\n" in output
-    assert "the goal is asked for here:\n     and from now on, again and again:" in output
-    assert "it holds if this is also strongly fair, each thread: thread 0\n" in output
+    assert "must eventually be reached:\n     the following steps repeat forever:" in output
+    assert "it holds if you also assume strong fairness per thread: thread 0\n" in output
     assert output.splitlines()[-1].startswith("liveness violation: enters")
     assert "properties hold" not in output
     result = json.loads((tmp_path / "result.json").read_text())
@@ -82,7 +82,7 @@ def test_a_violation_is_a_lasso_with_its_assumptions_and_a_remedy(run, tmp_path)
 
 def test_a_property_that_holds_prints_its_assumptions_too(run):
     _, output = run("Up")
-    assert "weakly fair, each action: ask\n" in output
+    assert "weak fairness per action: ask\n" in output
     assert "lossy channel is delivered or refused\n" in output
 
 
@@ -93,9 +93,9 @@ def test_a_lasso_names_what_is_never_delivered(run):
 def test_each_remedy_works():
     busy = Busy()
     busy.loses = False
-    assert "also strongly fair, each action: deliver job" in str(check(busy).trace)
+    assert "also assume strong fairness per action: deliver job" in str(check(busy).trace)
     assert check(changed(busy, strongly_fair=StepGroup(messages=every, per="action"))).holds
-    assert "also weakly fair, each action: thread 0" in str(check(Worker()).trace)
+    assert "also assume weak fairness per action: thread 0" in str(check(Worker()).trace)
     assert check(changed(Worker(), fair=StepGroup(per="action"))).holds
     assert check(changed(Lock(), strongly_fair=every)).holds
     assert not check(changed(Worker(), strongly_fair=every)).holds

@@ -174,7 +174,7 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
     result = check(Endless(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "fails: TimeoutError: this does not end" in str(result.trace)
+    assert "fails: TimeoutError: the call did not return in time" in str(result.trace)
 
 
 def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -188,7 +188,10 @@ def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) 
         def goals(self) -> list[Goal]:
             return [Goal(name="endless", asked=endless, reached=endless)]
 
-    with pytest.raises(ModelError, match=r"goal endless: TimeoutError: this does not end \(tests/"):
+    with pytest.raises(
+        ModelError,
+        match=r"goal endless: TimeoutError: the call did not return in time \(tests/",
+    ):
         check(Endless(1))
 
 
@@ -549,12 +552,12 @@ MALFORMED: dict[str, Callable[[TwoPhaseCommit], None]] = {
     "must return a list, not None": _has(properties=None),
     "processes must be given": lambda m: setattr(m, "processes", 2),
     r"the parameters \(self, process, state, action\)": lambda m: setattr(m, "act", lambda _: None),
-    "as many values as its over has": _has(
+    "one argument for each quantifier": _has(
         properties=[Property(name="pair", over=(AnyState(),), predicate=lambda a, b: a != b)]
     ),
     "distinct and ascending": lambda m: setattr(m, "processes", (1, 0)),
     "of the model raised ZeroDivisionError": lambda m: setattr(m, "actions", lambda *_: 1 // 0),
-    "lists nothing": _has(initial_states=[]),
+    "returned an empty list": _has(initial_states=[]),
     "kinds hides the method": lambda m: setattr(m, "kinds", ("prepare",)),
     "must list instances of Property": _has(properties=["consistent"]),
     "two properties have the name": _has(properties=[ALWAYS, ALWAYS]),

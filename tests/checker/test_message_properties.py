@@ -65,7 +65,7 @@ def test_examples_agree_with_the_reference_search(model, prop):
 
 def test_a_counterexample_says_what_was_lost():
     values = check(TokenRing(loses=True)).trace.violation.values
-    assert (values["in_flight"], values["lost on the way"]) == ((), (Sent(0, 1, "token"),))
+    assert (values["in_flight"], values["lost messages"]) == ((), (Sent(0, 1, "token"),))
 
 
 @pytest.mark.parametrize("in_order", [True, False])
@@ -126,7 +126,7 @@ def test_an_unbounded_model_is_still_refuted():
         (lambda: refining(lambda states: states[9]), "the mapping of r raised IndexError"),
         (lambda: refining(lambda: 1), "the mapping of r must take as many values"),
         (lambda: refining(lambda states: states, Chain()), "a step of Chain sends a message"),
-        (lambda: refining(tuple, over=(AnyState(),)), "a mapping is over"),
+        (lambda: refining(tuple, over=(AnyState(),)), "over must be"),
         (lambda: refining(tuple, Register), "give an instance"),
     ],
 )

@@ -91,7 +91,7 @@ def test_a_predicate_that_is_no_function_is_named(over, every):
         return next(calls) % every != 0
 
     prop = Property(name="moody", over=over, predicate=moody)
-    with pytest.raises(ModelError, match=r"of the same values.*test_model_errors.py, line \d+"):
+    with pytest.raises(ModelError, match=r"for the same values.*test_model_errors.py, line \d+"):
         check(changed(properties=lambda self: [prop]))
 
 

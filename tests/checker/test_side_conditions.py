@@ -344,11 +344,11 @@ def winner(*over, where, **more):
 
 
 STEP = "the step is the same after renaming the processes"
-ACTS = "what it does by itself is the same after renaming the processes"
+ACTS = "the effect of its actions is the same after renaming the processes"
 PROPERTY = "property never is the same after renaming the processes"
 GOAL = "goal first is the same after renaming the processes"
-KEPT = "what is obsolete or merged is so after renaming the processes"
-PAST_RENAMED = "a fact that is past is so after renaming"
+KEPT = "obsolete and merged messages are the same after renaming the processes"
+PAST_RENAMED = "past facts are the same after renaming the processes"
 TO_ALL = {"send": does("sent", (1, "m"), (2, "m"))}
 
 MODELS |= {
@@ -493,7 +493,7 @@ def test_a_representative_that_is_not_idempotent_is_refuted():
     """It hides nothing as long as all else is true, but what is dropped would be less than sure."""
     model = Small(("send", "x"), BOTH, stands={("x", "m"): "n", ("x", "n"): "m"})
     (refuted,) = check(model).refuted
-    assert refuted.failure.claim == "a representative stands for itself"
+    assert refuted.failure.claim == "a representative is its own representative"
 
 
 class Ending(Small):

@@ -2,7 +2,7 @@
 
 enum { FAILED = -2 }; /* returned if a callback raised an exception or memory ran out */
 
-/* A growable array. `resize` takes the place of `realloc` if it is set. */
+/* A growable array. `resize` replaces `realloc` if it is set. */
 struct array {
     uint32_t *at;
     size_t count, capacity;
@@ -16,8 +16,8 @@ struct rows {
     struct array index; /* a hash table of row numbers plus one; its size is a power of two */
 };
 
-/* A memoised Python function of two numbers. It returns its answer as words: how many they are,
-   a `value`, and any more; or NULL if it has raised an exception. */
+/* A memoised Python function of two numbers. It returns its answer as words: their count, a
+   `value`, and any further data; or NULL if it has raised an exception. */
 struct memo {
     const uint32_t *(*function)(uint32_t, uint32_t);
     struct array questions; /* (left, right, value), in the order of asking */

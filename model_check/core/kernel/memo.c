@@ -34,7 +34,7 @@ static void rehash(struct memo *memo)
     free_array(&old);
 }
 
-/* Call Python and store its answer, which moves the earlier answers. */
+/* Call Python and store its answer, which invalidates pointers to earlier answers. */
 static struct slot ask(struct memo *memo, id left, id right)
 {
     jmp_buf *caller = on_failure; /* the callback may enter a kernel, too */
@@ -43,7 +43,7 @@ static struct slot ask(struct memo *memo, id left, id right)
     if (!answer || memo->answers.count + answer[0] > UINT32_MAX)
         fail();
     size_t number = memo->questions.count / 3, rest = answer[0] - 2;
-    if (4 * number >= memo->slots.count / WORDS(struct slot)) /* collisions are mispredicted */
+    if (4 * number >= memo->slots.count / WORDS(struct slot)) /* sparse, as probing is slow */
         rehash(memo);
     push(&memo->answers, number);
     struct slot slot = {left, right, answer[1], memo->answers.count};

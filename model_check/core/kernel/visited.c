@@ -155,7 +155,7 @@ static void grow(struct search *s, struct antichain *chain)
     }
 }
 
-/* Make these tokens the marked ones, and return their Bloom filters. */
+/* Mark exactly these tokens, and return their Bloom filters. */
 static inline struct member mark_tokens(struct search *s, const id *tokens, id count)
 {
     struct member signature = {0};
@@ -187,7 +187,7 @@ static inline bool may_contain(struct member one, struct member other)
 }
 
 /* Return whether a node contains the marked tokens of a candidate, or, if `is_inverse`, whether
-   they contain the node's; and whether the containing state is near enough to cover the other. */
+   they contain the node's; and whether the containing state is shallow enough to cover the other. */
 static inline bool covers(struct search *s, id number, const struct candidate *new, bool is_inverse)
 {
     const struct node *old = node_at(s, number);

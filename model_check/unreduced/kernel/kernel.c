@@ -5,7 +5,7 @@
 #include "../../core/kernel/kernel.h"
 #include "kernel.h"
 
-enum { AT_ONCE = 32 }; /* so many states are expanded together, so that cache misses overlap */
+enum { AT_ONCE = 32 }; /* this many states are expanded together, so that cache misses overlap */
 
 struct step {
     id leaf, line; /* after the step */

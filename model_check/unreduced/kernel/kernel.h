@@ -12,13 +12,14 @@
 
 /* The flags of a step, in the lowest bits of its cause. */
 enum {
-    CHANGES_PROCESS = 1, /* it changes its process */
-    CONTINUES = 2,   /* it keeps a run from ending, even after every possible loss */
-    CONTINUES_IF_NEW_FACT = 4,      /* the same, if it records a new fact */
-    FLAGS = 3
+    CHANGES_PROCESS = 1,
+    CONTINUES = 2,             /* it keeps a run from ending, even after every possible loss */
+    CONTINUES_IF_NEW_FACT = 4, /* the same, if it records a new fact */
+    FLAGS = 3                  /* the number of these bits */
 };
 
-enum { STATE, WITHOUT, LINES }; /* of a leaf: itself without what is lost, and a line to each */
+/* The parts of a leaf: its process state, the leaf after all losses, and a line to each process. */
+enum { STATE, WITHOUT, LINES };
 
 /* A shortest path to a state, by the steps that change a process. */
 struct visit {
@@ -49,7 +50,7 @@ struct graph {
 
     struct array first;        /* [position in the queue] -> its first edge */
     struct array after, cause; /* [edge] */
-    size_t lost;               /* so many states have their last edge redirected */
+    size_t lost;               /* the number of states whose last edge has been redirected */
 };
 
 int add_initial_leaves(struct graph *g, const uint32_t *leaves);
