@@ -101,7 +101,7 @@ class LivenessCheck:
             or "no additional fairness of actions or deliveries makes it hold",
         ]
         if not remedy and (neglected := self._neglected(lasso, failure)):
-            notes.append(f"to exclude this run, assume strong fairness of {'; '.join(neglected)}")
+            notes.append(f"only this run is excluded by strong fairness of {'; '.join(neglected)}")
         elif not remedy and undelivered:
             notes.append("to exclude this run, the channel has to deliver that message")
         summary = "this fair run repeats its cycle forever" if loop else "this fair run stops here"

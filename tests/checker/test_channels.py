@@ -32,7 +32,7 @@ from model_check import (
     Sent,
     check,
 )
-from model_check.channels.network import Line
+from model_check.channels.network import ChannelState
 from model_check.core.values import Numbering
 from model_check.runs.stepper import Path
 from model_check.soundness.purity import reject_mutated_values
@@ -412,7 +412,10 @@ def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
 def test_an_unbounded_line_behaves_like_one_that_is_never_full(in_order, loses, repeats, events):
     """A negative event sends a message; any other lets one arrive."""
     channel = Channel(in_order=in_order, loses=loses, repeats=repeats)
-    lines = [Line(channel), Line(dataclasses.replace(channel, capacity=len(events) + 1))]
+    lines = [
+        ChannelState(channel),
+        ChannelState(dataclasses.replace(channel, capacity=len(events) + 1)),
+    ]
     for event in events:
         if event < 0:
             lines = [line.after_sending(-event) for line in lines]

@@ -33,7 +33,7 @@ def test_a_stable_estimate_is_shown():
     ("limit", "sample"),
     [
         ("symmetry.ALL_STEPS", "renamed steps, 1 in 16"),
-        ("relevance.MOST_VERDICTS", "dropped messages, in 1 state of 64"),
+        ("relevance.MAX_VERDICTS", "dropped messages, in 1 state of 64"),
     ],
 )
 def test_a_run_says_when_it_has_sampled_a_side_condition(monkeypatch, capsys, limit, sample):
