@@ -83,7 +83,7 @@ def test_a_violation_is_a_lasso_with_its_assumptions_and_a_remedy(run, tmp_path)
 def test_a_property_that_holds_prints_its_assumptions_too(run):
     _, output = run("Up")
     assert "weak fairness per action: ask\n" in output
-    assert "lossy channel is delivered or refused\n" in output
+    assert "lossy channel is delivered or rejected\n" in output
 
 
 def test_a_lasso_names_what_is_never_delivered(run):

@@ -124,7 +124,7 @@ def test_an_unbounded_model_is_still_refuted():
         (lambda: refining(lambda states: states[-1]), "a tuple with one state for each process"),
         (lambda: refining(lambda states: ([],)), "not hashable"),
         (lambda: refining(lambda states: states[9]), "the mapping of r raised IndexError"),
-        (lambda: refining(lambda: 1), "the mapping of r must take as many values"),
+        (lambda: refining(lambda: 1), "the mapping of r must take one argument"),
         (lambda: refining(lambda states: states, Chain()), "a step of Chain sends a message"),
         (lambda: refining(tuple, over=(AnyState(),)), "over must be"),
         (lambda: refining(tuple, Register), "give an instance"),

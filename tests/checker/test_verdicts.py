@@ -163,7 +163,7 @@ def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
 
     assert check(Broken()).result == "violated"
     monkeypatch.setattr(Search, "_locate_steps", lambda _: [])
-    with pytest.raises(CheckerFault, match="no state shows a violation"):
+    with pytest.raises(CheckerFault, match="no state enables that step"):
         check(Broken())
 
 
