@@ -105,7 +105,7 @@ def test_one_command_explores_all_scenarios(tmp_path: Path, capsys: Capture) -> 
 @pytest.mark.usefixtures("two_scenarios")
 def test_a_stopped_scenario_is_not_reported_as_exhausted(capsys: Capture) -> None:
     assert main(["--with", "lost-disk", "--max-states", "200", "--quiet"]) == 3
-    assert capsys.readouterr().out.endswith("not explored (--scenario stranger)\n")
+    assert capsys.readouterr().out.endswith("is incomplete (--scenario stranger)\n")
 
 
 def test_a_counterexample_names_incarnations(capsys: Capture) -> None:
