@@ -1,7 +1,7 @@
 """``python -m benchmarks.compare_commits OTHER``: compare two checkouts in alternating runs.
 
 The speed of a shared machine varies from minute to minute, so each figure is the median of several
-pairs of runs, in alternating order. ``--write`` puts the tables into BENCHMARKS.md.
+pairs of runs, in alternating order.
 """
 
 from __future__ import annotations
@@ -18,10 +18,9 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
-from benchmarks.checker import machine, replace_between
+from benchmarks.checker import machine
 from benchmarks.server import CONNECTIONS, ROOT, Served, measure, ours
 
-BEGIN, END = "<!-- begin: python -m benchmarks.compare_commits -->", "<!-- end: pairs -->"
 RUNS = (
     "--servers 3 --terms 3",
     "--servers 3 --terms 3 --workers 1",
@@ -73,24 +72,20 @@ def server_rows(other: Path) -> Iterator[str]:
 
 
 def main() -> None:
-    """Print the tables, and write them if asked to."""
+    """Print the tables."""
     parser = argparse.ArgumentParser(
         prog="python -m benchmarks.compare_commits", description=__doc__
     )
     parser.add_argument("other", type=Path, help="another checkout of this repository")
-    parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
     options = parser.parse_args()
     other = options.other.resolve()
     name = subprocess.check_output(["git", "rev-parse", "--short=7", "HEAD"], cwd=other, text=True)
-    lines = [machine()]
+    print(machine())
     tables = {"seconds": checker_rows, "requests per second, by connections": server_rows}
     for what, rows in tables.items():
-        lines.append(f"\n| {what} | `{name.strip()}` | now | ratio |\n|---|---|---|---|")
+        print(f"\n| {what} | `{name.strip()}` | this checkout | ratio |\n|---|---|---|---|")
         for row in rows(other):
-            lines.append(row)
             print(row, flush=True)
-    if options.write:
-        replace_between(BEGIN, END, "\n".join(lines))
 
 
 if __name__ == "__main__":
