@@ -42,44 +42,44 @@ from tests.support.doc_runner import ROOT
 FIFO = Channel(in_order=True, loses=False, repeats=False)
 
 
-def queues(model, holds=None):
-    """All states if every line is a reliable queue, and what follows each: a search of its own.
+def reference_graph(model, capacity=None):
+    """Map each state to its successors, by an independent search over reliable FIFO channels.
 
-    A line that ``holds`` a number of messages loses and repeats them.
+    With a ``capacity``, the channels are bounded and also lose and duplicate messages.
     """
     seen, stack = {}, [(tuple(s), frozenset()) for s in model.initial_states()]
     while stack:
         node = stack.pop()
         if node in seen:
             continue
-        following = seen[node] = []
-        states, lines = node[0], dict(node[1])
+        successors = seen[node] = []
+        states, queues = node[0], dict(node[1])
         steps = []
-        for (source, target), line in lines.items():
+        for (source, target), queue in queues.items():
             state = states[model.processes.index(target)]
-            received = target, model.deliver(target, state, source, line[0])
-            steps.append((*received, {**lines, (source, target): line[1:]}))
-            if holds:
-                steps.append((*received, lines))
-                for i in range(len(line)):
-                    rest = {**lines, (source, target): line[:i] + line[i + 1 :]}
+            received = target, model.deliver(target, state, source, queue[0])
+            steps.append((*received, {**queues, (source, target): queue[1:]}))
+            if capacity:
+                steps.append((*received, queues))
+                for i in range(len(queue)):
+                    rest = {**queues, (source, target): queue[:i] + queue[i + 1 :]}
                     steps.append((target, Outcome(state=state), rest))
         for process, state in zip(model.processes, states, strict=True):
             acts = (model.act(process, state, action) for action in model.actions(process, state))
-            steps += [(process, outcome, lines) for outcome in acts]
+            steps += [(process, outcome, queues) for outcome in acts]
         for process, outcome, left in steps:
             i, after = model.processes.index(process), dict(left)
             for target, message in outcome.sends:
-                line = after.get((process, target), ())
-                after[process, target] = line if len(line) == holds else (*line, message)
-            full = frozenset((way, line) for way, line in after.items() if line)
-            following.append(((*states[:i], outcome.state, *states[i + 1 :]), full))
-        stack += following
+                queue = after.get((process, target), ())
+                after[process, target] = queue if len(queue) == capacity else (*queue, message)
+            full = frozenset((link, queue) for link, queue in after.items() if queue)
+            successors.append(((*states[:i], outcome.state, *states[i + 1 :]), full))
+        stack += successors
     return seen
 
 
 @pytest.mark.parametrize(
-    ("model", "holds"),
+    ("model", "capacity"),
     [
         (Ring(), None),
         (Ring((1, 2, 3, 4, 5)), None),
@@ -89,32 +89,32 @@ def queues(model, holds=None):
     ],
     ids=["ring of 4", "ring of 5", "mutual exclusion", "alternating bit", "threads"],
 )
-def test_state_count_matches_the_reference_search(model, holds):
+def test_state_count_matches_the_reference_search(model, capacity):
     found = check(model)
-    assert (found.result, found.states) == ("exhausted", len(queues(model, holds)))
+    assert (found.result, found.states) == ("exhausted", len(reference_graph(model, capacity)))
 
 
-def steps_until(graph, node, is_there):
-    """How many steps lead from a state to one that is there; ``None`` if it is never reached."""
-    met, level = {node}, [node]
+def distance_to(graph, node, is_target):
+    """Return the length of a shortest path to a target state, or ``None`` if there is none."""
+    visited, level = {node}, [node]
     for steps in itertools.count():
-        if any(map(is_there, level)):
+        if any(map(is_target, level)):
             return steps
-        level = {after for before in level for after in graph[before]} - met
-        met |= level
+        level = {after for before in level for after in graph[before]} - visited
+        visited |= level
         if not level:
             return None
 
 
-@pytest.mark.parametrize("answers", [True, False])
-def test_goals_stay_possible_where_another_search_finds_a_way(answers):
+@pytest.mark.parametrize("others_reply", [True, False])
+def test_goal_reachability_matches_the_reference_search(others_reply):
     class Users(MutualExclusion):
         def actions(self, process, state):
-            return super().actions(process, state) if answers or process == 0 else []
+            return super().actions(process, state) if others_reply or process == 0 else []
 
         def deliver(self, process, *step):
             outcome = super().deliver(process, *step)
-            return outcome if answers or process == 0 else replace(outcome, sends=())
+            return outcome if others_reply or process == 0 else replace(outcome, sends=())
 
         def goals(self):
             def asked(states):
@@ -125,24 +125,24 @@ def test_goals_stay_possible_where_another_search_finds_a_way(answers):
     def in_use(states):
         return states[0].phase == "using" or None
 
-    found, graph = check(Users()), queues(Users())
+    found, graph = check(Users()), reference_graph(Users())
     waiting = [node for node in graph if node[0][0].phase == "waiting"]
-    lengths = {steps_until(graph, node, lambda node: in_use(node[0])) for node in waiting}
+    lengths = {distance_to(graph, node, lambda node: in_use(node[0])) for node in waiting}
     (goal,) = found.goals
-    assert (goal.applicable, goal.holds) == (len(waiting), answers)
-    assert (None in lengths) != answers
-    there = lengths - {None} or {0}
-    assert (goal.shortest, goal.longest) == (min(there), max(there))
-    assert found.exit_code == (0 if answers else 14)
-    assert answers or found.trace.final[0].phase == "waiting"
+    assert (goal.applicable, goal.holds) == (len(waiting), others_reply)
+    assert (None in lengths) != others_reply
+    distances = lengths - {None} or {0}
+    assert (goal.shortest, goal.longest) == (min(distances), max(distances))
+    assert found.exit_code == (0 if others_reply else 14)
+    assert others_reply or found.trace.final[0].phase == "waiting"
 
 
-ROWS = re.findall(
+DOCUMENTED_COUNTS = re.findall(
     r"^\| `(\w+)\.py:(\w+)` \| ([\d,]+) \|", (ROOT / "docs/modelling.md").read_text(), re.MULTILINE
 )
 
 
-@pytest.mark.parametrize(("file", "name", "states"), ROWS)
+@pytest.mark.parametrize(("file", "name", "states"), DOCUMENTED_COUNTS)
 def test_documented_state_counts_are_correct(file, name, states):
     model = getattr(import_module(f"examples.{file}"), name)()
     assert check(model, reductions=UNREDUCED).states == int(states.replace(",", ""))
@@ -151,11 +151,11 @@ def test_documented_state_counts_are_correct(file, name, states):
 
 @pytest.mark.parametrize("model", [TwoPhaseCommit, Fenced, Patient])
 def test_compiled_search_agrees_on_a_channel_without_guarantees(model):
-    class Defined(model):
+    class ExplicitChannel(model):
         def channel(self, source, target):
             return Channel()
 
-    found, compiled = check(Defined()), check(model(), reductions=UNREDUCED)
+    found, compiled = check(ExplicitChannel()), check(model(), reductions=UNREDUCED)
     assert (found.result, found.states) == (compiled.result, compiled.states)
     assert found.depth == compiled.depth
 
@@ -191,26 +191,26 @@ def test_examples_give_their_documented_verdicts(model, result, prop):
     ids=["reordered", "lost"],
 )
 def test_mutual_exclusion_needs_its_channel_guarantees(channel, prop):
-    class Worse(MutualExclusion):
+    class WeakerChannel(MutualExclusion):
         def channel(self, source, target):
             return channel
 
         def may_end(self, states):
             return {state.phase for state in states} == {"done"}
 
-    assert check(Worse()).trace.violation.property.name == prop
+    assert check(WeakerChannel()).trace.violation.property.name == prop
 
 
-class Talk(Model):
-    """One process sends 1, 2, 3 at once; the other one notes what arrives."""
+class BurstSender(Model):
+    """One process sends 1, 2, 3 in a single step; the other records the first three deliveries."""
 
     processes = (1, 2)
 
     def __init__(self, channel, sends=(1, 2, 3), end=None):
-        self.way, self.sends, self.end = channel, sends, end
+        self.link, self.sends, self.end = channel, sends, end
 
     def channel(self, source, target):
-        return self.way
+        return self.link
 
     def initial_states(self):
         return [((), ())]
@@ -231,8 +231,8 @@ class Talk(Model):
         return self.end is None or states[1] == self.end
 
 
-class InTurn(Talk):
-    """The same, but it sends one after the other."""
+class SequentialSender(BurstSender):
+    """Like ``BurstSender``, but each message is sent in a step of its own."""
 
     def actions(self, process, state):
         return ["send"] if process == 1 and len(state) < 3 else []
@@ -241,28 +241,28 @@ class InTurn(Talk):
         return Outcome(state=(*state, "sent"), sends=((2, len(state) + 1),))
 
 
-def arrivals(channel, talk=Talk, **more):
-    """All that the second process may have got, in the end or on the way."""
+def arrivals(channel, model_class=BurstSender, **options):
+    """Return every sequence of messages that the receiver holds in some reachable state."""
     seen = set()
 
-    class Watched(talk):
+    class Recording(model_class):
         def properties(self):
-            note = lambda state: seen.add(state) or True  # noqa: E731
-            return [Property(name="seen", over=(AnyState(),), predicate=note)]
+            record = lambda state: seen.add(state) or True  # noqa: E731
+            return [Property(name="seen", over=(AnyState(),), predicate=record)]
 
-    assert check(Watched(channel, **more)).result == "exhausted"
+    assert check(Recording(channel, **options)).result == "exhausted"
     return {state for state in seen if "sent" not in state}
 
 
-def by_hand(model):
-    """A shortest run to every state, chosen step by step."""
-    paths, met = [Path(model)], set()
+def shortest_paths(model):
+    """Yield a shortest path to every state, by breadth-first search with the stepper."""
+    paths, visited = [Path(model)], set()
     while paths:
         here = paths.pop(0)
         state = tuple(here.states), tuple(here.network.arriving())
-        if state in met:
+        if state in visited:
             continue
-        met.add(state)
+        visited.add(state)
         yield here
         for choice in here.choices():
             after = here.copy()
@@ -270,18 +270,18 @@ def by_hand(model):
             paths.append(after)
 
 
-def of_length(most, choose):
-    return {found for size in range(most + 1) for found in choose((1, 2, 3), size)}
+def sequences_up_to(max_length, choose):
+    return {found for size in range(max_length + 1) for found in choose((1, 2, 3), size)}
 
 
 @pytest.mark.parametrize(
     ("channel", "expected"),
     [
         (FIFO, {(), (1,), (1, 2), (1, 2, 3)}),
-        (Channel(in_order=True, repeats=False), of_length(3, itertools.combinations)),
-        (Channel(in_order=True), of_length(3, itertools.combinations_with_replacement)),
-        (Channel(loses=False, repeats=False), of_length(3, itertools.permutations)),
-        (Channel(repeats=False), of_length(3, itertools.permutations)),
+        (Channel(in_order=True, repeats=False), sequences_up_to(3, itertools.combinations)),
+        (Channel(in_order=True), sequences_up_to(3, itertools.combinations_with_replacement)),
+        (Channel(loses=False, repeats=False), sequences_up_to(3, itertools.permutations)),
+        (Channel(repeats=False), sequences_up_to(3, itertools.permutations)),
         (Channel(), {f for n in range(4) for f in itertools.product((1, 2, 3), repeat=n)}),
         (Channel(capacity=2), {f for n in range(4) for f in itertools.product((1, 2), repeat=n)}),
         (Channel(in_order=True, repeats=False, capacity=2), {(), (1,), (2,), (1, 2)}),
@@ -290,50 +290,50 @@ def of_length(most, choose):
 )
 def test_deliveries_respect_the_channel_guarantees(channel, expected):
     assert arrivals(channel) == expected
-    assert {path.states[1] for path in by_hand(Talk(channel))} == expected
+    assert {path.states[1] for path in shortest_paths(BurstSender(channel))} == expected
 
 
 @pytest.mark.parametrize("end", [(), (1, 2), (1, 2, 3), "never"], ids=str)
-@pytest.mark.parametrize("promises", [*itertools.product((True, False), repeat=3)], ids=str)
-def test_a_manual_run_deadlocks_where_the_search_does(end, promises):
-    in_order, loses, repeats = promises
-    model = Talk(Channel(in_order=in_order, loses=loses, repeats=repeats), end=end)
+@pytest.mark.parametrize("guarantees", [*itertools.product((True, False), repeat=3)], ids=str)
+def test_stepping_and_simulation_find_the_same_deadlocks_as_the_search(end, guarantees):
+    in_order, loses, repeats = guarantees
+    model = BurstSender(Channel(in_order=in_order, loses=loses, repeats=repeats), end=end)
     found = check(model)
-    ended = [path for path in by_hand(model) if "no_deadlock" in path.violations]
-    assert bool(ended) == (found.exit_code == 12)
-    assert not ended or ended[0].trace().length == found.trace.length
+    deadlocked = [path for path in shortest_paths(model) if "no_deadlock" in path.violations]
+    assert bool(deadlocked) == (found.exit_code == 12)
+    assert not deadlocked or deadlocked[0].trace().length == found.trace.length
     walks = simulate(model, runs=50, depth=20, seed=1)
-    assert bool(walks.trace) == bool(ended)
+    assert bool(walks.trace) == bool(deadlocked)
 
 
 def test_a_message_that_leaves_a_channel_frees_capacity():
-    """Whether it was lost, or arrived as often as it does."""
+    """A message leaves when it is lost or delivered for the last time."""
     for channel, expected in {
-        Channel(capacity=1): of_length(3, itertools.combinations_with_replacement),
-        Channel(capacity=1, repeats=False): of_length(3, itertools.combinations),
+        Channel(capacity=1): sequences_up_to(3, itertools.combinations_with_replacement),
+        Channel(capacity=1, repeats=False): sequences_up_to(3, itertools.combinations),
         Channel(capacity=1, repeats=False, loses=False): {(), (1,), (1, 2), (1, 2, 3)},
     }.items():
-        assert arrivals(channel, InTurn) == expected
-        assert {path.states[1] for path in by_hand(InTurn(channel))} == expected
+        assert arrivals(channel, SequentialSender) == expected
+        assert {path.states[1] for path in shortest_paths(SequentialSender(channel))} == expected
 
 
-def test_a_full_channel_loses_or_lets_the_sender_wait():
+def test_a_full_channel_drops_the_message_or_blocks_the_sender():
     assert arrivals(Channel(in_order=True, repeats=False, capacity=1)) == {(), (1,)}
-    waits = Channel(in_order=True, loses=False, repeats=False, capacity=2)
-    assert arrivals(waits) == {()}
-    assert Path(Talk(waits)).choices() == []
-    assert arrivals(waits, sends=(1, 2)) == {(), (1,), (1, 2)}
+    blocking = Channel(in_order=True, loses=False, repeats=False, capacity=2)
+    assert arrivals(blocking) == {()}
+    assert Path(BurstSender(blocking)).choices() == []
+    assert arrivals(blocking, sends=(1, 2)) == {(), (1,), (1, 2)}
 
 
 def test_a_deadlock_is_a_violation(capsys):
-    assert check(Talk(FIFO, end=(1, 2, 3))).exit_code == 0
-    found = check(Talk(Channel(in_order=True, repeats=False), end=(1, 2, 3)))
+    assert check(BurstSender(FIFO, end=(1, 2, 3))).exit_code == 0
+    found = check(BurstSender(Channel(in_order=True, repeats=False), end=(1, 2, 3)))
     assert (found.exit_code, found.trace.violation.property.name) == (12, "no_deadlock")
     assert found.trace.final == (("sent",), ())  # everything was lost
 
 
 def test_a_nonterminating_model_is_not_reported_as_vacuous():
-    class Endless(Talk):
+    class Endless(BurstSender):
         def actions(self, process, state):
             return ["on"] if process == 1 else []
 
@@ -348,7 +348,7 @@ CALLS = itertools.count()
 
 
 class Incomparable:
-    """It has a field, and is equal to itself only."""
+    """A state that is compared by identity, not by its field."""
 
     def __init__(self):
         self.sent = 0
@@ -356,7 +356,7 @@ class Incomparable:
 
 @dataclass(unsafe_hash=True)
 class Counter:
-    """It changes in place."""
+    """A hashable state that is mutated in place."""
 
     sent: int = 0
 
@@ -366,7 +366,7 @@ class Counter:
 
 
 @pytest.mark.parametrize(
-    ("complaint", "initial", "step"),
+    ("message", "initial", "step"),
     [
         ("is not hashable", [], lambda state: state),
         ("compared by content", Incomparable(), lambda state: state),
@@ -374,8 +374,8 @@ class Counter:
         ("not a pure function", 0, lambda _: next(CALLS)),
     ],
 )
-def test_model_errors_are_reported_as_on_the_default_network(complaint, initial, step):
-    class Wrong(Talk):
+def test_model_errors_are_reported_as_on_the_default_network(message, initial, step):
+    class Faulty(BurstSender):
         def initial_states(self):
             return [(initial, initial)]
 
@@ -385,8 +385,8 @@ def test_model_errors_are_reported_as_on_the_default_network(complaint, initial,
         def act(self, process, state, action):
             return Outcome(state=step(state))
 
-    with pytest.raises(ModelError, match=complaint):
-        check(Wrong(FIFO))
+    with pytest.raises(ModelError, match=message):
+        check(Faulty(FIFO))
 
 
 def test_in_place_mutation_is_detected_in_nested_tuples():
@@ -399,7 +399,7 @@ def test_in_place_mutation_is_detected_in_nested_tuples():
 
 
 @pytest.mark.parametrize("reduction", ["symmetry", "saturation,obsolete"])
-def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
+def test_reductions_that_are_unsound_for_custom_channels_are_rejected(reduction, capsys):
     model = ["--model", "examples/ring_election.py:Ring"]
     assert main([*model, "--reduction", reduction]) == 2
     assert "does not hold here: the model defines channel()" in capsys.readouterr().err
@@ -409,22 +409,24 @@ def test_a_reduction_that_does_not_hold_is_refused(reduction, capsys):
 
 @given(st.booleans(), st.booleans(), st.booleans(), st.lists(st.integers(-2, 1), max_size=10))
 @example(False, False, True, [-1, -2, 0, 1, 0])
-def test_an_unbounded_line_behaves_like_one_that_is_never_full(in_order, loses, repeats, events):
-    """A negative event sends a message; any other lets one arrive."""
+def test_an_unbounded_channel_behaves_like_a_bounded_one_that_is_never_full(
+    in_order, loses, repeats, events
+):
+    """A negative event sends a message; any other delivers one."""
     channel = Channel(in_order=in_order, loses=loses, repeats=repeats)
-    lines = [
+    queues = [
         ChannelState(channel),
         ChannelState(dataclasses.replace(channel, capacity=len(events) + 1)),
     ]
     for event in events:
         if event < 0:
-            lines = [line.after_sending(-event) for line in lines]
-        elif arriving := sorted(lines[0].arriving()):
-            lines = [line.after_arrival(arriving[event % len(arriving)]) for line in lines]
-        assert lines[0].arriving() == lines[1].arriving()
+            queues = [queue.after_sending(-event) for queue in queues]
+        elif arriving := sorted(queues[0].arriving()):
+            queues = [queue.after_arrival(arriving[event % len(arriving)]) for queue in queues]
+        assert queues[0].arriving() == queues[1].arriving()
         # An unbounded channel that reorders and repeats holds only one copy of each message.
         is_set = repeats and not in_order and max(map(events.count, (-1, -2))) > 1
-        assert is_set or {*lines[0].certain()} == {*lines[1].certain()}
+        assert is_set or {*queues[0].certain()} == {*queues[1].certain()}
 
 
 def test_random_walks_respect_the_channel_guarantees():
@@ -434,15 +436,15 @@ def test_random_walks_respect_the_channel_guarantees():
     assert simulate(Reordered(), runs=200, depth=60, seed=1).trace is not None
 
 
-def test_a_limit_stops_the_search():
+def test_a_state_limit_stops_a_search_with_custom_channels():
     assert check(Ring(tuple(range(1, 9))), limits=Limits(states=1000)).result == "stopped"
 
 
 def test_an_invalid_channel_is_rejected():
     with pytest.raises(ModelError, match="must return a Channel, not None"):
-        check(Talk(None))
+        check(BurstSender(None))
 
 
-def test_a_channel_holds_at_least_one_message():
+def test_a_channel_with_capacity_zero_is_rejected():
     with pytest.raises(ModelError, match="capacity"):
         Channel(capacity=0)

@@ -30,7 +30,7 @@ def model(
     membership: Membership | None = None,
     transfer: bool = False,
 ) -> RaftModel:
-    """Raft with pre-vote and check-quorum."""
+    """Return a Raft model with pre-vote and check-quorum."""
     servers, terms, log_length = bounds
     setup = Setup(
         servers=servers,
@@ -44,20 +44,20 @@ def model(
     return RaftModel(setup, rules, early_timeouts=early_timeouts)
 
 
-def doubting_tuples(raft: RaftModel) -> tuple[int, set[tuple[str, ...]]]:
-    """How many states there are; all tuples of servers as they doubt, up to renaming."""
+def timed_out_states(raft: RaftModel) -> tuple[int, set[tuple[str, ...]]]:
+    """Return the state count, and all server tuples without leader contact, up to symmetry."""
     search = searched(raft)
     assert search.finding is None
     ids = raft.processes
-    renamings = [dict(zip(ids, image, strict=True)) for image in itertools.permutations(ids)]
+    permutations = [dict(zip(ids, image, strict=True)) for image in itertools.permutations(ids)]
     names: dict[int, list[str]] = {}
     found = set()
     for row in search.space.tuples.all().tolist():
         for state in row:
             if state not in names:
                 server = after_timeout(search.transitions.state(state))
-                names[state] = [raft.show(raft.rename_state(r, server)) for r in renamings]
-        found.add(min(tuple(sorted(names[s][i] for s in row)) for i in range(len(renamings))))
+                names[state] = [raft.show(raft.rename_state(r, server)) for r in permutations]
+        found.add(min(tuple(sorted(names[s][i] for s in row)) for i in range(len(permutations))))
     return search.space.counters.states, found
 
 
@@ -75,17 +75,17 @@ def doubting_tuples(raft: RaftModel) -> tuple[int, set[tuple[str, ...]]]:
 def test_the_same_server_states_are_reached_except_for_leader_contact(
     bounds: tuple[int, int, int], profile: str, membership: Membership | None, transfer: bool
 ) -> None:
-    states, met = doubting_tuples(
+    states, unreduced = timed_out_states(
         model(bounds, profile, early_timeouts=False, membership=membership, transfer=transfer)
     )
-    fewer, reduced = doubting_tuples(
+    fewer, reduced = timed_out_states(
         model(bounds, profile, early_timeouts=True, membership=membership, transfer=transfer)
     )
-    assert reduced == met
+    assert reduced == unreduced
     assert fewer < states
 
 
-def test_a_timed_out_server_may_have_had_leader_contact_before() -> None:
+def test_possible_before_timeout_inverts_after_timeout() -> None:
     search = searched(model((3, 1, 1), "server", early_timeouts=True))
     servers = [search.transitions.state(number) for number in range(len(search.transitions.states))]
     assert all(after_timeout(server) == server for server in servers)
@@ -95,7 +95,7 @@ def test_a_timed_out_server_may_have_had_leader_contact_before() -> None:
 
 
 @pytest.mark.parametrize("name", ["B14", "B57", "B58"])
-def test_a_mutant_is_shown_as_it_is_without_the_reduction(name: str) -> None:
+def test_the_reduction_preserves_the_counterexample_length_of_a_mutant(name: str) -> None:
     bounds, rules = (3, 2, 0), load(find(name))
     short = check(model(bounds, "paper", early_timeouts=True, rules=rules))
     full = check(model(bounds, "paper", early_timeouts=False, rules=rules))
@@ -104,8 +104,8 @@ def test_a_mutant_is_shown_as_it_is_without_the_reduction(name: str) -> None:
     assert short.trace.length == full.trace.length
 
 
-def deaf(options: Options, server: Server, event: Event) -> tuple[Server, Effects]:
-    """A follower that hears its leader takes nothing more from it: that is more than hindering."""
+def ignoring_step(options: Options, server: Server, event: Event) -> tuple[Server, Effects]:
+    """Ignore AppendEntries after leader contact, which breaks the reduction's assumption."""
     match server.role, event:
         case Follower(leader_heard=True), Receive(message=AppendEntries(term=term)) if (
             term == server.current_term
@@ -115,20 +115,22 @@ def deaf(options: Options, server: Server, event: Event) -> tuple[Server, Effect
             return step(options, server, event)
 
 
-DEAF = Rules(step=deaf)
+IGNORING_RULES = Rules(step=ignoring_step)
 
 
-@pytest.mark.parametrize(("rules", "ends"), [(RULES, "exhausted"), (DEAF, "violated")])
+@pytest.mark.parametrize(
+    ("rules", "expected"), [(RULES, "exhausted"), (IGNORING_RULES, "violated")]
+)
 def test_the_assumption_that_leader_contact_only_disables_steps_is_checked(
-    rules: Rules, ends: str
+    rules: Rules, expected: str
 ) -> None:
     raft = model((2, 1, 1), "paper", early_timeouts=True, rules=rules)
     found = searched(raft, only=["hearing_only_hinders"]).finding
-    assert ("violated" if found else "exhausted") == ends
+    assert ("violated" if found else "exhausted") == expected
 
 
 def test_rules_that_break_the_assumption_are_explored_without_the_reduction() -> None:
-    raft = model((2, 1, 1), "paper", early_timeouts=True, rules=DEAF)
+    raft = model((2, 1, 1), "paper", early_timeouts=True, rules=IGNORING_RULES)
     result = check(raft)
     assert isinstance(result.model, RaftModel)
     assert result.model.without_shortcuts() is None

@@ -63,7 +63,7 @@ def run(capsys):
         ("Lock", [], 14),
     ],
 )
-def test_fairness_demands_no_step_that_cannot_be_taken(run, name, flags, code):
+def test_fairness_does_not_force_a_disabled_step(run, name, flags, code):
     assert run(name, *flags)[0] == code
 
 
@@ -86,11 +86,11 @@ def test_a_property_that_holds_prints_its_assumptions_too(run):
     assert "lossy channel is delivered or rejected\n" in output
 
 
-def test_a_lasso_names_what_is_never_delivered(run):
+def test_a_lasso_names_the_messages_that_are_never_delivered(run):
     assert "never delivered: body to P1\n" in run("Full")[1]
 
 
-def test_each_remedy_works():
+def test_the_suggested_fairness_assumption_makes_the_property_hold():
     busy = Busy()
     busy.loses = False
     assert "also assume strong fairness per action: deliver job" in str(check(busy).trace)
@@ -107,7 +107,7 @@ def test_the_published_allocator_needs_strong_fairness():
 
 
 class Wanders(Counter):
-    """Moves between 0, 1 and 2, and may leave for 3 from some of them."""
+    """A counter that moves freely between 0, 1 and 2, and can exit to 3 from ``exits``."""
 
     def __init__(self, *exits):
         self.exits = exits
@@ -128,7 +128,7 @@ def test_a_run_may_avoid_the_states_in_which_a_strongly_fair_action_is_enabled(e
 
 
 class Stutters(Counter):
-    """A step may leave the counter as it is."""
+    """A counter whose step either increments it or stutters."""
 
     def act(self, process, x, action):
         return [Outcome(state=x), Outcome(state=x + 1)]
@@ -149,7 +149,7 @@ def test_a_stuttering_outcome_does_not_count_as_taking_a_fair_action():
         ({"asked": lambda s: s[0] == 1, "for_good": True}, [3]),
     ],
 )
-def test_temporal_operators(fields, holds_for):
+def test_each_temporal_operator_holds_for_the_expected_counter_values(fields, holds_for):
     def holds(x):
         goal = Eventually(name="p", reached=lambda s: s[0] == x, fair=every, **fields)
         return check(with_goal(Counter(), goal)).holds
@@ -159,12 +159,12 @@ def test_temporal_operators(fields, holds_for):
 
 @pytest.mark.parametrize("kind", [Goal, Eventually])
 @pytest.mark.parametrize("asked", [lambda s: 3 - s[0], frozenset, lambda s: s.count])
-def test_truth_values_are_not_compared_with_other_values(kind, asked):
+def test_a_goal_that_mixes_booleans_and_progress_values_is_rejected(kind, asked):
     with pytest.raises(ModelError, match="must both return True or False, or both progress"):
         check(with_goal(Counter(), kind(name="p", asked=asked, reached=lambda s: s[0] == 3)))
 
 
-def test_a_goal_that_is_never_asked_for_does_not_hold():
+def test_a_goal_whose_premise_is_never_true_is_not_reported_as_holding():
     goal = Goal(name="nine", asked=lambda s: s[0] == 7, reached=lambda s: s[0] == 9)
     found = check(with_goal(Counter(), goal))
     assert (found.idle, found.holds, bool(found.warning)) == (("nine",), False, True)
@@ -211,7 +211,7 @@ class Relay(Model):
 
 
 @pytest.mark.parametrize(("loses", "is_silent", "is_recorded"), [(False, 1, 1), (True, 1, 0)])
-def test_liveness_reads_messages_and_facts(loses, is_silent, is_recorded):
+def test_a_liveness_property_can_read_messages_and_facts(loses, is_silent, is_recorded):
     def result(over, reached):
         goal = Eventually(name="p", over=(AllStates(), over), reached=reached, for_good=True)
         return check(with_goal(Relay(loses=loses), goal))
@@ -222,7 +222,7 @@ def test_liveness_reads_messages_and_facts(loses, is_silent, is_recorded):
     assert is_recorded or "AllFacts = []" in str(recorded.trace)
 
 
-def test_initial_messages_are_in_every_kind_of_search():
+def test_search_simulation_and_reference_checker_deliver_initial_messages():
     model = Relay()
     model.properties = lambda: [Property(name="p", over=(AnyState(),), predicate=lambda n: n < 2)]
     found = check(model)
@@ -244,7 +244,7 @@ def test_malformed_initial_messages_are_refused(messages):
 
 
 class Unbounded(Counter):
-    """Counts for ever, unless it may ``reset``; explored up to 3."""
+    """An unbounded counter with an optional ``reset``, and a state constraint of at most 3."""
 
     def __init__(self, *actions):
         self.offered = actions
@@ -262,7 +262,7 @@ class Unbounded(Counter):
         return False
 
 
-def test_a_state_constraint_is_a_bound_and_no_deadlock():
+def test_a_state_constraint_bounds_the_search_without_causing_a_deadlock():
     model = Unbounded("grow")
     model.properties = lambda: [Property(name="p", over=(AnyState(),), predicate=lambda x: x < 5)]
     found = check(model)
@@ -271,7 +271,7 @@ def test_a_state_constraint_is_a_bound_and_no_deadlock():
 
 
 @pytest.mark.parametrize("kind", [Goal, Eventually])
-def test_nothing_holds_because_the_constraint_cuts_off_every_run(kind):
+def test_a_goal_is_inconclusive_if_the_constraint_cuts_off_every_run(kind):
     fairness = {"fair": every} if kind is Eventually else {}
     goal = kind(name="p", asked=every, reached=lambda s: s[0] < 0, **fairness)
     found = check(with_goal(Unbounded("grow"), goal))
@@ -285,8 +285,8 @@ def test_liveness_holds_within_a_constraint_if_every_state_has_a_fair_run():
 
 
 @pytest.mark.parametrize("method", ["initial_messages", "state_constraint"])
-@pytest.mark.parametrize("answer", [lambda: 1 // 0, lambda: 7])
-def test_a_faulty_constraint_or_initial_message_is_a_mistake_of_the_model(method, answer):
-    faulty = type("Faulty", (Relay,), {method: lambda *_: answer()})
+@pytest.mark.parametrize("body", [lambda: 1 // 0, lambda: 7])
+def test_a_faulty_constraint_or_initial_message_is_a_model_error(method, body):
+    faulty = type("Faulty", (Relay,), {method: lambda *_: body()})
     with pytest.raises(ModelError):
         check(faulty())

@@ -34,7 +34,7 @@ def long_if(is_long: bool) -> list[pytest.MarkDecorator]:
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=long_if(name not in QUICK_SCENARIOS)) for name in SCENARIOS]
 )
-def test_scenario_is_exhausted_and_reaches_what_it_lists(name: str) -> None:
+def test_scenario_is_exhausted_and_reaches_its_listed_witnesses_and_goals(name: str) -> None:
     scenario = SCENARIOS[name]
     result = check(LostDiskModel(scenario), workers=2)
     assert (result.result, result.exit_code, result.refuted) == ("exhausted", 0, ())
@@ -58,14 +58,16 @@ def test_every_property_beyond_figure_3_kills_a_mutant() -> None:
     assert names - figure_3 <= {mutant.noticed_by for mutant in MUTANTS}
 
 
-def test_reductions_do_not_change_what_is_reached() -> None:
+def test_reductions_do_not_change_property_and_witness_results() -> None:
     model = LostDiskModel(SCENARIOS["stranger"])
     results = [check(model), check(model, reductions=Reductions(obsolete=False, domination=False))]
-    reduced, plain = ({t.property.name: (t.holds, t.applies()) for t in r.tallies} for r in results)
-    assert reduced == plain
+    reduced, less_reduced = (
+        {t.property.name: (t.holds, t.applies()) for t in r.tallies} for r in results
+    )
+    assert reduced == less_reduced
 
 
-def test_bootstrap_false_closes_the_window_for_a_second_cluster() -> None:
+def test_bootstrap_false_prevents_a_second_cluster() -> None:
     result = check(LostDiskModel(replace(SCENARIOS["grow"], bootstrap_after_loss=(False,))))
     assert result.result == "exhausted"
     assert result.missing_witnesses == ("second_cluster_commits",)
@@ -133,5 +135,5 @@ def test_flags_that_do_not_apply_are_refused(arguments: str, error: str, capsys:
     assert error in line
 
 
-def test_all_does_not_include_lost_disks() -> None:
+def test_with_all_does_not_include_lost_disks() -> None:
     assert not flags.scenarios_of(check_command.flags().parse_args(["--with", "all"]))

@@ -28,7 +28,7 @@ from tests.support.reference_search import Reference
 
 
 def changed(model, *properties, **attributes):
-    """The model with other attributes, and perhaps other claims."""
+    """Return the model with these attributes and, if any are given, these properties."""
     vars(model).update(attributes, **({"properties": lambda: properties} if properties else {}))
     return model
 
@@ -63,7 +63,7 @@ def test_examples_agree_with_the_reference_search(model, prop):
         assert (found.states, found.transitions) == (len(reference.depths), reference.transitions)
 
 
-def test_a_counterexample_says_what_was_lost():
+def test_a_counterexample_lists_the_lost_messages():
     values = check(TokenRing(loses=True)).trace.violation.values
     assert (values["in_flight"], values["lost messages"]) == ((), (Sent(0, 1, "token"),))
 
@@ -76,17 +76,19 @@ def test_messages_are_listed_in_delivery_order_or_else_sorted(in_order):
 
     prop = Property(name="few", over=(AllMessages(),), predicate=lambda sent: len(sent) < 4)
     model = changed(Down(), prop, in_order=in_order)
-    line = [Sent(0, 1, message) for message in ((3, 1, 3) if in_order else (1, 3, 3))]
+    queue = [Sent(0, 1, message) for message in ((3, 1, 3) if in_order else (1, 3, 3))]
     for trace in (check(model).trace, simulate(model, runs=9, depth=1, seed=1).trace):
-        assert trace.violation.values == {"sent": (*line, Sent(0, 2, 7))}
+        assert trace.violation.values == {"sent": (*queue, Sent(0, 2, 7))}
     twice = Property(
         name="once", over=(AnyMessage(), AnyMessage(int)), predicate=lambda a, b: a != b
     )
     assert check(changed(model, twice)).trace.length == 1
 
 
-def refining(mapping, model=None, **more):
-    return changed(Chain(), Refines(name="r", model=model or Register(), mapping=mapping, **more))
+def refining(mapping, model=None, **options):
+    return changed(
+        Chain(), Refines(name="r", model=model or Register(), mapping=mapping, **options)
+    )
 
 
 def test_initial_states_must_map_to_abstract_initial_states():
@@ -94,7 +96,7 @@ def test_initial_states_must_map_to_abstract_initial_states():
     assert (trace.steps, trace.violation.values) == ((), {"before": None, "after": (1,)})
 
 
-def test_a_mapping_may_read_history():
+def test_a_refinement_mapping_may_read_history():
     def mapping(states, charges):
         return (2 * len(charges),)
 
@@ -109,7 +111,7 @@ def test_a_mapping_may_read_history():
     assert check(changed(Payment(), once)).holds
 
 
-def test_an_unbounded_model_is_still_refuted():
+def test_a_refinement_violation_is_found_in_an_unbounded_model():
     model = changed(
         refining(lambda states: states[-1:]),
         in_order=False,
@@ -119,7 +121,7 @@ def test_an_unbounded_model_is_still_refuted():
 
 
 @pytest.mark.parametrize(
-    ("model", "complaint"),
+    ("model", "error_pattern"),
     [
         (lambda: refining(lambda states: states[-1]), "a tuple with one state for each process"),
         (lambda: refining(lambda states: ([],)), "not hashable"),
@@ -130,8 +132,8 @@ def test_an_unbounded_model_is_still_refuted():
         (lambda: refining(tuple, Register), "give an instance"),
     ],
 )
-def test_an_error_in_a_refinement_is_reported(model, complaint):
-    with pytest.raises(ModelError, match=complaint):
+def test_an_error_in_a_refinement_is_reported(model, error_pattern):
+    with pytest.raises(ModelError, match=error_pattern):
         check(model())
 
 
@@ -151,7 +153,7 @@ def test_a_run_reports_the_features_that_it_disables(capsys):
         (AnyMessage(), lambda sent: sent != "token"),
     ],
 )
-def test_a_property_that_confuses_letter_and_message_does_not_pass_silently(over, predicate):
+def test_comparing_an_envelope_with_a_bare_message_is_reported(over, predicate):
     prop = Property(name="no_token", over=(over,), predicate=predicate)
     assert "compared with 'token': compare its .message" in str(check(changed(TokenRing(), prop)))
     assert (0, 1, "token") in [Sent(0, 1, "token")]

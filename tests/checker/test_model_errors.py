@@ -16,8 +16,8 @@ from model_check.runs.stepper import Path
 from tests.support.checker import simulate
 
 
-class Stairs(Model):
-    """Two who climb, until one is too high."""
+class TwoCounters(Model):
+    """Two counters that go up or down; the invariant fails when one reaches 3."""
 
     processes = (0, 1)
 
@@ -35,11 +35,11 @@ class Stairs(Model):
 
 
 def changed(**members):
-    return type("Changed", (Stairs,), members)()
+    return type("Changed", (TwoCounters,), members)()
 
 
 def report(model):
-    """Everything that can be said of a model."""
+    """Simulate and check a model, and return its trace in every format, with the coverage."""
     simulate(model, runs=2, depth=9, seed=1)
     found = check(model)
     return f"{found.trace}{page_of(found.trace)}{as_json(found.trace)}{found.coverage}"
@@ -49,23 +49,23 @@ HELPERS = ("weight", "changes", "parts", "show", "label", "look", "name_of", "is
 
 
 @pytest.mark.parametrize("name", [*HELPERS, "kind_of_action", "actions", "properties"])
-def test_a_helper_with_the_name_of_a_method_is_named(name):
+def test_a_helper_that_shadows_a_model_method_is_reported_with_its_line(name):
     for helper in (lambda self: 1, lambda self, a, b, c, d: 1):
         with pytest.raises(ModelError, match=rf"{name}\(.*test_model_errors.py, line \d+\)"):
             report(changed(**{name: helper}))
 
 
 @pytest.mark.parametrize("name", HELPERS)
-@pytest.mark.parametrize("answer", [None, 7, "text", [[1]], object(), -(10**5000)], ids=type)
-def test_a_return_value_of_the_wrong_type_is_named_or_shown(name, answer):
+@pytest.mark.parametrize("returned", [None, 7, "text", [[1]], object(), -(10**5000)], ids=type)
+def test_a_return_value_of_the_wrong_type_is_tolerated_or_a_model_error(name, returned):
     try:
-        assert report(changed(**{name: lambda *_: answer}))
+        assert report(changed(**{name: lambda *_: returned}))
     except ModelError as error:
         assert f"{name}() of the model must return" in str(error)  # noqa: PT017
 
 
-def test_a_helper_is_the_users_own_as_long_as_the_checker_does_not_call_it():
-    class Loaded(Stairs):
+def test_a_helper_may_shadow_a_model_method_that_the_checker_does_not_call():
+    class Loaded(TwoCounters):
         def weight(self, load, more):
             return [load, more]
 
@@ -75,22 +75,22 @@ def test_a_helper_is_the_users_own_as_long_as_the_checker_does_not_call_it():
     assert check(Loaded()).exit_code == 0
 
 
-def test_an_integer_may_have_any_length():
+def test_a_huge_integer_is_printed_in_hexadecimal():
     huge = changed(act=lambda self, process, state, action: Outcome(state=10**5000))
     assert f"state: 0 -> {10**5000:#x}" in report(huge)
 
 
-@pytest.mark.parametrize("every", [2, 3])
+@pytest.mark.parametrize("period", [2, 3])
 @pytest.mark.parametrize(
     "over", [(AnyState(),), (AnyFact(int),), (AnyFact(int), AnyState())], ids=len
 )
-def test_a_predicate_that_is_no_function_is_named(over, every):
+def test_an_impure_predicate_is_reported_with_its_line(over, period):
     calls = count(1)
 
-    def moody(*values):
-        return next(calls) % every != 0
+    def impure(*values):
+        return next(calls) % period != 0
 
-    prop = Property(name="moody", over=over, predicate=moody)
+    prop = Property(name="impure", over=over, predicate=impure)
     with pytest.raises(ModelError, match=r"for the same values.*test_model_errors.py, line \d+"):
         check(changed(properties=lambda self: [prop]))
 
@@ -111,7 +111,7 @@ def test_the_time_limit_applies_while_goals_are_checked():
     assert "0.5 seconds" in found.reason
 
 
-class Fragile(Stairs):
+class WaitsForCrash(TwoCounters):
     """A process waits for the other one, which may crash but need not."""
 
     def actions(self, process, state):
@@ -124,17 +124,19 @@ class Fragile(Stairs):
         return -1 in states
 
 
-def test_a_crash_that_need_not_happen_hides_no_deadlock():
-    fragile = type("Honest", (Fragile,), {"need_not_happen": lambda self, action: True})()
-    found = check(fragile)
+def test_an_optional_crash_does_not_hide_a_deadlock():
+    optional = type(
+        "OptionalCrash", (WaitsForCrash,), {"need_not_happen": lambda self, action: True}
+    )()
+    found = check(optional)
     assert (found.exit_code, found.trace.steps) == (12, ())
-    assert simulate(fragile, runs=1, depth=1, seed=1).trace.steps == ()
-    assert Path(fragile).violations.keys() == {"no_deadlock"}
-    assert check(Fragile()).exit_code == 0
-    assert not Path(Fragile()).violations
+    assert simulate(optional, runs=1, depth=1, seed=1).trace.steps == ()
+    assert Path(optional).violations.keys() == {"no_deadlock"}
+    assert check(WaitsForCrash()).exit_code == 0
+    assert not Path(WaitsForCrash()).violations
 
 
-def test_the_recommended_test_fails_for_a_vacuous_model():
+def test_result_holds_is_false_for_a_vacuous_model():
     low = changed(properties=lambda self: [prop])
     prop = Property(name="low", over=(AnyState(),), predicate=lambda state: state < 9)
     assert check(low).holds
@@ -146,7 +148,7 @@ def test_the_recommended_test_fails_for_a_vacuous_model():
     assert "never applied: silent" in repr(check(vacuous))
 
 
-class Flaky(Stairs):
+class Flaky(TwoCounters):
     """One call of ``act`` records a fact that no other call does."""
 
     def __init__(self, glitch):
@@ -165,7 +167,7 @@ class Flaky(Stairs):
         return True
 
 
-def test_a_counterexample_has_only_steps_that_the_model_repeats():
+def test_a_counterexample_contains_only_reproducible_steps():
     steady = Flaky(glitch=None)
     expected = check(steady).trace.steps
     for glitch in range(next(steady.calls)):

@@ -31,7 +31,7 @@ class Town(Model):
     def act(self, process, state, action): return Outcome(state=Leader())
     def properties(self):
         {inside}
-        return rules.CLAIMS
+        return rules.PROPERTIES
 {below}
 if __name__ == "__main__":
     raise SystemExit(check(Town()).exit_code)
@@ -39,7 +39,7 @@ if __name__ == "__main__":
 RULES = """
 from model_check import AnyState, Property
 from {town} import Leader
-CLAIMS = [
+PROPERTIES = [
     Property(name="nobody_leads", over=(AnyState(),), predicate=lambda s: not isinstance(s, Leader))
 ]
 """
@@ -86,23 +86,23 @@ def test_a_model_may_be_in_a_package(write, name, town, is_declared):
 
 
 @pytest.mark.parametrize(
-    ("place", "command", "told"),
+    ("place", "command", "message"),
     [
         ("inside", "town.py", ""),
         ("below", "-m town", ""),
         ("above", "town.py", "define the classes before"),
     ],
 )
-def test_a_model_may_be_run_as_a_program(write, place, command, told):
+def test_a_model_may_be_run_as_a_program(write, place, command, message):
     write(**{place: "import rules"})
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     arguments = [sys.executable, *command.split()]
     done = subprocess.run(arguments, env=env, check=False, capture_output=True, text=True)
-    assert done.returncode == 12 or told
-    assert told in done.stderr
+    assert done.returncode == 12 or message
+    assert message in done.stderr
 
 
-def test_the_explorer_sees_an_edit_of_an_imported_file(write):
+def test_the_explorer_reloads_an_edited_imported_file(write):
     write(inside="import rules")
     options = flags().parse_args(["--model", "town.py"])
     page = ReloadingExplorer(is_edited, lambda: explorer_of(options, ""))

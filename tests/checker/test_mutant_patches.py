@@ -1,4 +1,4 @@
-"""The mutant catalogue: every patch applies, changes the rules, and leaves nothing behind.
+"""The mutant catalogue: every patch applies, changes the rules, and has no side effects.
 
 Where the unreduced graph is small, ``model_check.small`` confirms which property kills a mutant.
 """
@@ -38,7 +38,7 @@ from spec.progress import GOALS
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import PAPER
 
-ROWS = [
+B_SERIES = [
     "B01", "B02", "B03", "B04", "B05", "B06", "B07", "B08", "B10", "B11", "B12", "B13",
     "B14", "B15", "B16", "B18", "B19", "B21", "B22", "B23", "B25", "B26", "B27", "B28",
     "B30", "B31", "B32", "B35", "B36", "B37", "B38", "B39", "B40", "B41", "B42", "B44",
@@ -46,30 +46,30 @@ ROWS = [
     "B59", "B60", "B61", "B62", "B63", "B64", "B65",
 ]  # fmt: skip
 MUTANTS = every()
-OF_RAFT = [mutant for mutant in MUTANTS if not mutant.scenario]
-MADE = [mutant for mutant in OF_RAFT if not mutant.not_in_spec]
+RAFT_MUTANTS = [mutant for mutant in MUTANTS if not mutant.scenario]
+LOADABLE = [mutant for mutant in RAFT_MUTANTS if not mutant.not_in_spec]
 
 
-def each(mutants: Sequence[Mutant]) -> pytest.MarkDecorator:
-    """One test for every mutant."""
+def for_each(mutants: Sequence[Mutant]) -> pytest.MarkDecorator:
+    """Parametrize a test over these mutants."""
     return pytest.mark.parametrize("mutant", mutants, ids=lambda m: m.name)
 
 
 # --- The reference checker ----------------------------------------------------------------------
 
 
-def violated(rules, setup: Setup, only: str = "") -> str | None:
-    """Return the property that the one-page checker finds violated in the unreduced model."""
+def violated_property(rules, setup: Setup, only: str = "") -> str | None:
+    """Return the property that the reference checker finds violated in the unreduced model."""
     model = RaftModel(setup.unreduced(), rules)
     selected = [prop for prop in model.properties() if only in ("", prop.name)]
     model.properties = lambda: selected
     if only:  # a mutant may fail an assertion of the rules before it violates this property
-        model.deliver = partial(unless_it_fails, model.deliver)
+        model.deliver = partial(ignore_assertion_errors, model.deliver)
     _, found, _ = explore(model)
     return found and found.name
 
 
-def unless_it_fails(step, *arguments):
+def ignore_assertion_errors(step, *arguments):
     """Return the outcomes of a step, or none if an assertion fails."""
     try:
         return step(*arguments)
@@ -77,8 +77,8 @@ def unless_it_fails(step, *arguments):
         return []
 
 
-def small(mutant: Mutant) -> bool:
-    """Is the plain graph small, and a property (not a missing witness) what kills the mutant?"""
+def is_small(mutant: Mutant) -> bool:
+    """Return whether the unreduced graph is small and a property, not a witness, kills it."""
     setup = mutant.setup
     return (
         mutant.noticed_by in {prop.name for prop in PROPERTIES}
@@ -88,31 +88,31 @@ def small(mutant: Mutant) -> bool:
 
 
 def is_extended(setup: Setup) -> bool:
-    """Is there more than a profile?"""
-    plain = Setup(
+    """Return whether the setup has any option besides its bounds and profile."""
+    basic = Setup(
         servers=setup.servers,
         terms=setup.terms,
         log_length=setup.log_length,
         profile=setup.profile,
     )
-    return setup != plain
+    return setup != basic
 
 
-@each([mutant for mutant in OF_RAFT if small(mutant)])
+@for_each([mutant for mutant in RAFT_MUTANTS if is_small(mutant)])
 def test_reference_checker_confirms_the_killing_property(mutant: Mutant) -> None:
-    assert violated(load(mutant), mutant.setup, mutant.noticed_by) == mutant.noticed_by
+    assert violated_property(load(mutant), mutant.setup, mutant.noticed_by) == mutant.noticed_by
 
 
 @pytest.mark.parametrize("profile", ["paper", pytest.param("server", marks=pytest.mark.long)])
 def test_reference_checker_finds_no_violation_without_a_mutant(profile: str) -> None:
     bounds = Setup(servers=2, terms=1, log_length=1, profile=profile)
-    assert violated(RULES, bounds) is None
+    assert violated_property(RULES, bounds) is None
 
 
 # --- The patches --------------------------------------------------------------------------------
 
 
-@each([mutant for mutant in MUTANTS if not mutant.not_in_spec])
+@for_each([mutant for mutant in MUTANTS if not mutant.not_in_spec])
 def test_every_patch_applies_exactly_once(mutant: Mutant) -> None:
     assert mutant.patches
     assert all(p.module in mutant.patchable and p.old != p.new for p in mutant.patches)
@@ -120,8 +120,8 @@ def test_every_patch_applies_exactly_once(mutant: Mutant) -> None:
         patched(mutant, module)
 
 
-@each([mutant for mutant in MADE if mutant.schedule])
-def test_every_schedule_can_be_played(mutant: Mutant) -> None:
+@for_each([mutant for mutant in LOADABLE if mutant.schedule])
+def test_the_schedule_of_every_mutant_can_be_replayed(mutant: Mutant) -> None:
     assert main(["--mutant", mutant.name, "--max-states", "1", "--quiet"]) != 2
 
 
@@ -160,7 +160,7 @@ def test_a_malformed_file_is_named_with_the_command_that_tests_it_again(
     assert error.count("\n") == 1
 
 
-def test_only_rules_can_be_patched() -> None:
+def test_a_patch_outside_the_rule_modules_is_rejected() -> None:
     patch = Patch(module="spec.state", old="Server", new="")
     bad = Mutant(name="Z99", title="", seen_in="", noticed_by="x", patches=(patch,))
     with pytest.raises(BadMutant, match="Z99"):
@@ -172,9 +172,9 @@ def test_mutant_that_is_not_expressible_cannot_be_loaded() -> None:
         load(find("B39"))
 
 
-def test_loading_leaves_nothing_behind() -> None:
+def test_loading_a_mutant_leaves_the_original_modules_unchanged() -> None:
     modules, rules = dict(sys.modules), dict(vars(spec.raft))
-    loaded = [load(mutant) for mutant in MADE[::8]]
+    loaded = [load(mutant) for mutant in LOADABLE[::8]]
     assert sys.modules == modules
     assert all(sys.modules[name] is module for name, module in modules.items())
     assert vars(spec.raft) == rules
@@ -191,25 +191,25 @@ def test_mutants_share_the_types_of_the_original_rules() -> None:
 # --- The catalogue ------------------------------------------------------------------------------
 
 
-def test_names_are_unique_and_every_known_row_is_there() -> None:
+def test_mutant_names_are_unique_and_the_b_series_is_complete() -> None:
     names = [mutant.name for mutant in MUTANTS]
     assert names == sorted(set(names))
-    assert [name for name in names if name.startswith("B")] == ROWS
+    assert [name for name in names if name.startswith("B")] == B_SERIES
 
 
-def test_every_mutant_says_what_it_is() -> None:
+def test_every_mutant_has_a_unique_title_and_a_source() -> None:
     assert all(mutant.title and mutant.seen_in for mutant in MUTANTS)
     assert len({mutant.title for mutant in MUTANTS}) == len(MUTANTS)
 
 
-def test_every_killer_is_a_known_property() -> None:
+def test_noticed_by_always_names_a_known_property() -> None:
     known = {prop.name for prop in PROPERTIES + WITNESSES} | {goal.name for goal in GOALS}
     known |= {NO_EXCEPTION.name, "within_bounds", "snapshots_remember"}
     known.add("only_leaders_take_requests")
-    assert {mutant.noticed_by for mutant in MADE if not mutant.harmless} <= known
+    assert {mutant.noticed_by for mutant in LOADABLE if not mutant.harmless} <= known
 
 
-def test_find_knows_every_name_and_says_so() -> None:
+def test_find_returns_each_mutant_and_lists_the_names_for_an_unknown_one() -> None:
     assert all(find(mutant.name) is mutant for mutant in MUTANTS)
     with pytest.raises(UnknownMutant, match=r"B999.*B01, B02"):
         find("B999")

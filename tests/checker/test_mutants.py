@@ -27,13 +27,13 @@ from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
 pytestmark = pytest.mark.slow
 
 MUTANTS = [mutant for mutant in every() if not mutant.scenario]
-"""Those of the lost-disk model are tested in ``test_lost_disks``."""
+"""The mutants of the lost-disk model are tested in ``test_lost_disks``."""
 RUNNABLE = [m for m in MUTANTS if not m.not_in_spec]
 KILLED = {m.name: m for m in MUTANTS if m.noticed_by}
 
 
 LONG = {"B30", "B42", "B44", "B51", "L20", "X36", "X48", "X68", "X89", "X96"}
-"""Those that take up to a minute."""
+"""The mutants that take up to a minute."""
 
 
 @pytest.mark.parametrize(
@@ -41,13 +41,13 @@ LONG = {"B30", "B42", "B44", "B51", "L20", "X36", "X48", "X68", "X89", "X96"}
     [pytest.param(m, marks=pytest.mark.long if m.name in LONG else ()) for m in RUNNABLE],
     ids=lambda m: m.name,
 )
-def test_every_mutant_ends_as_the_table_says(mutant: Mutant) -> None:
+def test_every_mutant_has_its_expected_result(mutant: Mutant) -> None:
     row = run(mutant, workers=2)
     assert row.as_expected, str(row)
 
 
 KILLED_ALONE = {
-    # Claims that others forestall when all are judged: alone, they kill too.
+    # Another property fails first when all are checked; checked alone, each kills a mutant.
     "log_matching": ("X13", "--servers 2 --terms 2 --log-length 2"),
     "log_matching_received": ("B18", "--servers 3 --terms 2 --log-length 2 --profile server"),
     "committed_once": ("B07", "--servers 3 --terms 2 --log-length 1"),
@@ -60,7 +60,7 @@ KILLED_ALONE = {
 
 
 def check_alone(prop: str, mutant: str, flags: str) -> int:
-    """The number of steps in which one claim, judged alone, kills a mutant; 0 if it does not."""
+    """Check one property on a mutant; return the counterexample's length, or 0 if it holds."""
     model = RaftModel(parse_setup(flags), load(find(mutant)))
     result = check(model, only=[prop], workers=2)
     if result.trace is None or result.trace.violation is None:
@@ -74,7 +74,7 @@ def test_masked_properties_kill_when_checked_alone(prop: str) -> None:
     assert check_alone(prop, *KILLED_ALONE[prop])
 
 
-def test_a_vote_that_is_in_memory_alone_shows_on_the_disk() -> None:
+def test_an_unpersisted_vote_violates_disk_follows_server() -> None:
     setup = Setup(servers=2, terms=1, log_length=0, parallel_write=ParallelWrite())
     model = RaftModel(setup, load(find("X01")))
     result = check(model, only=["disk_follows_server"])
@@ -88,43 +88,45 @@ def test_every_property_kills_a_mutant() -> None:
 
 
 def test_figure_8_breaks_leader_completeness_only_with_a_fourth_term() -> None:
-    # A stronger claim sees the same bug with three terms, before it has done its harm: see above.
+    # With three terms, only the stronger electable_holds_committed detects this bug.
     _, bounds = KILLED_ALONE["electable_holds_committed"]
     assert check_alone("leader_completeness", "B31", bounds) == 0
 
 
 def is_small(mutant: Mutant) -> bool:
-    """Does a plain search end soon?"""
+    """Return whether an unreduced search of the mutant finishes quickly."""
     setup = mutant.setup
-    more = setup.snapshots or setup.extensions or setup.parallel_write
+    has_features = setup.snapshots or setup.extensions or setup.parallel_write
     if setup.membership and mutant.noticed_by in {goal.name for goal in GOALS}:
-        return False  # what stays possible is judged through every change
+        return False  # a goal is checked across every membership change
     if (setup.clients or setup.profile == "server") and setup.servers * setup.terms > 2:
-        return False  # these multiply what there is to explore
-    return len(setup.first_members) <= 2 or (setup.servers == 3 and setup.terms == 1 and not more)
+        return False  # these multiply the state space
+    return len(setup.first_members) <= 2 or (
+        setup.servers == 3 and setup.terms == 1 and not has_features
+    )
 
 
 SMALL = [name for name, mutant in KILLED.items() if is_small(mutant)]
 
 
 SLOW = {"B45", "B59", "E17", "L08", "X14", "X26", "X34", "X35", "X64"}
-"""Those whose plain search takes many seconds."""
+"""The mutants whose unreduced search takes many seconds."""
 ONE_FOR_EACH_PROPERTY = {KILLED[n].noticed_by: n for n in reversed(SMALL) if n not in SLOW}.values()
 
 
 @pytest.mark.parametrize("name", ONE_FOR_EACH_PROPERTY)
-def test_mutants_are_found_at_the_same_length_without_reductions(name: str) -> None:
-    found_at_the_same_length(name, [Reductions(), PLAIN])
+def test_counterexample_length_is_the_same_without_reductions(name: str) -> None:
+    assert_same_counterexample_length(name, [Reductions(), PLAIN])
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", SMALL)
-def test_mutants_are_found_at_the_same_length_by_all_combinations(name: str) -> None:
-    found_at_the_same_length(name, ALL_REDUCTIONS)
+def test_counterexample_length_is_the_same_for_every_combination_of_reductions(name: str) -> None:
+    assert_same_counterexample_length(name, ALL_REDUCTIONS)
 
 
-def found_at_the_same_length(name: str, choices: Sequence[Reductions]) -> None:
-    """A shortest counterexample has the same length whatever is reduced."""
+def assert_same_counterexample_length(name: str, choices: Sequence[Reductions]) -> None:
+    """Assert that a shortest counterexample has the same length under each reduction."""
     mutant = find(name)
     model = RaftModel(mutant.setup, load(mutant))
     lengths = set()
@@ -145,14 +147,14 @@ def test_a_search_after_a_scenario_starts_in_its_final_state() -> None:
         rules: check_after(RaftModel(mutant.setup, rules), mutant.schedule)
         for rules in (RULES, load(mutant))
     }
-    right, wrong = found.values()
-    assert right.exit_code == 0
-    assert min(state.current_term for state in next(iter(right.model.initial_states()))) == 2
-    assert wrong.trace is not None
-    assert wrong.trace.violation is not None
-    assert wrong.trace.violation.property.name == mutant.noticed_by
-    assert wrong.depth == 22, "the story and one step"
-    assert "S1: ElectionTimeout" in str(wrong.trace).splitlines()[0]
+    original, mutated = found.values()
+    assert original.exit_code == 0
+    assert min(state.current_term for state in next(iter(original.model.initial_states()))) == 2
+    assert mutated.trace is not None
+    assert mutated.trace.violation is not None
+    assert mutated.trace.violation.property.name == mutant.noticed_by
+    assert mutated.depth == 22, "the scenario and one step"
+    assert "S1: ElectionTimeout" in str(mutated.trace).splitlines()[0]
 
 
 def test_a_scenario_that_violates_a_property_is_rejected() -> None:

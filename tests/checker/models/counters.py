@@ -1,4 +1,4 @@
-"""One process that counts to 3, with one surprise in each class."""
+"""A single-process counter model, and variants that each exercise one edge case."""
 
 from typing import NamedTuple
 
@@ -6,7 +6,7 @@ from model_check import AllFacts, AnyState, Model, Outcome, Property
 
 
 class Counter(Model):
-    """Counts to 3."""
+    """One process that counts from 0 to 3."""
 
     processes = (0,)
 
@@ -21,14 +21,14 @@ class Counter(Model):
 
 
 class Acks(NamedTuple):
-    """Who has acknowledged."""
+    """A state with the set of processes that have acknowledged."""
 
     acks: frozenset
     rounds: int
 
 
 class Acknowledges(Counter):
-    """A state with a set whose members sort differently as numbers and as strings."""
+    """A model whose state has a set whose members sort differently as numbers and as strings."""
 
     def initial_states(self):
         return [(Acks(frozenset({2}), 0),)]

@@ -11,7 +11,7 @@ def every(_):
 
 
 class Crashed(Model):
-    """A client retries until it is answered. A crashed server takes no message."""
+    """A client retries until it gets a reply. A crashed server accepts no message."""
 
     processes = (CLIENT, SERVER)
     down = frozenset()
@@ -56,7 +56,7 @@ class Down(Up):
 
 
 class Full(Model):
-    """One step sends a header and a body on a channel that has room for ``capacity``."""
+    """One step sends a header and a body on a channel that holds ``capacity`` messages."""
 
     processes = (CLIENT, SERVER)
     capacity = 1
