@@ -74,7 +74,7 @@ def test_all_outcomes_are_explored():
 
 
 @pytest.mark.parametrize("reductions", [Reductions(), UNREDUCED], ids=str)
-def test_a_violation_may_need_the_last_outcome(reductions):
+def test_a_violation_that_needs_the_last_outcome_of_a_step_is_found(reductions):
     trace = check(Dice(never=frozenset({2, 3})), reductions=reductions).trace
     assert sorted(step.alternative for step in trace.steps if step.process) == [2, 3]
     assert "receives from P0: throw (outcome 3)" in str(trace)
@@ -82,17 +82,17 @@ def test_a_violation_may_need_the_last_outcome(reductions):
 
 
 def test_outcomes_survive_spilling_and_checkpoints(tmp_path):
-    wanted = check(Dice(), reductions=UNREDUCED)
+    expected = check(Dice(), reductions=UNREDUCED)
     saved = Checkpoints(directory=tmp_path)
     assert check(Dice(), reductions=UNREDUCED, limits=Limits(states=9), checkpoints=saved).reason
     resumed = check(Dice(), reductions=UNREDUCED, checkpoints=replace(saved, resume=True))
     spilled = check(Dice(), reductions=UNREDUCED, limits=Limits(memory_bytes=1 << 50))
     for found in (resumed, spilled):
-        assert (found.states, found.transitions) == (wanted.states, wanted.transitions)
+        assert (found.states, found.transitions) == (expected.states, expected.transitions)
 
 
 @pytest.mark.parametrize("hint", ["interchangeable", "is_obsolete"])
-def test_a_hint_must_be_true_of_every_outcome(hint):
+def test_a_hint_that_is_false_for_one_outcome_is_refuted(hint):
     class Loaded(Dice):
         def deliver(self, process, state, source, message):
             yield Outcome(state=state)
@@ -106,7 +106,7 @@ def test_a_hint_must_be_true_of_every_outcome(hint):
     assert (found.result, len(found.refuted)) == ("violated", 1)
 
 
-def test_a_saved_run_takes_the_same_outcomes():
+def test_a_saved_trace_is_rerun_with_the_same_outcomes():
     model = Payment()
     model.remembers = False
     steps = [title_of(model, step) for step in check(model).trace.steps]
@@ -117,8 +117,8 @@ def test_a_saved_run_takes_the_same_outcomes():
 
 
 @pytest.mark.parametrize("in_order", [False, True])
-def test_a_message_without_an_outcome_waits(in_order):
-    class Picky(Model):
+def test_a_message_whose_delivery_has_no_outcome_stays_in_the_channel(in_order):
+    class SelectiveReceiver(Model):
         """The second process takes 2 before 1."""
 
         processes = (0, 1)
@@ -135,41 +135,41 @@ def test_a_message_without_an_outcome_waits(in_order):
         def act(self, process, state, action):
             return Outcome(state="done", sends=((1, 1), (1, 2)))
 
-        def deliver(self, process, wanted, source, message):
-            return [Outcome(state=wanted - 1)] if message == wanted else []
+        def deliver(self, process, expected, source, message):
+            return [Outcome(state=expected - 1)] if message == expected else []
 
         def may_end(self, states):
             return states == ("done", 0)
 
-    assert check(Picky()).result == ("violated" if in_order else "exhausted")
-    path = Path(Picky())
+    assert check(SelectiveReceiver()).result == ("violated" if in_order else "exhausted")
+    path = Path(SelectiveReceiver())
     path.take(path.choices()[0].step)
     assert [step.message for step, _ in path.choices()] == ([] if in_order else [2])
     assert ("no_deadlock" in path.violations) == in_order
 
 
-def test_a_run_that_sends_again_and_again_does_not_end():
-    class Stubborn(Dice):
+def test_a_process_that_keeps_resending_is_not_a_deadlock():
+    class Resending(Dice):
         def deliver(self, *_):
             return []
 
         def may_end(self, states):
             return False
 
-    assert check(Stubborn()).result == "exhausted"
-    assert simulate(Stubborn(), runs=1, depth=5, seed=1).trace is None
+    assert check(Resending()).result == "exhausted"
+    assert simulate(Resending(), runs=1, depth=5, seed=1).trace is None
 
 
 @pytest.mark.parametrize(
-    ("returned", "complaint"),
+    ("returned", "error"),
     [
         (lambda: [Outcome(state=1), 2], "must return an Outcome, not 2"),
         (tuple, r"must return an Outcome, not \(\)"),
     ],
 )
 @pytest.mark.parametrize("method", ["act", "deliver"])
-def test_an_invalid_outcome_is_rejected(method, returned, complaint):
-    with pytest.raises(ModelError, match=complaint):
+def test_an_invalid_outcome_is_rejected(method, returned, error):
+    with pytest.raises(ModelError, match=error):
         check(
             type(
                 "Wrong", (Listed,), {method: lambda *_: returned(), "interchangeable": lambda _: []}

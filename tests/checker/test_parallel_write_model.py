@@ -54,7 +54,7 @@ class OnDisk(InMemory):
 
 
 @pytest.mark.parametrize("size", SMALL, ids=str)
-def test_completing_the_writes_of_non_leaders_at_once_misses_nothing(
+def test_completing_the_writes_of_non_leaders_at_once_reaches_the_same_server_states(
     size: tuple[int, int, int],
 ) -> None:
     settled, free = (search_of(size, settled=settled) for settled in (True, False))
@@ -66,7 +66,7 @@ def test_completing_the_writes_of_non_leaders_at_once_misses_nothing(
 @pytest.mark.parametrize(
     "size", [(1, 2, 2), (2, 1, 2), pytest.param((2, 2, 1), marks=pytest.mark.long)], ids=str
 )
-def test_every_combination_of_reductions_sees_the_same(size: tuple[int, int, int]) -> None:
+def test_all_combinations_of_reductions_reach_the_same_states(size: tuple[int, int, int]) -> None:
     servers, terms, log_length = size
     disks = ParallelWrite()
     setup = Setup(servers=servers, terms=terms, log_length=log_length, parallel_write=disks)

@@ -15,7 +15,7 @@ from spec.raft import PAPER, step
 from spec.state import Index
 from tests.support.cluster import S1, S2, Cluster
 
-STRANGER = object()
+NON_SERVER = object()
 """The state of a process that is no server."""
 BY_NAME = {prop.name: prop for prop in PROPERTIES}
 OF_STATES = [
@@ -43,7 +43,7 @@ def test_server_invariants_ignore_other_processes(prop: SpecProperty, cluster: C
     leader, follower = cluster.servers[S1], cluster.servers[S2]
     of_servers = (leader, follower)[: len(quantifiers(prop))]
     assert predicate(*of_servers) == predicate_of(prop, plain=True)(*of_servers)
-    assert predicate(*(leader, STRANGER)[-len(of_servers) :]) is None
+    assert predicate(*(leader, NON_SERVER)[-len(of_servers) :]) is None
 
 
 @pytest.mark.parametrize("prop", OF_STEPS, ids=lambda c: c.name)
@@ -56,7 +56,7 @@ def test_server_step_properties_ignore_other_processes(
     assert predicate(before, event, after, effects) == prop.predicate(
         Step(before, event, after, effects)
     )
-    assert predicate(STRANGER, event, STRANGER, ()) is None
+    assert predicate(NON_SERVER, event, NON_SERVER, ()) is None
 
 
 def test_sets_of_servers_exclude_other_processes(cluster: Cluster) -> None:
@@ -66,5 +66,5 @@ def test_sets_of_servers_exclude_other_processes(cluster: Cluster) -> None:
         where = quantifiers(BY_NAME[prop], plain=False)[-1]
         assert isinstance(where, AllWhere)
         assert where.relation(first, leader)
-        assert not where.relation(first, STRANGER)
-        assert not where.relation(STRANGER, leader)
+        assert not where.relation(first, NON_SERVER)
+        assert not where.relation(NON_SERVER, leader)

@@ -37,20 +37,20 @@ def compare(model):
 
 @settings(max_examples=200)
 @given(liveness_models())
-def test_processes_agree_with_the_reference(model):
+def test_liveness_of_random_process_models_matches_the_reference(model):
     compare(model)
 
 
 @settings(max_examples=100)
 @given(thread_models())
-def test_threads_agree_with_the_reference(model):
+def test_liveness_of_random_thread_models_matches_the_reference(model):
     compare(model)
 
 
 @pytest.mark.slow
 @settings(max_examples=100)
 @given(liveness_models())
-def test_what_must_happen_stays_possible(model):
+def test_a_liveness_property_that_holds_implies_that_its_goal_stays_reachable(model):
     model = replace(model, goal=replace(model.goal, once=False, also_reached_by=None))
     (live,) = model.goals()
     if check(model).result == "exhausted":
@@ -62,7 +62,7 @@ def test_what_must_happen_stays_possible(model):
 @pytest.mark.slow
 @settings(max_examples=60)
 @given(liveness_models())
-def test_what_holds_on_a_lossy_channel_holds_on_a_reliable_one(model):
+def test_liveness_on_lossy_channels_implies_liveness_on_lossless_channels(model):
     def result(loses):
         goal = LeadsTo(model.goal.reached, model.goal.asked, fair=("ab",))
         channels = dict.fromkeys([(0, 1), (1, 0)], Channel(loses=loses))
@@ -98,7 +98,7 @@ def promela(model, formulas):
 @pytest.mark.skipif(not (shutil.which("spin") and shutil.which("gcc")), reason="SPIN is missing")
 @settings(max_examples=15)
 @given(thread_models(may_stutter=False))
-def test_fair_threads_agree_with_spin(model):
+def test_liveness_of_weakly_fair_threads_matches_spin(model):
     formulas = {
         "[] (asked -> <> reached)": {},
         "[] <> reached": {"asked": ()},

@@ -43,8 +43,8 @@ def answers(records: list[Any], question: Callable[[Any], object]) -> tuple[list
         asked.append(number)
         return question(records[number])
 
-    with ReadSetCache(range(len(records)), records) as alike:
-        found = alike.answers(np.arange(len(records)), ask)
+    with ReadSetCache(range(len(records)), records) as cache:
+        found = cache.answers(np.arange(len(records)), ask)
     return found, len(asked)
 
 
@@ -79,14 +79,14 @@ def test_states_share_a_result_if_they_agree_on_the_read_set(
 
 
 def test_a_cache_hit_counts_as_reading_its_read_set() -> None:
-    with ReadSetCache(range(len(LAMPS)), LAMPS) as alike:
+    with ReadSetCache(range(len(LAMPS)), LAMPS) as cache:
 
         def is_red(number: int) -> bool:
             return LAMPS[number].colour == "red"
 
         everywhere = np.arange(len(LAMPS))
         for _ in range(2):
-            found = alike.answers(everywhere, lambda number: alike.once(is_red, number))
+            found = cache.answers(everywhere, lambda number: cache.once(is_red, number))
             assert found == [lamp.colour == "red" for lamp in LAMPS]
 
 
@@ -121,7 +121,7 @@ class WithList:
         [LAMPS[0], WithoutSlots(1)],
     ],
 )
-def test_other_states_are_evaluated_one_by_one(records: list[Any]) -> None:
+def test_states_whose_reads_cannot_be_tracked_are_not_cached(records: list[Any]) -> None:
     assert answers(records, type) == ([*map(type, records)], len(records))
 
 
@@ -148,19 +148,19 @@ class Bell(Model[Lamp, str, str, str]):
     def deliver(
         self, process: int, state: Lamp, source: int, message: str
     ) -> Outcome[Lamp, str, str]:
-        if self.is_sabotaged and state.is_broken and state.watts == 60:
+        if self.is_faulty and state.is_broken and state.watts == 60:
             return Outcome(state=replace(state, colour="green"))
         return Outcome(state=state)
 
     def is_obsolete(self, process: int, state: Lamp, source: int, message: str) -> bool:
         return True
 
-    def __init__(self, *, is_sabotaged: bool) -> None:
-        self.is_sabotaged = is_sabotaged
+    def __init__(self, *, is_faulty: bool) -> None:
+        self.is_faulty = is_faulty
 
 
 def test_a_hint_that_is_false_for_one_state_is_refuted() -> None:
-    assert not check(Bell(is_sabotaged=False)).refuted
-    (refuted,) = check(Bell(is_sabotaged=True)).refuted
+    assert not check(Bell(is_faulty=False)).refuted
+    (refuted,) = check(Bell(is_faulty=True)).refuted
     assert refuted.failure.claim == "an obsolete message has no effect"
     assert "watts=60, is_broken=True" in refuted.text

@@ -62,10 +62,10 @@ CLIENTS = [
     ],
     ids=str,
 )
-def test_every_combination_of_reductions_sees_the_same(
+def test_all_combinations_of_reductions_reach_the_same_states(
     bounds: tuple[int, int, int, str], clients: ClientBounds | None
 ) -> None:
-    see_the_same(partial(explored, *bounds, clients=clients))
+    assert_reductions_agree(partial(explored, *bounds, clients=clients))
 
 
 @pytest.mark.parametrize(
@@ -78,14 +78,14 @@ def test_every_combination_of_reductions_sees_the_same(
     ],
     ids=str,
 )
-def test_every_combination_sees_the_same_snapshots(
+def test_reductions_reach_the_same_states_with_snapshots(
     bounds: tuple[int, int, int, str],
     membership: Membership | None,
     clients: ClientBounds | None,
     count: int,
 ) -> None:
     snapshots = Snapshots(count=count)
-    see_the_same(
+    assert_reductions_agree(
         partial(explored, *bounds, membership=membership, clients=clients, snapshots=snapshots)
     )
 
@@ -107,18 +107,18 @@ ONE_SERVER = {"membership": Membership(one_server=True)}
     ],
     ids=str,
 )
-def test_every_combination_sees_the_same_with_features(
+def test_reductions_reach_the_same_states_with_raft_extensions(
     bounds: tuple[int, int, int], more: dict[str, object]
 ) -> None:
-    see_the_same(partial(explored, *bounds, "paper", **more))
+    assert_reductions_agree(partial(explored, *bounds, "paper", **more))
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("clients", [ClientBounds(reads=1), ClientBounds(commands=1)], ids=str)
-def test_every_combination_sees_the_same_features_of_clients_and_disks(
+def test_reductions_reach_the_same_states_with_clients_and_parallel_writes(
     clients: ClientBounds,
 ) -> None:
-    see_the_same(
+    assert_reductions_agree(
         partial(
             explored, 2, 1, 1, "paper", clients=clients, parallel_write=ParallelWrite(pending=1)
         )
@@ -131,36 +131,36 @@ def _ranks_from_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
 
 
-def see_the_same(explore: Callable[..., Search]) -> None:
+def assert_reductions_agree(explore: Callable[..., Search]) -> None:
     """Explore with every combination of reductions, and by ranks, and compare with none."""
-    plain = Seen(explore(reductions=PLAIN))
-    assert plain.server_tuples
+    unreduced = Seen(explore(reductions=PLAIN))
+    assert unreduced.server_tuples
     orders = [(reductions, False) for reductions in ALL_REDUCTIONS if reductions != PLAIN]
     orders += [(Reductions(), True), (Reductions(symmetry=False), True)]
     for reductions, by_rank in orders:
         search = explore(reductions=reductions, by_rank=by_rank)
         assert search.space.counters.by_rank == by_rank
         seen = Seen(search)
-        assert seen.server_tuples == plain.server_tuples, str(reductions)
-        assert seen.with_fact == plain.with_fact, str(reductions)
-        assert seen.fact_pairs == plain.fact_pairs, str(reductions)
-        assert seen.deliveries == plain.deliveries, str(reductions)
+        assert seen.server_tuples == unreduced.server_tuples, str(reductions)
+        assert seen.with_fact == unreduced.with_fact, str(reductions)
+        assert seen.fact_pairs == unreduced.fact_pairs, str(reductions)
+        assert seen.deliveries == unreduced.deliveries, str(reductions)
 
 
 @pytest.mark.long
-def test_full_reduction_sees_the_same_where_millions_of_unsaturated_states_exist() -> None:
-    plain = explored(
+def test_full_reduction_reaches_the_same_server_states_in_a_500_times_smaller_search() -> None:
+    unreduced = explored(
         3, 1, 2, "paper", Reductions(saturation=False, obsolete=False, domination=False)
     )
     reduced = Seen(explored(3, 1, 2, "paper", Reductions()))
-    assert plain.space.counters.states > 500 * reduced.search.space.counters.states
-    assert Seen(plain).server_tuples == reduced.server_tuples
+    assert unreduced.space.counters.states > 500 * reduced.search.space.counters.states
+    assert Seen(unreduced).server_tuples == reduced.server_tuples
 
 
 # --- Against the small checker --------------------------------------------------------------------
 
 
-class Unclaimed(RaftModel):
+class WithoutProperties(RaftModel):
     """Its states are counted, not judged."""
 
     def properties(self) -> list[Property]:
@@ -182,7 +182,9 @@ class Unclaimed(RaftModel):
 def test_unreduced_counts_match_the_small_checker(bounds: tuple[int, int, int, str]) -> None:
     search = explored(*bounds, PLAIN)
     servers, terms, log_length, profile = bounds
-    model = Unclaimed(Setup(servers=servers, terms=terms, log_length=log_length, profile=profile))
+    model = WithoutProperties(
+        Setup(servers=servers, terms=terms, log_length=log_length, profile=profile)
+    )
     states, _, _ = small.explore(model)
     taken = [(now[0], after[0]) for now in states for _, after in small.steps(model, now)]
     moves = sum(before != after for before, after in taken)
@@ -285,7 +287,9 @@ WIDE = [
         *(pytest.param(flags, 250, marks=pytest.mark.long) for flags in WIDE),
     ],
 )
-def test_reduced_states_dominate_unreduced_walks(flags: str, walks: int) -> None:
+def test_every_state_of_an_unreduced_random_walk_is_subsumed_by_a_reduced_state(
+    flags: str, walks: int
+) -> None:
     walk = Walk(RaftModel(parse_setup(flags)), random.Random(20261123))
     commits = 0
     for _ in range(walks):

@@ -60,17 +60,17 @@ class Run:
             after, effects = step(SERVER, server, event)
         except AssertionError:  # the rules do not expect this event here
             return self.next()
-        cut_off = self.cut_off()
+        isolated = self.isolated()
         self.network += [
             (effect.to, Receive(source=after.server_id, message=effect.message))
             for effect in effects
-            if isinstance(effect, Send) and effect.to in MEMBERS and effect.to != cut_off
+            if isinstance(effect, Send) and effect.to in MEMBERS and effect.to != isolated
         ]
         self.steps.append(Step(server, event, after, effects))
         self.servers[after.server_id] = after
         return self.steps[-1]
 
-    def cut_off(self):
+    def isolated(self):
         """Each server in turn, then nobody."""
         return len(self.steps) // 30 % 4
 
@@ -98,7 +98,7 @@ class Run:
             offered = [TakeSnapshot(last_included_index=leader.commit_index, data=b"state")]
         return leader, random.choice(offered)
 
-    def broken(self, *parts):
+    def corrupted(self, *parts):
         """The last step, with values of others in some parts of it."""
         found = self.steps[-1]
         for _ in range(self.random.randint(1, 3)):
@@ -127,12 +127,12 @@ def taken(step):
     )
 
 
-def judged(judge, step):
+def violated_names(checker, step):
     """The names of the claims that a judge finds false."""
-    return {violation.property.name for violation in judge.violations(taken(step))}
+    return {violation.property.name for violation in checker.violations(taken(step))}
 
 
-def test_every_kind_of_property_is_checked():
+def test_replay_supports_the_quantifiers_of_every_property():
     """A new kind needs a place in ``StateChecker`` or ``History``."""
     assert {tuple(getattr(q, "kind", type(q)) for q in prop.over) for prop in ALL_PROPERTIES} == {
         (AnyStep,),
@@ -147,10 +147,10 @@ def test_every_kind_of_property_is_checked():
     }
 
 
-class Calm(Run):
+class SteadyRun(Run):
     """Clients write and read, and little else happens."""
 
-    def cut_off(self):
+    def isolated(self):
         """Nobody."""
 
     def event(self):
@@ -174,20 +174,20 @@ class Calm(Run):
         return leader, ClientRequest(commands=(Command(data=b"%d" % number),))
 
 
-def seen_as_repeated(repeats, step):
+def is_duplicate(repeats, step):
     """Is the step taken for one that was right? ``repeats`` does not go on."""
-    twin = copy(repeats)
+    clone = copy(repeats)
     for name in ("_servers", "_forms", "_serials", "verified"):
-        setattr(twin, name, copy(getattr(repeats, name)))
-    return twin.form(taken(step)) in twin.verified
+        setattr(clone, name, copy(getattr(repeats, name)))
+    return clone.form(taken(step)) in clone.verified
 
 
-def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
+def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
     """Each step is tried with wrong values, too; others judge some steps meanwhile."""
     monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 2)
-    left_out = 0
+    duplicates = 0
     for seed in range(30):
-        run, history, given = Calm(seed), {}, []
+        run, history, given = SteadyRun(seed), {}, []
         repeats = StepDedup(run.servers)
         for number in range(250):
             right = run.next()
@@ -199,14 +199,14 @@ def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
                 repeats.skip(whole)
             given.clear()
             for _ in range(4):
-                wrong = run.broken("event", "after", "after", "effects")
+                wrong = run.corrupted("event", "after", "after", "effects")
                 after = replace(wrong.after, server_id=right.after.server_id)
                 wrong = replace(wrong, after=after)
                 try:
                     new = facts(wrong.before, after, wrong.effects)
                 except (AttributeError, KeyError):  # nobody can tell what such a step did
                     continue
-                if wrong != right and seen_as_repeated(repeats, wrong):
+                if wrong != right and is_duplicate(repeats, wrong):
                     servers = [*(run.servers | {after.server_id: after}).values()]
                     known = [*(history | dict.fromkeys(new))]
                     values = wrong.before, wrong.event, after, wrong.effects
@@ -220,10 +220,10 @@ def test_a_step_skipped_as_a_repetition_violates_nothing(monkeypatch):
                         for c in OF_STATES
                     )
             form = repeats.form(taken(right))
-            left_out += form in repeats.verified
+            duplicates += form in repeats.verified
             repeats.verified |= {form} - {None}
             history |= dict.fromkeys(facts(right.before, right.after, right.effects))
-    assert left_out > 2500
+    assert duplicates > 2500
 
 
 def verdicts(seed):
@@ -231,12 +231,12 @@ def verdicts(seed):
     to whom some steps before it were told to be right; and is the step wrong by itself?
     """
     run, history = Run(seed), {}
-    judge, last = StateChecker(run.servers), run.random.randrange(20, 120)
+    checker, last = StateChecker(run.servers), run.random.randrange(20, 120)
     skipped = range(*sorted(run.random.choices(range(last + 1), k=2)))
     for number in range(last + 1):
         step = run.next()
         if number == last:
-            wrong = run.broken("after", "after", "effects")
+            wrong = run.corrupted("after", "after", "effects")
             step = replace(wrong, after=replace(wrong.after, server_id=step.before.server_id))
             run.servers[step.after.server_id] = step.after
         try:
@@ -244,9 +244,9 @@ def verdicts(seed):
         except (AttributeError, KeyError):  # nobody can tell what such a step did
             return set(), set(), True
         if number in skipped:
-            judge.skip(taken(step))
+            checker.skip(taken(step))
             continue
-        found = judged(judge, step)
+        found = violated_names(checker, step)
         assert number == last or not found
     servers = list(run.servers.values())
     false = {
@@ -256,15 +256,15 @@ def verdicts(seed):
             run.model, c, Now(dict(zip(run.model.processes, servers, strict=True)), [*history])
         )
     }
-    return false, found, bool(judged(StepChecker(), step))
+    return false, found, bool(violated_names(StepChecker(), step))
 
 
 def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):
     monkeypatch.setattr("model_check.replay.log_suffixes.STRIDE", 1)
-    noticed = set()
+    detected = set()
     for seed in range(250):
         everything, found, is_wrong = verdicts(seed)
         # What another claim has settled, such as that committed entries stay, is not read again.
         assert found == everything or (is_wrong and found < everything), f"seed {seed}"
-        noticed |= found
-    assert len(noticed) > len(OF_STATES) / 2
+        detected |= found
+    assert len(detected) > len(OF_STATES) / 2

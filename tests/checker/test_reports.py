@@ -21,11 +21,11 @@ def progress_lines(seconds_left):
     return stream.getvalue().splitlines()
 
 
-def test_an_estimate_that_keeps_growing_is_not_shown():
+def test_a_growing_estimate_of_the_time_left_is_not_shown():
     assert not any("left" in line for line in progress_lines(lambda seconds: 3 * seconds))
 
 
-def test_a_stable_estimate_is_shown():
+def test_a_stable_estimate_of_the_time_left_is_shown():
     assert "about 50 s left" in progress_lines(lambda seconds: 100 - seconds)[49]
 
 
@@ -36,7 +36,9 @@ def test_a_stable_estimate_is_shown():
         ("relevance.MAX_VERDICTS", "dropped messages, in 1 state of 64"),
     ],
 )
-def test_a_run_says_when_it_has_sampled_a_side_condition(monkeypatch, capsys, limit, sample):
+def test_the_report_states_when_a_side_condition_was_only_sampled(
+    monkeypatch, capsys, limit, sample
+):
     flags = ["--servers", "2", "--terms", "1", "--log-length", "0"]
     assert main(flags) == 0
     assert "sampled" not in capsys.readouterr().out

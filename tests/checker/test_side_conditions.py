@@ -43,12 +43,12 @@ class Small(Model):
     """The same and a message: what its delivery does."""
     obsolete: tuple = ()
     """A state and a message, or a process, its state and a message."""
-    stands: dict = field(default_factory=dict)
+    representatives: dict = field(default_factory=dict)
     """A state and a message: what stands for it."""
     past: tuple = ()
     """A state and a fact, or a process, its state and a fact."""
     prop: Property = NEVER_BAD
-    alike: tuple = ()
+    symmetric: tuple = ()
     goal: Goal | None = None
 
     def __post_init__(self):
@@ -74,13 +74,13 @@ class Small(Model):
         return bool({(state, message), (process, state, message)} & {*self.obsolete})
 
     def representative(self, process, state, source, message):
-        return self.stands.get((state, message), message)
+        return self.representatives.get((state, message), message)
 
     def is_past(self, process, state, fact):
         return bool({(state, fact), (process, state, fact)} & {*self.past})
 
     def interchangeable(self):
-        return [self.alike] if self.alike else []
+        return [self.symmetric] if self.symmetric else []
 
     def rename_state(self, renaming, value):
         return SWAPPED.get(value, value) if renaming[1] == 2 else value
@@ -106,7 +106,7 @@ PAST = "a fact that is past stays past"
 RECORDED = "no recorded fact violates a property with a past one"
 VIOLATIONS = "no state violates a property with a past fact"
 
-NEVER_TOLD = never((AnyStep(),), lambda told: told == "bad")
+NEVER_BAD_STEP = never((AnyStep(),), lambda step: step == "bad")
 NEVER_F = never((AnyFact(str),), lambda fact: fact == "f")
 
 MODELS = {
@@ -121,10 +121,10 @@ MODELS = {
             {**BOTH, "asleep": does("x")},
             {("x", "m"): does("bad")},
             obsolete=tuple((state, message) for state in ("x", "bad") for message in "mn"),
-            stands={("asleep", "m"): "n"},
+            representatives={("asleep", "m"): "n"},
         ),
     ),
-    "obsolete, but it is answered": (
+    "obsolete, but it causes a reply": (
         OBSOLETE,
         Small(
             ("send", "x"),
@@ -143,18 +143,18 @@ MODELS = {
             prop=NEVER_F,
         ),
     ),
-    "obsolete, but it fails": (
+    "obsolete, but it raises": (
         OBSOLETE,
         Small(("send", "x"), SEND, {("x", "m"): ValueError()}, obsolete=(("x", "m"),)),
     ),
-    "obsolete, but its step is wrong": (
+    "obsolete, but its step violates a property": (
         OBSOLETE,
         Small(
             ("send", "x"),
             SEND,
             {("x", "m"): does("x", step=("bad",))},
             obsolete=(("x", "m"),),
-            prop=NEVER_TOLD,
+            prop=NEVER_BAD_STEP,
         ),
     ),
     "represented, but it changes more": (
@@ -163,16 +163,16 @@ MODELS = {
             ("send", "x"),
             BOTH,
             {("x", "n"): does("bad")},
-            stands={("x", "n"): "m", ("bad", "n"): "m"},
+            representatives={("x", "n"): "m", ("bad", "n"): "m"},
         ),
     ),
-    "represented, but it is answered": (
+    "represented, but it causes a reply": (
         SAME,
         Small(
             ("send", "x"),
             BOTH,
             {("x", "n"): does("x", (0, "n")), ("sent", "n"): does("bad")},
-            stands={("x", "n"): "m"},
+            representatives={("x", "n"): "m"},
         ),
     ),
     "represented, but a fact is recorded": (
@@ -181,22 +181,22 @@ MODELS = {
             ("send", "x"),
             BOTH,
             {("x", "n"): does("x", facts="f")},
-            stands={("x", "n"): "m"},
+            representatives={("x", "n"): "m"},
             prop=NEVER_F,
         ),
     ),
-    "represented, but it fails": (
+    "represented, but it raises": (
         SAME,
-        Small(("send", "x"), BOTH, {("x", "n"): ValueError()}, stands={("x", "n"): "m"}),
+        Small(("send", "x"), BOTH, {("x", "n"): ValueError()}, representatives={("x", "n"): "m"}),
     ),
-    "represented, but its step is wrong": (
+    "represented, but its step violates a property": (
         SAME,
         Small(
             ("send", "x"),
             BOTH,
             {("x", "n"): does("x", step=("bad",))},
-            stands={("x", "n"): "m"},
-            prop=NEVER_TOLD,
+            representatives={("x", "n"): "m"},
+            prop=NEVER_BAD_STEP,
         ),
     ),
     "not obsolete any more after a delivery": (
@@ -226,31 +226,31 @@ MODELS = {
             obsolete=(("x", "m"),),
         ),
     ),
-    "not alike any more after a delivery": (
+    "not equivalent any more after a delivery": (
         MERGED,
         Small(
             ("send", "x"),
             {**BOTH, "sent": does("done", (1, "wake"))},
             {("x", "wake"): does("awake"), ("awake", "n"): does("bad")},
-            stands={("x", "n"): "m"},
+            representatives={("x", "n"): "m"},
         ),
     ),
-    "not alike any more after an action": (
+    "not equivalent any more after an action": (
         MERGED,
         Small(
             ("send", "asleep"),
             {**BOTH, "x": does("awake")},
             {("asleep", "m"): does("x"), ("asleep", "n"): does("x"), ("awake", "n"): does("bad")},
-            stands={("x", "n"): "m", ("asleep", "n"): "m"},
+            representatives={("x", "n"): "m", ("asleep", "n"): "m"},
         ),
     ),
-    "only one of them is obsolete later": (
+    "only one of two merged messages becomes obsolete": (
         MERGED,
         Small(
             ("send", "x"),
             {**BOTH, "sent": does("done", (1, "wake"))},
             {("x", "wake"): does("awake"), ("awake", "n"): does("bad")},
-            stands={("x", "n"): "m"},
+            representatives={("x", "n"): "m"},
             obsolete=(("awake", "m"),),
         ),
     ),
@@ -274,7 +274,7 @@ MODELS = {
             prop=NEVER_BOTH,
         ),
     ),
-    "past, but a delivery records what clashes": (
+    "past, but a delivery records a conflicting fact": (
         RECORDED,
         Small(
             ("send", "x"),
@@ -284,7 +284,7 @@ MODELS = {
             prop=NEVER_BOTH,
         ),
     ),
-    "past, but an action records what clashes": (
+    "past, but an action records a conflicting fact": (
         RECORDED,
         Small(
             ("send", "asleep"),
@@ -294,7 +294,7 @@ MODELS = {
             prop=NEVER_BOTH,
         ),
     ),
-    "past, but what clashes is named first": (
+    "past, but the conflicting fact is the first argument": (
         RECORDED,
         Small(
             ("send", "asleep"),
@@ -316,10 +316,14 @@ MODELS = {
             ),
         )
         for what, shape, predicate in (
-            ("a state clashes", (AnyState(),), lambda _, state: state == "z"),
-            ("a set clashes", (AllWhere(lambda _, state: state == "z"),), lambda _, who: bool(who)),
+            ("a state conflicts with it", (AnyState(),), lambda _, state: state == "z"),
             (
-                "a state and a set clash",
+                "a set conflicts with it",
+                (AllWhere(lambda _, state: state == "z"),),
+                lambda _, who: bool(who),
+            ),
+            (
+                "a state and a set conflict with it",
                 (AnyState(), AllWhere(lambda _, state: state == "z")),
                 lambda _, state, who: state == "sent" and bool(who),
             ),
@@ -338,7 +342,7 @@ def winner(*over, where, **more):
         {(i, "x"): does("ready", (0, f"a{i}")) for i in (1, 2)},
         {("wait", f"a{i}"): does(f"w{i}", facts=(f"f{i}", "g"), step=(f"w{i}",)) for i in (1, 2)},
         prop=never(over, where),
-        alike=(1, 2),
+        symmetric=(1, 2),
         **more,
     )
 
@@ -358,18 +362,18 @@ MODELS |= {
             ("send", "x", "x"),
             TO_ALL,
             {("x", "m"): does("y"), (2, "x", "m"): other, ("sent", "n"): does("bad")},
-            alike=(1, 2),
+            symmetric=(1, 2),
             prop=prop,
         ),
     )
     for what, other, prop in (
-        ("comes to another state", does("bad"), NEVER_BAD),
-        ("answers", does("y", (0, "n")), NEVER_BAD),
+        ("reaches another state", does("bad"), NEVER_BAD),
+        ("replies", does("y", (0, "n")), NEVER_BAD),
         ("records a fact", does("y", facts="f"), NEVER_F),
     )
 }
 MODELS |= {
-    f"one process is judged otherwise, {what}": (PROPERTY, winner(*over, where=where))
+    f"the property is asymmetric, {what}": (PROPERTY, winner(*over, where=where))
     for what, over, where in (
         ("by its state", (AnyState(),), lambda s: s == "w2"),
         ("by two states", (AnyState(), AnyState()), lambda *s: s == ("w2", "ready")),
@@ -379,14 +383,14 @@ MODELS |= {
         ("by a fact and a state", (AnyFact(str), AnyState()), lambda *v: v == ("f2", "ready")),
         ("by a set", (AnyFact(str), IS_READY), lambda _, who: who == {2}),
         ("by a state and a set", (AnyFact(str), AnyState(), IS_READY), lambda *v: v[2] == {2}),
-        ("by a step", (AnyStep(),), lambda told: told == "w2"),
+        ("by a step", (AnyStep(),), lambda step: step == "w2"),
         (
-            "by who is in a set",
+            "by the members of a set",
             (AnyFact(str), AllWhere(lambda f, s: (f, s) == ("f2", "ready"))),
             lambda _, who: who,
         ),
         (
-            "by who is in a set of a state",
+            "by the members of a set of a state",
             (AnyFact(str), AnyState(), AllWhere(lambda s, other: (s, other) == ("w2", "ready"))),
             lambda *v: v[2],
         ),
@@ -399,7 +403,7 @@ MODELS |= {
             ("", "x", "x"),
             {"x": does("y"), "y": does("z"), (2, "y"): does("bad")},
             prop=never((AnyState(), AnyState()), lambda *states: states == ("bad", "x")),
-            alike=(1, 2),
+            symmetric=(1, 2),
         ),
     ),
     "a goal is reached with one process alone": (
@@ -421,21 +425,21 @@ MODELS |= {
                 **{f"t{i}": does(f"u{i}", (i, "wake")) for i in (1, 2)},
             },
             {("x", "wake"): does("awake"), ("awake", "m"): does("bad")},
-            alike=(1, 2),
+            symmetric=(1, 2),
             obsolete=((2, "x", "m"),),
         ),
     ),
-    "one of two processes fails that are called alike": (
+    "only one of two interchangeable processes raises": (
         "property no_exception is the same after renaming the processes",
-        Small(("send", "x", "x"), TO_ALL, {(2, "x", "m"): ValueError()}, alike=(1, 2)),
+        Small(("send", "x", "x"), TO_ALL, {(2, "x", "m"): ValueError()}, symmetric=(1, 2)),
     ),
-    "one process alone is past a fact": (
+    "a fact is past for one process alone": (
         PAST_RENAMED,
         Small(
             ("send", "x", "x"),
             {"x": does("done", (0, "go")), "w": does("y"), "y": does("z", facts="g")},
             {("send", "go"): does("sent", (1, "m"), (2, "m"), facts="f"), ("x", "m"): does("w")},
-            alike=(1, 2),
+            symmetric=(1, 2),
             past=(("sent", "f"), ("done", "f"), (2, "y", "f")),
             prop=NEVER_BOTH,
         ),
@@ -449,25 +453,25 @@ def test_a_false_hint_is_refuted_and_the_hidden_violation_is_found(name, monkeyp
     found = check(model)
     assert found.result == ("dead end" if model.goal else "violated")
     assert prop in [refuted.failure.claim for refuted in found.refuted]
-    overlook(prop, monkeypatch)
+    ignore_failures_of(prop, monkeypatch)
     missed = check(model)
     assert (missed.result, missed.refuted) == ("exhausted", ())
 
 
-def overlook(prop, monkeypatch):
+def ignore_failures_of(prop, monkeypatch):
     """Let nobody hear that this claim is false."""
-    failures, begin = RelevanceCheck.failures, Transitions.__init__
+    failures, init = RelevanceCheck.failures, Transitions.__init__
 
-    class Deaf(list):
+    class Filtered(list):
         def append(self, failure):
             if failure.claim != prop:
                 super().append(failure)
 
-    def begin_deaf(self, *arguments, **more):
-        begin(self, *arguments, **more)
-        self.failures = Deaf()
+    def filtered_init(self, *arguments, **more):
+        init(self, *arguments, **more)
+        self.failures = Filtered()
 
-    monkeypatch.setattr(Transitions, "__init__", begin_deaf)
+    monkeypatch.setattr(Transitions, "__init__", filtered_init)
     if prop == GOAL:
         monkeypatch.setattr(Symmetry, "renamings", lambda *_: ())
     monkeypatch.setattr(
@@ -476,7 +480,7 @@ def overlook(prop, monkeypatch):
 
 
 @pytest.mark.parametrize("by_message", [False, True])
-def test_a_step_must_not_distinguish_symmetric_processes(by_message):
+def test_a_step_that_distinguishes_interchangeable_processes_refutes_the_symmetry(by_message):
     """No other step is a renaming of it. The search would go on as if one process got both."""
     sends = [does("again", (1, "m")), does("sent", (2, "n"))]
     acts = {"send": sends[0], "again": sends[1]}
@@ -484,26 +488,26 @@ def test_a_step_must_not_distinguish_symmetric_processes(by_message):
     if by_message:
         acts = {(3, "w"): does("w", (0, "go"))}
         gets |= {("send", "go"): sends[0], ("again", "go"): sends[1]}
-    found = check(Small(("send", "x", "x", "w"), acts, gets, alike=(1, 2)))
+    found = check(Small(("send", "x", "x", "w"), acts, gets, symmetric=(1, 2)))
     assert found.result == "exhausted"
     assert [one.failure.claim for one in found.refuted] == [STEP if by_message else ACTS]
 
 
 def test_a_representative_that_is_not_idempotent_is_refuted():
     """It hides nothing as long as all else is true, but what is dropped would be less than sure."""
-    model = Small(("send", "x"), BOTH, stands={("x", "m"): "n", ("x", "n"): "m"})
+    model = Small(("send", "x"), BOTH, representatives={("x", "m"): "n", ("x", "n"): "m"})
     (refuted,) = check(model).refuted
     assert refuted.failure.claim == "a representative is its own representative"
 
 
-class Ending(Small):
+class Unreduced(Small):
     """The same, searched one by one."""
 
     def may_end(self, states):
         return True
 
 
-@pytest.mark.parametrize("kind", [Small, Ending])
+@pytest.mark.parametrize("kind", [Small, Unreduced])
 def test_a_process_that_is_down_does_not_help_to_reach_a_goal(kind):
     goal = Goal(
         name="told",
@@ -522,7 +526,7 @@ def test_a_goal_may_rely_on_messages_that_cannot_be_lost(loses):
         asked=lambda states: 1 if "sent" in states else None,
         reached=lambda states: 1 if "y" in states else None,
     )
-    model = Ending(("send", "x"), SEND, {("x", "m"): does("y")}, goal=goal)
+    model = Unreduced(("send", "x"), SEND, {("x", "m"): does("y")}, goal=goal)
     model.channel = lambda source, target: Channel(loses=loses, repeats=False)
     assert check(model).result == ("dead end" if loses else "exhausted")
 
@@ -533,7 +537,7 @@ def test_after_one_false_hint_the_others_are_verified_again():
         TO_ALL,
         {(2, "x", "m"): does("bad")},
         obsolete=(("x", "m"), ("bad", "m")),
-        alike=(1, 2),
+        symmetric=(1, 2),
     )
     found = check(model)
     assert [refuted.failure.claim for refuted in found.refuted] == [OBSOLETE, STEP]
@@ -548,7 +552,7 @@ class Leaders(Small):
 
 
 @pytest.mark.parametrize("wrong", [*itertools.permutations(range(3), 2)], ids=str)
-def test_interchangeable_processes_are_compared_in_every_order(wrong):
+def test_symmetry_of_a_property_is_verified_for_every_permutation(wrong):
     """Two of three that change places, again and again, are not enough to see each order."""
     leader, other = wrong
     names = {word: [(word, process) for process in range(3)] for word in ("follows", "leads")}
@@ -558,14 +562,14 @@ def test_interchangeable_processes_are_compared_in_every_order(wrong):
         prop=never(
             (AnyState(), AnyState()), lambda *s: s == (("leads", leader), ("follows", other))
         ),
-        alike=(0, 1, 2),
+        symmetric=(0, 1, 2),
     )
     found = check(model)
     assert (found.result, found.refuted[0].failure.claim) == ("violated", PROPERTY)
 
 
-def test_past_facts_are_compared_with_every_property():
-    prop, given = MODELS["past, but a state clashes"]
+def test_the_past_fact_hint_is_verified_against_every_property():
+    prop, given = MODELS["past, but a state conflicts with it"]
     model = replace(given)
     other = Property(name="other", over=(AnyFact(int), IS_READY), predicate=lambda *_: True)
     model.properties = lambda: [given.prop, other]
@@ -574,7 +578,7 @@ def test_past_facts_are_compared_with_every_property():
 
 
 @pytest.mark.parametrize("wrong", ["x", "y"])
-def test_each_property_has_a_set_of_its_own(wrong):
+def test_all_where_sets_are_computed_separately_for_each_property(wrong):
     model = Small(("x", "x"), {"x": does("x", facts="f")})
     model.properties = lambda: [
         Property(
@@ -592,37 +596,43 @@ def test_each_property_has_a_set_of_its_own(wrong):
 
 MANY = range(129)
 """Of so many messages or facts two have the same sign when states are compared."""
-TELL_ALL = {"send": does("sent", *((1, i) for i in MANY)), "y": does("z")}
+SEND_MANY = {"send": does("sent", *((1, i) for i in MANY)), "y": does("z")}
 
-REACHED = {
+CORNER_CASES = {
     **{
         f"runs that differ in a fact, {wrong} is wrong": Small(
             ("send", "x"),
-            TELL_ALL,
+            SEND_MANY,
             {("x", i): does("y", facts=(str(i),)) for i in MANY},
             prop=never((AnyFact(str), AnyState()), lambda *v, wrong=wrong: v == (str(wrong), "z")),
         )
         for wrong in (0, 128)
     },
     **{
-        f"runs that differ in an answer, {wrong} is wrong": Small(
+        f"runs that differ in a reply, {wrong} is wrong": Small(
             ("send", "x"),
-            TELL_ALL,
+            SEND_MANY,
             {**{("x", i): does("y", (0, i)) for i in MANY}, ("sent", wrong): does("bad")},
         )
         for wrong in (0, 128)
     },
-    "two others are told by a step that changes nobody": Small(
+    "a send-only step sends to two processes": Small(
         ("send", "x", "y"),
         SEND,
         {("x", "m"): does("x", (0, "n"), (2, "n")), ("y", "n"): does("bad")},
     ),
-    "a long talk that changes nobody": Small(
+    "a long chain of send-only steps": Small(
         ("send", "x"),
         SEND,
         {
-            **{("x", heard): does("x", (0, said)) for heard, said in ("ma", "ub", "vc", "wd")},
-            **{("sent", heard): does("sent", (1, said)) for heard, said in ("au", "bv", "cw")},
+            **{
+                ("x", received): does("x", (0, reply))
+                for received, reply in ("ma", "ub", "vc", "wd")
+            },
+            **{
+                ("sent", received): does("sent", (1, reply))
+                for received, reply in ("au", "bv", "cw")
+            },
             ("sent", "d"): does("bad"),
         },
     ),
@@ -651,7 +661,7 @@ REACHED = {
         prop=never((AnyFact(str), AnyState()), lambda *v: v == ("f", "bad")),
     ),
     **{
-        f"a talk that changes nobody and goes round by {first}": Small(
+        f"a cycle of send-only steps through process {first}": Small(
             ("send", "x", "y"),
             {"send": does("sent", (first, 0))},
             {
@@ -666,7 +676,7 @@ REACHED = {
 }
 
 
-@pytest.mark.parametrize("name", REACHED)
-def test_a_reduced_search_leaves_out_nothing_that_matters(name):
-    found = check(REACHED[name])
+@pytest.mark.parametrize("name", CORNER_CASES)
+def test_a_reduced_search_finds_the_violation_in_corner_cases(name):
+    found = check(CORNER_CASES[name])
     assert (found.result, found.refuted) == ("violated", ())

@@ -16,7 +16,7 @@ WIDE = Setup(servers=5, terms=8, log_length=6)
 
 
 @pytest.mark.parametrize(("runs", "unmet"), [(15, 4), pytest.param(150, 0, marks=pytest.mark.long)])
-def test_walks_beyond_exhaustible_bounds_reach_witnesses_and_no_violation(
+def test_random_walks_at_large_bounds_reach_witnesses_and_find_no_violation(
     runs: int, unmet: int
 ) -> None:
     found = simulate(RaftModel(WIDE), runs=runs, depth=400, seed=1)
@@ -26,7 +26,7 @@ def test_walks_beyond_exhaustible_bounds_reach_witnesses_and_no_violation(
     assert sum(walks == 0 for _, walks in found.witnesses) <= unmet
 
 
-def test_a_seed_repeats_its_walks() -> None:
+def test_the_same_seed_gives_the_same_random_walks() -> None:
     first, second, other = (
         simulate(RaftModel(WIDE), runs=5, depth=100, seed=seed) for seed in (3, 3, 4)
     )

@@ -37,28 +37,28 @@ def _always_release(monkeypatch):
     monkeypatch.setattr("model_check.scale.spill.RELEASE_AT", 0)
 
 
-def unmeasured(result):
+def without_measurements(result):
     return {name: value for name, value in to_json(result).items() if name not in MEASURED}
 
 
 @pytest.mark.parametrize("subject", SUBJECTS)
-def test_spilling_changes_nothing(subject):
+def test_spilling_to_disk_does_not_change_the_result(subject):
     model, reductions = SUBJECTS[subject]
-    spilled, wanted = (check(model, reductions=reductions, limits=x) for x in (LIMITS, Limits()))
-    assert unmeasured(spilled) == unmeasured(wanted)
+    spilled, expected = (check(model, reductions=reductions, limits=x) for x in (LIMITS, Limits()))
+    assert without_measurements(spilled) == without_measurements(expected)
     assert "states were kept on disk" in summary(spilled)
-    assert "on disk" not in summary(wanted)
+    assert "on disk" not in summary(expected)
 
 
 def test_a_spilling_search_can_be_resumed(tmp_path):
     model, place = RaftModel(SMALL), Checkpoints(directory=tmp_path)
     assert check(model, limits=replace(LIMITS, states=4200), checkpoints=place).result == "stopped"
     resumed = check(model, limits=LIMITS, checkpoints=replace(place, resume=True))
-    assert unmeasured(resumed) == unmeasured(check(model))
+    assert without_measurements(resumed) == without_measurements(check(model))
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the memory of the process from /proc")
-def test_a_search_larger_than_its_memory_limit_goes_on(tmp_path):
+def test_a_search_larger_than_its_memory_limit_continues_on_disk(tmp_path):
     flags = "--servers 3 --terms 1 --reduction none --no-facts --max-states 1000000 --quiet"
     command = [sys.executable, "-m", "model_check", *flags.split(), "--max-memory", "90M"]
     subprocess.run([*command, "--json", tmp_path / "result"], check=False, timeout=300)

@@ -54,7 +54,7 @@ def run_with(request, tmp_path, capsys):
         ("True", "FALSE", False),
     ],
 )
-def test_a_value_gets_the_type_of_its_default(run_with, default, text, value):
+def test_a_setting_is_converted_to_the_type_of_its_default(run_with, default, text, value):
     assert f"value: {value!r}\n" in run_with(default, text)[1]
 
 
@@ -69,14 +69,14 @@ def test_a_value_gets_the_type_of_its_default(run_with, default, text, value):
         ("None", "[a"),
     ],
 )
-def test_a_value_that_does_not_fit_is_refused(run_with, default, text):
+def test_a_setting_of_the_wrong_type_is_rejected(run_with, default, text):
     code, output = run_with(default, text)
     assert (code, output.count("\n")) == (2, 1)
     assert output.startswith(f"model_check: --set V={text}: ")
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "cp1252"])
-def test_characters_that_the_terminal_lacks_are_replaced(tmp_path, encoding):
+def test_characters_that_the_terminal_cannot_encode_are_escaped(tmp_path, encoding):
     (tmp_path / "log").write_text('{"node": 2, "event": "\\u4e16"}')
     command = "replay", "--model", "examples/lock_server.py:Fenced", tmp_path / "log"
     done = subprocess.run(

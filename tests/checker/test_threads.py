@@ -34,7 +34,7 @@ class Counter(Threads):
 
 
 @pytest.mark.parametrize("lock", [True, False])
-def test_threads_are_searched_as_one_process(lock):
+def test_a_search_of_threads_matches_the_reference_search(lock):
     found, reference = check(Counter(lock)), Reference(Counter(lock))
     assert found.result == ("exhausted" if lock else "violated")
     if lock:
@@ -44,17 +44,17 @@ def test_threads_are_searched_as_one_process(lock):
         assert found.trace.final[0].memory[0] < 3
 
 
-def test_a_step_that_forgets_the_memory_is_refused():
-    class Forgets(Counter):
+def test_a_step_that_does_not_return_the_shared_memory_is_rejected():
+    class OmitsMemory(Counter):
         def step(self, thread, own, memory, choice):
             return "done"
 
     with pytest.raises(ModelError, match="the thread's state and the memory, not 'done'"):
-        check(Forgets(lock=True))
+        check(OmitsMemory(lock=True))
 
 
 def test_threads_that_wait_for_each_other_deadlock():
-    class Hungry(Threads):
+    class Philosophers(Threads):
         """Each takes its own fork, then that of the other."""
 
         def begin(self):
@@ -72,6 +72,6 @@ def test_threads_that_wait_for_each_other_deadlock():
         def may_end(self, states):
             return False
 
-    found = check(Hungry())
+    found = check(Philosophers())
     assert found.trace.violation.property.name == "no_deadlock"
     assert found.trace.final == (Shared((1, 1), (0, 1)),)

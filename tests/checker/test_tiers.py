@@ -18,7 +18,7 @@ FIGURE_3 = (
 )
 
 
-def test_the_report_names_figure_3_and_sums_up_the_other_tiers(capsys) -> None:
+def test_the_report_lists_the_five_raft_guarantees_and_summarises_the_rest(capsys) -> None:
     assert main(SMALL) == 0
     lines = capsys.readouterr().out.splitlines()
     at = next(i for i, line in enumerate(lines) if line.startswith(FIGURE_3[0]))
@@ -26,13 +26,13 @@ def test_the_report_names_figure_3_and_sums_up_the_other_tiers(capsys) -> None:
     assert all(tier in lines[at + 5] for tier in ("supporting", "conformance", "progress"))
 
 
-def test_details_leave_out_extensions_that_are_off(capsys) -> None:
+def test_details_omit_the_properties_of_disabled_extensions(capsys) -> None:
     for more, is_listed in ([], False), (["--with", "snapshot"], True):
         main(["--servers", "2", *SMALL, "--details", *more])
         assert ("snapshots_agree" in capsys.readouterr().out) == is_listed
 
 
-def test_a_violated_rule_comes_with_the_command_that_checks_safety(capsys) -> None:
+def test_a_violation_outside_the_safety_tier_suggests_the_safety_command(capsys) -> None:
     assert main(["--mutant", "B03", "--servers", "3", "--workers", "1"]) == 12
     out = capsys.readouterr().out
     assert "it is not a guarantee" in out
@@ -43,7 +43,7 @@ def test_a_violated_rule_comes_with_the_command_that_checks_safety(capsys) -> No
     assert "not a guarantee" not in out
 
 
-def test_simulate_accepts_a_tier() -> None:
+def test_simulate_accepts_a_tier_name_as_a_property() -> None:
     assert main(["simulate", "--runs", "2", "--seed", "1", "--property", "safety"]) == 0
 
 
@@ -52,7 +52,7 @@ def test_every_property_of_the_model_has_a_tier() -> None:
     assert {each.name for each in (*model.properties(), *model.goals())} <= TIERS.keys()
 
 
-ALL_HAVE_IT = Patch(
+COMMIT_IF_ON_ALL = Patch(
     old="    if term_at(server.log, agreed) != server.current_term:\n        return server, ()\n",
     new="    if term_at(server.log, agreed) != server.current_term:\n"
     "        everywhere = min(match_indices(server).values())\n"
@@ -64,13 +64,13 @@ FOLLOWER_COMMITS = Patch(
     "        server, more = commit_up_to(server, index_of_last_new_entry)\n"
     "        committed += more\n    stored_index = ",
 )
-YIELD_TO_BETTER = Patch(
+CANDIDATE_VOTES_AGAIN = Patch(
     old="    granted = ",
     new="    if isinstance(server.role, Candidate) and (\n"
     "        request.last_log_index > last_index(server.log)\n    ):\n"
     "        server = replace(server, voted_for=None)\n    granted = ",
 )
-FAST_HEARTBEAT = Patch(
+UNCHECKED_HEARTBEAT = Patch(
     old="    if not agrees_at(",
     new="    is_heartbeat = not request.entries and (\n"
     "        request.prev_log_index <= last_index(server.log)\n    )\n"
@@ -82,14 +82,14 @@ FAST_HEARTBEAT = Patch(
 @pytest.mark.parametrize(
     ("patch", "violated"),
     [
-        (ALL_HAVE_IT, None),
+        (COMMIT_IF_ON_ALL, None),
         (FOLLOWER_COMMITS, None),
-        (YIELD_TO_BETTER, "Election Safety"),
-        (FAST_HEARTBEAT, "state_machine_safety"),
+        (CANDIDATE_VOTES_AGAIN, "Election Safety"),
+        (UNCHECKED_HEARTBEAT, "state_machine_safety"),
     ],
-    ids=["all have it", "follower commits", "yield to better", "fast heartbeat"],
+    ids=["commit if on all", "follower commits", "candidate votes again", "unchecked heartbeat"],
 )
-def test_safety_alone_distinguishes_harmless_changes_from_fatal_ones(patch, violated) -> None:
+def test_the_safety_tier_passes_safe_changes_and_fails_unsafe_ones(patch, violated) -> None:
     mutant = Mutant(name="edit", title="", seen_in="", harmless="unknown", patches=(patch,))
     model = RaftModel(parse_setup("--servers 3 --terms 3"), load(mutant))
     only = with_tiers_expanded(["safety"], (each.name for each in model.properties()))

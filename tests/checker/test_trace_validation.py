@@ -36,22 +36,22 @@ def replay(tmp_path, capsys):
     return replay
 
 
-def test_a_log_that_a_run_explains_is_replayed(replay):
-    code, said = replay("Fenced", *LOG.splitlines(), "")
-    assert (code, "10 steps" in said) == (0, True)
-    assert "not checked: time, level" in said
+def test_a_log_that_matches_a_run_of_the_model_is_accepted(replay):
+    code, output = replay("Fenced", *LOG.splitlines(), "")
+    assert (code, "10 steps" in output) == (0, True)
+    assert "not checked: time, level" in output
 
 
-def test_the_first_line_that_no_run_explains_is_named(replay):
-    code, said = replay("Fenced", *LOG.splitlines(), LATE)
+def test_the_first_log_line_that_matches_no_run_is_reported(replay):
+    code, output = replay("Fenced", *LOG.splitlines(), LATE)
     assert code == 12
-    assert "line 11" in said
-    assert "P1: [write, 1] → [storage, 2]" in said
+    assert "line 11" in output
+    assert "P1: [write, 1] → [storage, 2]" in output
 
 
-def test_a_log_of_a_run_that_violates_a_property_is_a_finding(replay):
-    code, said = replay("Unfenced", *LOG.splitlines(), LATE)
-    assert (code, said.splitlines()[-1]) == (12, "violated: no_old_write")
+def test_a_property_violation_in_a_logged_run_is_reported(replay):
+    code, output = replay("Unfenced", *LOG.splitlines(), LATE)
+    assert (code, output.splitlines()[-1]) == (12, "violated: no_old_write")
 
 
 def test_details_that_a_line_omits_match_any_value(replay):
@@ -63,7 +63,7 @@ def test_details_that_a_line_omits_match_any_value(replay):
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "error"),
     [
         ("granted to 2", "line 1 of the log is not a JSON object: granted to 2"),
         ("", "the log is empty"),
@@ -71,27 +71,27 @@ def test_details_that_a_line_omits_match_any_value(replay):
         ('{"level": "info"}', "line 1 of the log names neither a process nor a step"),
     ],
 )
-def test_a_line_that_says_nothing_is_refused(replay, line, said):
-    code, told = replay("Fenced", line)
+def test_an_empty_or_malformed_log_is_rejected(replay, line, error):
+    code, output = replay("Fenced", line)
     assert code == 2
-    assert said in told
+    assert error in output
 
 
-def test_a_step_may_be_given_as_a_value_and_next_to_free_text(replay):
+def test_a_log_line_may_give_its_step_as_a_json_value_or_beside_free_text(replay):
     lines = [*LOG.splitlines()[:-1], '{"node": 1, "message": ["write", 2]}']
     lines[0] = '{"node": 2, "action": "ask", "msg": "asks for the lock"}'
     assert replay("Fenced", *lines)[0] == 0
     assert replay("Fenced", *lines[:-1], '{"node": 1, "message": ["write", 3]}')[0] == 12
 
 
-def test_threads_are_named_as_processes_are(replay):
+def test_a_log_line_may_identify_a_thread_by_the_thread_or_process_key(replay):
     model = "examples/filter_lock.py:Filter"
     lines = ['{"thread": 1}', '{"process": 1, "memory": [[0, 1, 0], [0, 0, 0]]}']
     assert replay(model, *lines)[0] == 0
     assert replay(model, '{"thread": 2}', lines[1])[0] == 12
 
 
-def test_numbers_of_the_system_are_not_taken_for_processes(replay):
+def test_os_process_and_thread_ids_are_not_mistaken_for_model_processes(replay):
     noise = '"process": 4711, "thread": 140083, "level": "INFO"'
     assert replay("Fenced", f'{{{noise}, "node": 2, "event": "ask"}}')[0] == 0
     assert replay("Fenced", f'{{{noise}, "node": 0, "event": "ask"}}')[0] == 12
@@ -121,7 +121,7 @@ ACK = '"node": 0, "event": "ack"'
         (PETERSON, '{"thread": 0, "turn": 0, "wants": [false, false]}'),
     ],
 )
-def test_lines_are_read_as_real_loggers_write_them(replay, model, line):
+def test_common_logger_formats_are_accepted(replay, model, line):
     assert replay(model, line)[0] == 0
 
 
@@ -149,11 +149,11 @@ def test_lines_that_name_nothing_in_the_model_are_skipped_and_counted(replay):
     assert "name nothing in the model: 2\n  the first is line 1" in output
 
 
-def test_a_step_of_the_model_that_is_not_enabled_is_not_skipped(replay):
+def test_a_logged_step_that_is_not_enabled_is_a_mismatch(replay):
     assert replay("Fenced", '{"event": "ask"}', '{"event": "write"}')[0] == 12
 
 
-def test_other_lines_can_be_skipped_by_a_pattern(replay):
+def test_lines_that_match_a_skip_pattern_are_ignored(replay):
     lines = "version 1.2", '{"node": 0, "event": "listening"}', f"{{{ACK}}}"
     assert replay(ACKS, *lines, flags=["--skip", "^[^{]", "--skip", "listening"])[0] == 0
     assert replay(ACKS, *lines, flags=["--skip", "("])[0] == 2

@@ -77,7 +77,7 @@ def test_processes_may_be_any_collection(processes):
     assert (found.result, found.trace.length) == ("violated", 1)
 
 
-def test_any_number_of_actions_is_counted():
+def test_coverage_counts_thousands_of_distinct_actions():
     class Many(Crossing):
         def actions(self, process, boat):
             return [f"load {n}" for n in range(2000)] if boat.people == 2 else []
@@ -142,15 +142,15 @@ class InOrder(Names):
         return Channel(in_order=True)
 
 
-def test_a_puzzle_needs_no_messages_and_shows_its_initial_state():
+def test_a_model_without_messages_is_checked_and_its_trace_shows_the_initial_state():
     result = check(Crossing())
     assert (result.exit_code, result.trace.initial) == (12, (Boat(4),))
-    told = str(result.trace)
-    assert "P0 = Boat(people=4, bank=LEFT)" in told
-    assert "people: 4 -> 3\n       bank: LEFT -> RIGHT" in told
+    text = str(result.trace)
+    assert "P0 = Boat(people=4, bank=LEFT)" in text
+    assert "people: 4 -> 3\n       bank: LEFT -> RIGHT" in text
 
 
-def test_the_result_of_a_check_is_readable():
+def test_result_and_trace_have_a_short_str_and_repr():
     """In a notebook, and where a test fails."""
     result = check(Crossing())
     assert f"{result}" == "violated: never_three"
@@ -159,7 +159,7 @@ def test_the_result_of_a_check_is_readable():
 
 
 @pytest.mark.parametrize(
-    ("given", "complaint"),
+    ("given", "error"),
     [
         ((Crossing,), r"Crossing is a class: give an instance, Crossing\(\)"),
         (("up.py:Counter",), "'up.py:Counter' is not a model_check.Model"),
@@ -168,13 +168,13 @@ def test_the_result_of_a_check_is_readable():
     ],
     ids=["class", "name", "property", "property-in-order"],
 )
-def test_what_would_be_checked_without_a_word_is_refused(given, complaint):
+def test_an_invalid_model_argument_or_unknown_property_name_is_rejected(given, error):
     model, *only = given
-    with pytest.raises(ModelError, match=complaint):
+    with pytest.raises(ModelError, match=error):
         check(model, only=only)
 
 
-def test_values_are_shown_by_their_names():
+def test_enums_and_records_are_shown_by_name():
     class Level(IntEnum):
         HIGH = 3
 
@@ -189,8 +189,8 @@ def test_values_are_shown_by_their_names():
     plain, slotted = type("Plain", (), {})(), type("Slotted", (), {"__slots__": "votes"})()
     plain.votes, slotted.votes = 1, Boat(2)
     assert show((plain, slotted)) == "[Plain(votes=1), Slotted(votes=Boat(people=2, bank=LEFT))]"
-    told = type("Told", (Boat,), {"__str__": lambda boat: f"{boat.people} people"})
-    assert show(told(3)) == "3 people"
+    custom = type("Custom", (Boat,), {"__str__": lambda boat: f"{boat.people} people"})
+    assert show(custom(3)) == "3 people"
     assert [*map(kind_of, kinds)] == ["LEFT", "LEFT", "vote", "vote", "Boat", "tuple", "tuple"]
 
 
@@ -245,7 +245,9 @@ class Counter(Model):
 
 @pytest.mark.parametrize(("last", "steps"), [(5, 0), (6, 1)])
 @pytest.mark.parametrize("name", ["run.txt", "run.json", "run.itf.json", "run.svg", "run.html"])
-def test_a_run_from_another_initial_state_is_opened_again(tmp_path, monkeypatch, name, last, steps):
+def test_a_saved_trace_from_the_second_initial_state_can_be_reopened(
+    tmp_path, monkeypatch, name, last, steps
+):
     """Even if it ends there."""
     monkeypatch.chdir(tmp_path)
     File("up.py").write_text(MODEL.replace("LAST", str(last)), encoding="utf-8")
@@ -257,7 +259,7 @@ def test_a_run_from_another_initial_state_is_opened_again(tmp_path, monkeypatch,
     assert rerun("--model up.py:Counter", ["P0: up"] * steps) == {"small"}
 
 
-def test_walks_begin_in_every_initial_state_and_check_it():
+def test_simulation_starts_from_any_initial_state_and_checks_it():
     found = simulate(Crossing(), runs=50, depth=5, seed=1)
     assert found.trace.initial != (Boat(2),)
 
@@ -277,7 +279,7 @@ def changed(kind, **members):
 
 @pytest.mark.parametrize("kind", [Names, InOrder])
 @pytest.mark.parametrize(
-    ("members", "complaint"),
+    ("members", "error"),
     [
         (
             {"takes": lambda _, names: next(iter(names))},
@@ -311,9 +313,9 @@ def changed(kind, **members):
         "no-deliver",
     ],
 )
-def test_a_nondeterministic_model_is_rejected(kind, members, complaint):
+def test_a_nondeterministic_model_is_rejected(kind, members, error):
     assert check(kind()).exit_code == check(Named()).exit_code == 0
-    with pytest.raises(ModelError, match=complaint):
+    with pytest.raises(ModelError, match=error):
         check(changed(kind, **members))
 
 
@@ -329,9 +331,9 @@ def test_a_misspelled_model_method_is_reported():
             self.action()
             return super().act(process, state, action)
 
-    with pytest.warns(UserWarning, match="nothing calls") as said:
+    with pytest.warns(UserWarning, match="nothing calls") as warned:
         check(Typing(1))
-    assert {str(one.message) for one in said} == {
+    assert {str(one.message) for one in warned} == {
         "nothing calls mayend() of the model: is it may_end()?"
     }
 
@@ -377,7 +379,9 @@ class Counter(Model):
         (["--set", "LAST = 8", "--set", "step=2"], 5),
     ],
 )
-def test_a_model_is_set_from_the_command_line(tmp_path, capsys, settings, states):
+def test_the_set_flag_overrides_arguments_attributes_and_constants(
+    tmp_path, capsys, settings, states
+):
     (tmp_path / "sized.py").write_text(SIZED)
     report = tmp_path / "report.json"
     arguments = ["--model", str(tmp_path / "sized.py"), "--json", str(report), *settings]
@@ -387,13 +391,13 @@ def test_a_model_is_set_from_the_command_line(tmp_path, capsys, settings, states
 
 
 @pytest.mark.parametrize(
-    ("settings", "complaint"),
+    ("settings", "error"),
     [("LAST", "write NAME=VALUE"), ("most=3", "no such argument, attribute or constant")],
 )
-def test_a_setting_that_the_model_does_not_have_is_refused(tmp_path, capsys, settings, complaint):
+def test_a_malformed_or_unknown_setting_is_rejected(tmp_path, capsys, settings, error):
     (tmp_path / "sized.py").write_text(SIZED)
     assert main(["--model", str(tmp_path / "sized.py"), "--set", settings]) == 2
-    assert complaint in capsys.readouterr().err
+    assert error in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("place", ["N: int = 2\nclass M(Model):", "class M(Model):\n    N = 2"])
@@ -411,15 +415,15 @@ def test_settings_apply_only_to_user_models(capsys):
 
 
 @pytest.mark.parametrize("place", ["ON = True", ""])
-def test_a_boolean_setting_accepts_any_spelling_but_no_other_text(tmp_path, capsys, place):
+def test_a_boolean_setting_accepts_only_true_or_false_in_any_case(tmp_path, capsys, place):
     make = "lambda ON=True: " if not place else "lambda: "
     body = f"make = {make}Counter(first=1 if ON else 3)"
     (tmp_path / "switch.py").write_text(f"{SIZED}\n{place}\n{body}")
     model = ["--model", f"{tmp_path / 'switch.py'}:make", "--set"]
     for value, states in ("false", 1), ("FALSE", 1), ("False", 1), ("true", 3):
         main([*model, f"ON={value}"])
-        said = capsys.readouterr().out
-        assert (f"process, ON={value}" in said, f"states {states} " in said) == (True, True)
+        output = capsys.readouterr().out
+        assert (f"process, ON={value}" in output, f"states {states} " in output) == (True, True)
     assert main([*model, "ON=no"]) == 2
     assert "give true or false" in capsys.readouterr().err
 
@@ -441,8 +445,8 @@ def test_a_random_step_is_rejected_even_if_it_repeats_a_value():
         def invariants(self):
             return []
 
-    said = pytest.warns(UserWarning, match=r"invariants\(\) of the model: is it properties")
-    with said, pytest.raises(ModelError, match="not a pure function"):
+    warns = pytest.warns(UserWarning, match=r"invariants\(\) of the model: is it properties")
+    with warns, pytest.raises(ModelError, match="not a pure function"):
         check(Lucky())
 
 

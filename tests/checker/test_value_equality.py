@@ -129,13 +129,13 @@ CHANNELS = (
 )
 
 
-def told(value: Any) -> str:
+def typed_repr(value: Any) -> str:
     """What tells a value apart from all others."""
     return f"{type(value).__name__} {value!r}"
 
 
-def test_same_means_equal_and_of_the_same_types() -> None:
-    assert len({*map(told, VALUES)}) == len(VALUES)
+def test_values_are_the_same_only_if_they_are_equal_and_of_the_same_types() -> None:
+    assert len({*map(typed_repr, VALUES)}) == len(VALUES)
     for group in groups():
         assert all(one == group[0] and hash(one) == hash(group[0]) for one in group)
     again = [value for group in groups() for value in group]
@@ -163,7 +163,7 @@ class Choice(Model):
 
     def act(self, process, state, action):
         if self.use == "action":
-            return Outcome(state=told(action))
+            return Outcome(state=typed_repr(action))
         value = VALUES[int(action.split()[1])]
         match self.use:
             case "state":
@@ -173,12 +173,12 @@ class Choice(Model):
         return Outcome(state="has noted", facts=(value,))
 
     def deliver(self, process, state, source, message):
-        return Outcome(state=told(message))
+        return Outcome(state=typed_repr(message))
 
     def is_seen(self, value):
         """Is a state or a fact this value, or does a state tell that it was met?"""
-        told_of = told if self.use in ("state", "fact") else str
-        return lambda met: told_of(met) == told(value)
+        describe = typed_repr if self.use in ("state", "fact") else str
+        return lambda seen: describe(seen) == typed_repr(value)
 
     def witnesses(self):
         over = (AnyFact(object) if self.use == "fact" else AnyState(),)
@@ -191,10 +191,10 @@ class Choice(Model):
         if self.never is None:
             return []
         is_seen, over = self.is_seen(VALUES[self.never]), self.witnesses()[0].over
-        return [Property(name="never", over=over, predicate=lambda met: not is_seen(met))]
+        return [Property(name="never", over=over, predicate=lambda seen: not is_seen(seen))]
 
 
-class InLine(Choice):
+class ChoiceOnChannel(Choice):
     """The same on a network that promises something."""
 
     def __init__(self, use, channel):
@@ -211,8 +211,8 @@ def states_of(model: Model) -> int:
     queue, known = deque([first]), set()
     while queue:
         states, sent, facts = queue.popleft()
-        messages = frozenset((to, told(what)) for to, what in sent)
-        key = tuple(map(told, states)), messages, frozenset(map(told, facts))
+        messages = frozenset((to, typed_repr(what)) for to, what in sent)
+        key = tuple(map(typed_repr, states)), messages, frozenset(map(typed_repr, facts))
         if key in known:
             continue
         known.add(key)
@@ -241,8 +241,8 @@ def test_every_search_distinguishes_equal_values_of_different_types(use, tmp_pat
     model = Choice(use)
     states = states_of(model)
     assert states > len(VALUES)
-    plain = check(model, reductions=PLAIN)
-    assert (plain.result, plain.states, missed(plain)) == ("exhausted", states, [])
+    unreduced = check(model, reductions=PLAIN)
+    assert (unreduced.result, unreduced.states, missed(unreduced)) == ("exhausted", states, [])
     assert missed(check(model)) == []
 
     kept = Checkpoints(directory=tmp_path / "kept")
@@ -252,8 +252,8 @@ def test_every_search_distinguishes_equal_values_of_different_types(use, tmp_pat
     assert (resumed.states, missed(resumed)) == (states, [])
 
     for channel in CHANNELS:
-        assert missed(check(InLine(use, channel))) == [], channel
-    for walked in (model, InLine(use, RELIABLE)):
+        assert missed(check(ChoiceOnChannel(use, channel))) == [], channel
+    for walked in (model, ChoiceOnChannel(use, RELIABLE)):
         walks = simulate(walked, runs=300, depth=2, seed=1)
         assert all(count for _, count in walks.witnesses)
 
@@ -264,12 +264,12 @@ def test_a_counterexample_shows_the_exact_value(use):
         result = check(Choice(use, never=never))
         assert result.result == "violated"
         (shown,) = result.trace.violation.values.values()
-        assert told(value) in (shown, told(shown))
+        assert typed_repr(value) in (shown, typed_repr(shown))
 
 
 @pytest.mark.parametrize("channel", [None, *CHANNELS[:4]], ids=str)
 def test_a_manual_run_keeps_equal_messages_of_different_types(channel):
-    network = Network(InLine("message", channel) if channel else Choice("message"))
+    network = Network(ChoiceOnChannel("message", channel) if channel else Choice("message"))
     network.send(0, [(1, value) for value in VALUES])
     for value in VALUES:
         assert among(value, [what for _, _, what, _ in network.arriving()])
@@ -338,7 +338,7 @@ def test_a_derived_field_may_be_excluded_from_comparison():
     assert check(Counter(Noted(1, "a"), Noted(2, "b"), read, *wide)).states == 3
 
 
-def test_nan_is_only_itself():
+def test_one_nan_object_is_one_state_and_fresh_nans_are_rejected():
     nan = float("nan")
     assert check(Counter(0, (nan,), (nan,))).states == 2
     with pytest.raises(ModelError, match="a clock, NaN"):

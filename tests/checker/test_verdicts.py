@@ -33,7 +33,7 @@ class Stairs(Model):
         return [Property(name="low", over=(AnyState(),), predicate=lambda state: state <= 3)]
 
 
-class Landing(Stairs):
+class UnreducedStairs(Stairs):
     """The same, searched one by one."""
 
     def may_end(self, states):
@@ -46,9 +46,9 @@ class Landing(Stairs):
     [
         (Stairs(), "soundness.side_conditions.RelevanceCheck"),
         (Stairs(), "checker.GoalChecker.check"),
-        (Landing(), "unreduced.search.deadlock_in"),
+        (UnreducedStairs(), "unreduced.search.deadlock_in"),
     ],
-    ids=["exploring", "judging progress", "one by one"],
+    ids=["exploring", "checking goals", "unreduced"],
 )
 def test_a_stopped_search_is_not_reported_as_exhausted(model, where, error, monkeypatch):
     def end(*_):
@@ -60,7 +60,7 @@ def test_a_stopped_search_is_not_reported_as_exhausted(model, where, error, monk
     assert check(model).result == ("stopped" if is_stopped else "interrupted")
 
 
-def test_a_goal_is_not_called_impossible_before_all_was_searched(monkeypatch):
+def test_a_stopped_goal_search_is_not_reported_as_a_dead_end(monkeypatch):
     class Endless(Stairs):
         """Who climbs can never be anywhere else."""
 
@@ -79,8 +79,8 @@ def test_a_goal_is_not_called_impossible_before_all_was_searched(monkeypatch):
     assert check(Endless()).result == "stopped"
 
 
-@pytest.mark.parametrize("kind", [Stairs, Landing])
-def test_the_nearest_violation_is_shown(kind):
+@pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
+def test_the_violation_with_the_shortest_trace_is_reported(kind):
     class Broken(kind):
         """The third step falls, or one is told that it will."""
 
@@ -99,8 +99,8 @@ def test_the_nearest_violation_is_shown(kind):
     assert (found.trace.violation.property.name, found.trace.length) == ("whole", 2)
 
 
-@pytest.mark.parametrize("kind", [Stairs, Landing])
-def test_the_shortest_path_counts_even_if_it_is_found_last(kind):
+@pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
+def test_the_shortest_trace_is_reported_even_if_it_is_found_last(kind):
     class Detour(kind):
         """One goes to 2 by way of 1, or at once, and then says so."""
 
@@ -116,8 +116,8 @@ def test_the_shortest_path_counts_even_if_it_is_found_last(kind):
     assert check(Detour()).trace.length == 1
 
 
-@pytest.mark.parametrize("kind", [Stairs, Landing])
-def test_a_step_that_fails_late_is_found(kind):
+@pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
+def test_an_exception_in_a_later_step_is_reported_as_a_violation(kind):
     class Broken(kind):
         """The third step falls."""
 
@@ -127,10 +127,10 @@ def test_a_step_that_fails_late_is_found(kind):
     assert str(check(Broken())).startswith("violated: No step fails")
 
 
-@pytest.mark.parametrize("kind", [Stairs, Landing])
+@pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
 @pytest.mark.parametrize("over", [AnyState(), AnyStep(), AnyFact(int)], ids=str)
 def test_an_unreached_witness_is_reported_as_missing(over, kind):
-    class Told(kind):
+    class Recorded(kind):
         """Each step is told and recorded."""
 
         def act(self, process, state, action):
@@ -138,13 +138,15 @@ def test_an_unreached_witness_is_reported_as_missing(over, kind):
 
         def witnesses(self):
             seen = (("second", lambda value: value == 1), ("tenth", lambda value: value == 9))
-            return [Witness(name=name, over=(over,), predicate=says) for name, says in seen]
+            return [
+                Witness(name=name, over=(over,), predicate=predicate) for name, predicate in seen
+            ]
 
-    assert check(Told()).missing_witnesses == ("tenth",)
+    assert check(Recorded()).missing_witnesses == ("tenth",)
 
 
 def test_a_vacuous_property_prevents_a_pass():
-    class Silent(Stairs):
+    class WithVacuousProperty(Stairs):
         """One more claim says nothing."""
 
         def properties(self):
@@ -152,11 +154,11 @@ def test_a_vacuous_property_prevents_a_pass():
             return [*super().properties(), silent]
 
     assert check(Stairs()).holds
-    found = check(Silent())
+    found = check(WithVacuousProperty())
     assert (found.idle, found.holds) == (("silent",), False)
 
 
-def test_a_violation_that_was_seen_is_not_forgotten(monkeypatch):
+def test_a_violation_whose_trace_cannot_be_rebuilt_raises_a_checker_fault(monkeypatch):
     class Broken(Stairs):
         def act(self, process, state, action):
             return 1 / 0

@@ -8,13 +8,13 @@ from model_check.core.arrays import Rows, assign
 from model_check.core.kernel import lib
 from model_check.core.state_space import VisitedSet
 
-TWINS = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 27 == 0][:3]
-TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *TWINS]))
+COLLIDING = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 27 == 0][:3]
+TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *COLLIDING]))
 """The twins have the same bits in the Bloom filter."""
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 2), TOKENS)), st.booleans())
-def test_the_visited_set_is_the_antichain_of_what_was_admitted(states, subsumes):
+def test_the_visited_set_keeps_only_states_that_no_other_state_subsumes(states, subsumes):
     def covers(one, other):
         has_tokens = one[2] >= other[2] if subsumes else one[2] == other[2]
         return one[0] == other[0] and one[1] <= other[1] and has_tokens

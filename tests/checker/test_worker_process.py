@@ -16,7 +16,7 @@ MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
 
 
 @pytest.fixture(autouse=True)
-def _soon(monkeypatch):
+def _start_worker_early(monkeypatch):
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 20)
     monkeypatch.setattr("model_check.core.loop.CHUNK", 10)
     fork, started = os.fork, []
@@ -33,11 +33,11 @@ class Climbers(Model):
 
     processes = (0, 1)
 
-    def __init__(self, holds=lambda _: True, obsolete=False, elsewhere=None):
-        self.holds, self.obsolete, self.elsewhere, self.home = (
+    def __init__(self, holds=lambda _: True, obsolete=False, in_worker=None):
+        self.holds, self.obsolete, self.in_worker, self.main_pid = (
             holds,
             obsolete,
-            elsewhere,
+            in_worker,
             os.getpid(),
         )
 
@@ -51,7 +51,7 @@ class Climbers(Model):
         return Outcome(state=state + 1, sends=((1 - process, "there"),) * (state == 19))
 
     def deliver(self, process, state, source, message):
-        top = 21 if os.getpid() == self.home or not self.elsewhere else self.elsewhere()
+        top = 21 if os.getpid() == self.main_pid or not self.in_worker else self.in_worker()
         return Outcome(state=top if state == 20 else state)
 
     def is_obsolete(self, *_):
@@ -67,7 +67,7 @@ class Climbers(Model):
         return [Goal(name="top", asked=lambda _: 20, reached=min)]
 
 
-def told(model, **how):
+def report_of(model, **how):
     return {name: v for name, v in to_json(check(model, **how)).items() if name not in MEASURED}
 
 
@@ -78,16 +78,16 @@ def told(model, **how):
         (lambda: Climbers(lambda state: state != 12), "violated"),
         (lambda: Climbers(lambda state: state != 21), "violated"),
         (lambda: Climbers(lambda state: state != 21, obsolete=True), "violated"),
-        (lambda: Climbers(elsewhere=lambda: os.kill(os.getpid(), signal.SIGKILL)), "exhausted"),
-        (lambda: Climbers(lambda s: s != 21, elsewhere=lambda: 22), "violated"),
+        (lambda: Climbers(in_worker=lambda: os.kill(os.getpid(), signal.SIGKILL)), "exhausted"),
+        (lambda: Climbers(lambda s: s != 21, in_worker=lambda: 22), "violated"),
         (lambda: RaftModel(Setup(servers=2, terms=2, log_length=1)), "exhausted"),
     ],
     ids=["holds", "early", "last", "false hint", "killed", "other values", "raft"],
 )
 def test_result_is_the_same_as_without_a_worker(model, result):
-    alone = told(model())
+    alone = report_of(model())
     assert alone["result"] == result
-    assert told(model(), workers=2) == alone
+    assert report_of(model(), workers=2) == alone
 
 
 def test_the_worker_checks_the_properties():
