@@ -1,4 +1,4 @@
-"""A step may have several outcomes, or none: in every search, run and file."""
+"""Searches, simulations and saved traces support steps with several outcomes or none."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from tests.support.reference_search import Reference
 
 
 class Dice(Model):
-    """The first process asks; each other one throws a die, and tells what it shows."""
+    """Process 0 sends a request; each other process throws a die and replies with the result."""
 
     processes = (0, 1, 2)
 
@@ -58,7 +58,7 @@ class Dice(Model):
 
 
 class Listed(Dice):
-    """The same with lists, as the reference search needs them."""
+    """``Dice`` with its outcomes in lists, which the reference search needs."""
 
     def deliver(self, *step):
         return [*super().deliver(*step)]
@@ -112,14 +112,14 @@ def test_a_saved_trace_is_rerun_with_the_same_outcomes():
     steps = [title_of(model, step) for step in check(model).trace.steps]
     flags = "--model examples/payment.py:Payment --set remembers=False"
     assert rerun(flags, steps) == {"paid_once"}
-    assert Payment.remembers, "a setting changes no class that the program has"
+    assert Payment.remembers, "a setting must not modify the imported class"
     assert not rerun(flags, [step.replace("outcome 2", "outcome 1") for step in steps])
 
 
 @pytest.mark.parametrize("in_order", [False, True])
 def test_a_message_whose_delivery_has_no_outcome_stays_in_the_channel(in_order):
     class SelectiveReceiver(Model):
-        """The second process takes 2 before 1."""
+        """Process 0 sends 1 and then 2; process 1 accepts them only in the opposite order."""
 
         processes = (0, 1)
 

@@ -20,7 +20,7 @@ SMALL = [(1, 2, 2), (2, 1, 1), (2, 2, 1), (3, 1, 1)]
 
 
 def search_of(size: tuple[int, int, int], *, settled: bool) -> Search:
-    """A finished exploration of the paper profile with disks that write in parallel."""
+    """Run a complete search of the paper profile with disks that write in parallel."""
     servers, terms, log_length = size
     disks = ParallelWrite(settled=settled)
     setup = Setup(servers=servers, terms=terms, log_length=log_length, parallel_write=disks)
@@ -30,10 +30,10 @@ def search_of(size: tuple[int, int, int], *, settled: bool) -> Search:
 
 
 class InMemory(Seen):
-    """What the servers are, whatever is on their disks."""
+    """The servers' in-memory states that a search reached, ignoring their disks."""
 
     def seen_of(self, state: ServerOnDisk) -> Server:
-        """The server; only a leader makes use of its durable_index."""
+        """Return the server; clear the ``durable_index`` of a non-leader, which never uses it."""
         if isinstance(state.server.role, Leader):
             return state.server
         return replace(state.server, durable_index=Index(0))
@@ -46,10 +46,10 @@ class InMemory(Seen):
 
 
 class OnDisk(InMemory):
-    """What the servers would be if all of them crashed now."""
+    """The states that the servers would recover to if all of them crashed."""
 
     def seen_of(self, state: ServerOnDisk) -> Server:
-        """The server after a crash that loses all that is not durable."""
+        """Return the server after a crash that loses all writes that are not durable."""
         return recovered(state.server, state.disk.image)
 
 

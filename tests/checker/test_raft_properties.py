@@ -16,7 +16,7 @@ from spec.state import Index
 from tests.support.cluster import S1, S2, Cluster
 
 NON_SERVER = object()
-"""The state of a process that is no server."""
+"""The state of a process that is not a server."""
 BY_NAME = {prop.name: prop for prop in PROPERTIES}
 OF_STATES = [
     c
@@ -29,7 +29,7 @@ OF_STEPS = [c for c in PROPERTIES if quantifiers(c) == (AnyStep(),) and not c.fe
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """S1 leads and has committed an entry."""
+    """Return a cluster in which S1 is the leader and has committed an entry."""
     cluster = Cluster()
     cluster.elect(S1, S2)
     cluster.request(S1, "x")

@@ -72,7 +72,7 @@ def test_liveness_on_lossy_channels_implies_liveness_on_lossless_channels(model)
 
 
 def promela(model, formulas):
-    """Return a model of threads in Promela, with one named claim for each formula.
+    """Return a model of threads in Promela, with one named LTL property per formula.
 
     One more process never blocks: with ``-f``, SPIN misses some cycles that stutter in a deadlock.
     """

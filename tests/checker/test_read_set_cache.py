@@ -21,7 +21,7 @@ from spec.fast_replace import replace
 
 @dataclass(frozen=True, slots=True)
 class Lamp:
-    """A record whose fields can be watched."""
+    """A slotted record, so reads of its fields can be tracked."""
 
     colour: str
     watts: int
@@ -29,14 +29,14 @@ class Lamp:
 
 
 STOPS_EARLY = sys.version_info >= (3, 13)
-"""Does a comparison of two records read no field behind the first that differs?"""
+"""Whether dataclass equality stops reading at the first field that differs."""
 LAMPS = [
     Lamp(*values) for values in itertools.product(("red", "green"), (0, 40, 60), (False, True))
 ]
 
 
 def answers(records: list[Any], question: Callable[[Any], object]) -> tuple[list[object], int]:
-    """What ``ReadSetCache`` answers for all of them, and how often it has asked."""
+    """Return the cache's result for each record, and the number of evaluations."""
     asked = []
 
     def ask(number: int) -> object:
@@ -99,14 +99,14 @@ def test_instrumented_classes_are_restored() -> None:
 
 @dataclass(frozen=True)
 class WithoutSlots:
-    """Anyone may read its dictionary."""
+    """A record whose ``__dict__`` can be read without tracking."""
 
     size: int
 
 
 @dataclass(frozen=True, slots=True)
 class WithList:
-    """One of its fields has no hash."""
+    """A record with an unhashable field."""
 
     size: int
     notes: list[str] = field(default_factory=list, compare=False)
@@ -126,7 +126,7 @@ def test_states_whose_reads_cannot_be_tracked_are_not_cached(records: list[Any])
 
 
 class Bell(Model[Lamp, str, str, str]):
-    """A lamp that is told to ring does nothing, unless it is red, broken and has 60 watts."""
+    """Two lamps that declare all messages obsolete; if faulty, a broken 60 W lamp reacts to one."""
 
     processes = (1, 2)
 

@@ -127,12 +127,12 @@ def test_reductions_reach_the_same_states_with_clients_and_parallel_writes(
 
 @pytest.fixture(autouse=True)
 def _ranks_from_the_start(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let searches by rank be so from their first level on."""
+    """Make rank-ordered searches skip their initial breadth-first phase."""
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 0)
 
 
 def assert_reductions_agree(explore: Callable[..., Search]) -> None:
-    """Explore with every combination of reductions, and by ranks, and compare with none."""
+    """Compare each combination of reductions, and rank order, with the unreduced search."""
     unreduced = Seen(explore(reductions=PLAIN))
     assert unreduced.server_tuples
     orders = [(reductions, False) for reductions in ALL_REDUCTIONS if reductions != PLAIN]
@@ -161,10 +161,10 @@ def test_full_reduction_reaches_the_same_server_states_in_a_500_times_smaller_se
 
 
 class WithoutProperties(RaftModel):
-    """Its states are counted, not judged."""
+    """Raft without properties, for counting states only."""
 
     def properties(self) -> list[Property]:
-        """None."""
+        """Return no properties."""
         return []
 
 
@@ -196,11 +196,11 @@ def test_unreduced_counts_match_the_small_checker(bounds: tuple[int, int, int, s
     assert counts == (len(states), len(taken), moves)
 
 
-# --- Domination walks: at bounds that never finish plainly --------------------------------------
+# --- Subsumption, at bounds too large for an unreduced search -----------------------------------
 
 
 class Walk:
-    """A random walk in the plain system, followed in the reduced one."""
+    """A random walk of the unreduced system, matched step by step in the reduced one."""
 
     def __init__(self, model: RaftModel, rng: random.Random) -> None:
         self.model: Model[Server, Message, Action, Fact] = model
@@ -230,7 +230,7 @@ class Walk:
             source, message = rng.choice(inbox)
             outcome = model.deliver(p, server, source, message)
         else:
-            # Restarts are rarer than what makes progress.
+            # Restarts get less weight, so that the walk makes progress.
             offered = [
                 a
                 for a in model.actions(p, server)
@@ -252,7 +252,7 @@ class Walk:
         return [self.tables.state_id(p, server) for p, server in enumerate(self.servers)]
 
     def _needed(self) -> set[int]:
-        """Return the tokens of the plain state that still matter."""
+        """Return the tokens of the unreduced state that still matter."""
         tables, states = self.tables, self._states()
         facts = map(tables.token_id, self.facts)
         needed = {f for f in facts if not all(tables.is_past(state, f) for state in states)}
@@ -261,7 +261,7 @@ class Walk:
         return needed - {-1}
 
     def _follow(self, reduced) -> None:
-        """Continue from a renaming of one of these reduced states that covers the plain one."""
+        """Continue from a permutation of a reduced state that subsumes the unreduced state."""
         states, needed, images = sorted(self._states()), self._needed(), self.tables.images
         for others, tokens in reduced:
             for r, renamed in enumerate(zip(*(images(state, 0) for state in others), strict=True)):
@@ -269,7 +269,7 @@ class Walk:
                     self.tokens = {[*images(0, token)][r][1] for token in tokens}
                     if needed <= self.tokens:
                         return
-        raise AssertionError("no successor of the reduced state covers the plain one")
+        raise AssertionError("no successor of the reduced state subsumes the unreduced state")
 
 
 WIDE = [

@@ -43,7 +43,7 @@ OF_STATES = [prop for prop in ALL_PROPERTIES if prop not in OF_STEPS]
 
 
 class Run:
-    """Servers to which anything happens; messages are lost, late or doubled."""
+    """A random run of three servers in which messages are lost, delayed or duplicated."""
 
     def __init__(self, seed):
         self.random = Random(seed)
@@ -54,7 +54,7 @@ class Run:
         self.network = []
 
     def next(self):
-        """One more step by the rules."""
+        """Take one correct step and return it."""
         server, event = self.event()
         try:
             after, effects = step(SERVER, server, event)
@@ -71,11 +71,11 @@ class Run:
         return self.steps[-1]
 
     def isolated(self):
-        """Each server in turn, then nobody."""
+        """Return the server that receives nothing: each in turn, then 0 for none."""
         return len(self.steps) // 30 % 4
 
     def event(self):
-        """What happens next, and to whom."""
+        """Choose the next event, and the server at which it occurs."""
         random, number = self.random, len(self.steps)
         if self.network and random.random() < 0.75:
             at = random.randrange(len(self.network)) if random.random() < 0.3 else 0
@@ -99,7 +99,7 @@ class Run:
         return leader, random.choice(offered)
 
     def corrupted(self, *parts):
-        """The last step, with values of others in some parts of it."""
+        """Return the last step with values from other steps copied into some of its parts."""
         found = self.steps[-1]
         for _ in range(self.random.randint(1, 3)):
             part, other = self.random.choice(parts), self.random.choice(self.steps)
@@ -109,7 +109,7 @@ class Run:
 
 
 def mixed(random, one, other):
-    """``one`` with a value of ``other`` somewhere in it."""
+    """Return ``one`` with a random part replaced by the corresponding part of ``other``."""
     if type(one) is type(other) and random.random() < 0.8:
         if is_dataclass(one) and fields(one):
             name = random.choice(fields(one)).name
@@ -128,12 +128,12 @@ def taken(step):
 
 
 def violated_names(checker, step):
-    """The names of the claims that a judge finds false."""
+    """Return the names of the properties that the checker reports as violated by a step."""
     return {violation.property.name for violation in checker.violations(taken(step))}
 
 
 def test_replay_supports_the_quantifiers_of_every_property():
-    """A new kind needs a place in ``StateChecker`` or ``History``."""
+    """A new combination of quantifiers needs support in ``StateChecker`` or ``History``."""
     assert {tuple(getattr(q, "kind", type(q)) for q in prop.over) for prop in ALL_PROPERTIES} == {
         (AnyStep,),
         (AnyState,),
@@ -148,13 +148,13 @@ def test_replay_supports_the_quantifiers_of_every_property():
 
 
 class SteadyRun(Run):
-    """Clients write and read, and little else happens."""
+    """A run of client writes and reads with few faults."""
 
     def isolated(self):
-        """Nobody."""
+        """Isolate no server."""
 
     def event(self):
-        """What happens next, and to whom."""
+        """Choose the next event, and the server at which it occurs."""
         random, number = self.random, len(self.steps)
         if random.random() < 0.01:
             return super().event()
@@ -175,7 +175,7 @@ class SteadyRun(Run):
 
 
 def is_duplicate(repeats, step):
-    """Is the step taken for one that was right? ``repeats`` does not go on."""
+    """Return whether the step counts as a duplicate of a verified one; ``repeats`` is unchanged."""
     clone = copy(repeats)
     for name in ("_servers", "_forms", "_serials", "verified"):
         setattr(clone, name, copy(getattr(repeats, name)))
@@ -183,7 +183,7 @@ def is_duplicate(repeats, step):
 
 
 def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
-    """Each step is tried with wrong values, too; others judge some steps meanwhile."""
+    """Try corrupted copies of each step; skip some steps, as if another worker checked them."""
     monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 2)
     duplicates = 0
     for seed in range(30):
@@ -204,7 +204,7 @@ def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
                 wrong = replace(wrong, after=after)
                 try:
                     new = facts(wrong.before, after, wrong.effects)
-                except (AttributeError, KeyError):  # nobody can tell what such a step did
+                except (AttributeError, KeyError):  # the step is too corrupt to derive its facts
                     continue
                 if wrong != right and is_duplicate(repeats, wrong):
                     servers = [*(run.servers | {after.server_id: after}).values()]
@@ -227,8 +227,10 @@ def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
 
 
 def verdicts(seed):
-    """The claims that are false of the state after a wrong step, and those that the judge finds,
-    to whom some steps before it were told to be right; and is the step wrong by itself?
+    """Check a run that ends in a corrupted step; ``StateChecker`` skips some earlier steps.
+
+    Return the invariants that the last state violates, those that ``StateChecker`` reports, and
+    whether the step itself violates an action property.
     """
     run, history = Run(seed), {}
     checker, last = StateChecker(run.servers), run.random.randrange(20, 120)
@@ -241,7 +243,7 @@ def verdicts(seed):
             run.servers[step.after.server_id] = step.after
         try:
             history |= dict.fromkeys(facts(step.before, step.after, step.effects))
-        except (AttributeError, KeyError):  # nobody can tell what such a step did
+        except (AttributeError, KeyError):  # the step is too corrupt to derive its facts
             return set(), set(), True
         if number in skipped:
             checker.skip(taken(step))
@@ -264,7 +266,7 @@ def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):
     detected = set()
     for seed in range(250):
         everything, found, is_wrong = verdicts(seed)
-        # What another claim has settled, such as that committed entries stay, is not read again.
+        # The checker relies on action properties, such as that committed entries never change.
         assert found == everything or (is_wrong and found < everything), f"seed {seed}"
         detected |= found
     assert len(detected) > len(OF_STATES) / 2

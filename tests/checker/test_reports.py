@@ -1,4 +1,4 @@
-"""A report says no more than the run has shown."""
+"""Reports show only stable time estimates, and disclose sampled side conditions."""
 
 from __future__ import annotations
 

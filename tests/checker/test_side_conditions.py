@@ -19,7 +19,7 @@ from model_check.soundness.symmetry import Symmetry
 
 
 def never(shape, predicate):
-    """A property that is false where the predicate is true."""
+    """Return a property that is violated wherever the predicate is true."""
     return Property(name="never", over=shape, predicate=lambda *values: not predicate(*values))
 
 
@@ -28,25 +28,25 @@ NEVER_BOTH = never((AnyFact(str), AnyFact(str)), lambda f, g: (f, g) == ("f", "g
 
 
 def does(state, *sends, facts=(), step=()):
-    """What a step does."""
+    """Return the outcome of a step."""
     return Outcome(state=state, sends=sends, facts=tuple(facts), step=step)
 
 
 @dataclass(eq=False)
 class Small(Model):
-    """Rules written out, for all processes or for one; what is not written changes nothing."""
+    """A model whose steps and hints are given as tables; a message without a rule is ignored."""
 
     start: tuple
     acts: dict = field(default_factory=dict)
-    """A state, or a process and its state: what its only action does."""
+    """The outcome of the only action, by state or by (process, state)."""
     gets: dict = field(default_factory=dict)
-    """The same and a message: what its delivery does."""
+    """The outcome of a delivery, by (state, message) or (process, state, message)."""
     obsolete: tuple = ()
-    """A state and a message, or a process, its state and a message."""
+    """The obsolete messages, as (state, message) or (process, state, message)."""
     representatives: dict = field(default_factory=dict)
-    """A state and a message: what stands for it."""
+    """The representative of a message, by (state, message)."""
     past: tuple = ()
-    """A state and a fact, or a process, its state and a fact."""
+    """The past facts, as (state, fact) or (process, state, fact)."""
     prop: Property = NEVER_BAD
     symmetric: tuple = ()
     goal: Goal | None = None
@@ -336,7 +336,7 @@ IS_READY = AllWhere(lambda _, state: state == "ready")
 
 
 def winner(*over, where, **more):
-    """Process 0 hears one of the others first, and says which: 2 must be as good as 1."""
+    """Return a model in which process 0 records which of the symmetric 1 and 2 it hears first."""
     return Small(
         ("wait", "x", "x"),
         {(i, "x"): does("ready", (0, f"a{i}")) for i in (1, 2)},
@@ -459,7 +459,7 @@ def test_a_false_hint_is_refuted_and_the_hidden_violation_is_found(name, monkeyp
 
 
 def ignore_failures_of(prop, monkeypatch):
-    """Let nobody hear that this claim is false."""
+    """Make the checker ignore failures of this side condition."""
     failures, init = RelevanceCheck.failures, Transitions.__init__
 
     class Filtered(list):
@@ -481,7 +481,7 @@ def ignore_failures_of(prop, monkeypatch):
 
 @pytest.mark.parametrize("by_message", [False, True])
 def test_a_step_that_distinguishes_interchangeable_processes_refutes_the_symmetry(by_message):
-    """No other step is a renaming of it. The search would go on as if one process got both."""
+    """The step has no symmetric counterpart, so the search would give one process both messages."""
     sends = [does("again", (1, "m")), does("sent", (2, "n"))]
     acts = {"send": sends[0], "again": sends[1]}
     gets = {("x", "m"): does("y"), ("y", "n"): does("bad")}
@@ -494,14 +494,14 @@ def test_a_step_that_distinguishes_interchangeable_processes_refutes_the_symmetr
 
 
 def test_a_representative_that_is_not_idempotent_is_refuted():
-    """It hides nothing as long as all else is true, but what is dropped would be less than sure."""
+    """On its own this hides no violation, but dropping messages would no longer be justified."""
     model = Small(("send", "x"), BOTH, representatives={("x", "m"): "n", ("x", "n"): "m"})
     (refuted,) = check(model).refuted
     assert refuted.failure.claim == "a representative is its own representative"
 
 
 class Unreduced(Small):
-    """The same, searched one by one."""
+    """``Small`` with ``may_end`` overridden, which selects the unreduced search."""
 
     def may_end(self, states):
         return True
@@ -510,7 +510,7 @@ class Unreduced(Small):
 @pytest.mark.parametrize("kind", [Small, Unreduced])
 def test_a_process_that_is_down_does_not_help_to_reach_a_goal(kind):
     goal = Goal(
-        name="told",
+        name="delivered",
         asked=lambda _: 1,
         reached=lambda states: 1 if "y" in states else None,
         down=(frozenset({0}),),
@@ -522,7 +522,7 @@ def test_a_process_that_is_down_does_not_help_to_reach_a_goal(kind):
 @pytest.mark.parametrize("loses", [True, False])
 def test_a_goal_may_rely_on_messages_that_cannot_be_lost(loses):
     goal = Goal(
-        name="told",
+        name="delivered",
         asked=lambda states: 1 if "sent" in states else None,
         reached=lambda states: 1 if "y" in states else None,
     )
@@ -545,7 +545,7 @@ def test_after_one_false_hint_the_others_are_verified_again():
 
 
 class Leaders(Small):
-    """Each process may come to lead; its state names it."""
+    """Any process can become a leader; its state contains its own ID."""
 
     def rename_state(self, renaming, state):
         return state[0], renaming[state[1]]
@@ -553,7 +553,7 @@ class Leaders(Small):
 
 @pytest.mark.parametrize("wrong", [*itertools.permutations(range(3), 2)], ids=str)
 def test_symmetry_of_a_property_is_verified_for_every_permutation(wrong):
-    """Two of three that change places, again and again, are not enough to see each order."""
+    """Repeating one swap of two processes does not produce every order of three."""
     leader, other = wrong
     names = {word: [(word, process) for process in range(3)] for word in ("follows", "leads")}
     model = Leaders(
@@ -595,7 +595,7 @@ def test_all_where_sets_are_computed_separately_for_each_property(wrong):
 
 
 MANY = range(129)
-"""Of so many messages or facts two have the same sign when states are compared."""
+"""Enough messages or facts that two collide in the filter that compares states."""
 SEND_MANY = {"send": does("sent", *((1, i) for i in MANY)), "y": does("z")}
 
 CORNER_CASES = {

@@ -1,4 +1,4 @@
-"""``--set`` is read or refused, never misread, and output works in any encoding."""
+"""``--set`` values are parsed correctly or rejected, and output works in any encoding."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Threads that share memory: the same states as if one process held them all, but faster."""
+"""Shared-memory threads reach the same states as one process that holds them all."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support.reference_search import Reference
 
 
 class Counter(Threads):
-    """Each thread reads a number, then writes one more; with a ``lock`` nobody comes between."""
+    """Threads increment a shared counter by a read and a write; ``lock`` makes the pair atomic."""
 
     def __init__(self, lock, threads=3):
         self.lock, self.threads = lock, threads
@@ -55,7 +55,7 @@ def test_a_step_that_does_not_return_the_shared_memory_is_rejected():
 
 def test_threads_that_wait_for_each_other_deadlock():
     class Philosophers(Threads):
-        """Each takes its own fork, then that of the other."""
+        """Two dining philosophers: each takes its own fork, then the other's."""
 
         def begin(self):
             return [Shared((0, 0), (None, None))]

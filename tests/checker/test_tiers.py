@@ -1,4 +1,4 @@
-"""Reports on Raft rank its properties, and ``--property safety`` says whether a change is safe."""
+"""Reports group Raft's properties in tiers; ``--property safety`` checks only the safety tier."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ def test_a_property_violation_in_a_logged_run_is_reported(replay):
 
 
 def test_details_that_a_line_omits_match_any_value(replay):
-    """Which client was granted the lock shows only when one of them writes."""
+    """The log reveals which client got the lock only when that client writes."""
     lines = [{"node": 2, "event": "ask"}, {"node": 3, "event": "ask"}]
     lines += [{"node": 0, "event": "ask"}, {"event": "granted"}, {"node": 3, "event": "write"}]
     assert replay("Fenced", *map(json.dumps, lines))[0] == 0

@@ -42,14 +42,14 @@ class Bank(Enum):
 
 
 class Boat(NamedTuple):
-    """Who is on the left side, and where the boat is."""
+    """The number of people on the left bank, and the position of the boat."""
 
     people: int
     bank: Bank = Bank.LEFT
 
 
 class Crossing(Model):
-    """A boat takes one or two over; only four people can leave three behind."""
+    """One or two people cross a river; the property is violated if three are left behind."""
 
     processes = (0,)
 
@@ -92,7 +92,7 @@ def test_coverage_counts_thousands_of_distinct_actions():
 
 
 class Names(Model):
-    """Two processes with a set of names, which Python reads in another order in each run."""
+    """Two processes that each hold a set of names, whose iteration order varies between runs."""
 
     processes = ("a", "b")
     takes = staticmethod(min)
@@ -118,15 +118,15 @@ class Names(Model):
 
 
 class Members(frozenset):
-    """A set with a method of its own."""
+    """A subclass of ``frozenset`` with an extra method."""
 
     def first(self):
-        """The first by its name."""
+        """Return the alphabetically first name."""
         return min(self)
 
 
 class Named(Names):
-    """The same with sets of that kind."""
+    """``Names`` with states of type ``Members``."""
 
     def initial_states(self):
         return [(Members({"ann", "bob"}),) * 2]
@@ -136,7 +136,7 @@ class Named(Names):
 
 
 class InOrder(Names):
-    """The same, searched by definition."""
+    """``Names`` on FIFO channels, which selects the unreduced search."""
 
     def channel(self, source, target):
         return Channel(in_order=True)
@@ -151,7 +151,7 @@ def test_a_model_without_messages_is_checked_and_its_trace_shows_the_initial_sta
 
 
 def test_result_and_trace_have_a_short_str_and_repr():
-    """In a notebook, and where a test fails."""
+    """Notebooks and failed assertions show them."""
     result = check(Crossing())
     assert f"{result}" == "violated: never_three"
     assert f"{result!r}" == "<Result: violated: never_three>"
@@ -248,7 +248,7 @@ class Counter(Model):
 def test_a_saved_trace_from_the_second_initial_state_can_be_reopened(
     tmp_path, monkeypatch, name, last, steps
 ):
-    """Even if it ends there."""
+    """The trace may have no steps."""
     monkeypatch.chdir(tmp_path)
     File("up.py").write_text(MODEL.replace("LAST", str(last)), encoding="utf-8")
     model = ["--model", "up.py:Counter"]
@@ -325,7 +325,7 @@ def test_a_misspelled_model_method_is_reported():
             return False
 
         def action(self):
-            """Used by another method: it is no mistake."""
+            """Do nothing. ``act`` calls this method, so it must not be reported."""
 
         def act(self, process, state, action):
             self.action()

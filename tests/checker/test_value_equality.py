@@ -32,37 +32,37 @@ from tests.support.reduction_evidence import PLAIN
 
 
 class Commit(NamedTuple):
-    """A decision."""
+    """A named tuple that equals an ``Abort`` with the same number."""
 
     number: int
 
 
 class Abort(NamedTuple):
-    """The other one."""
+    """A named tuple that equals a ``Commit`` with the same number."""
 
     number: int
 
 
 class Light(IntEnum):
-    """A lamp at a crossing."""
+    """An integer enum whose member equals 1."""
 
     RED = 1
 
 
 class Fruit(IntEnum):
-    """Equal to it."""
+    """A second integer enum whose member equals 1."""
 
     APPLE = 1
 
 
 class Word(StrEnum):
-    """A text of its own type."""
+    """A string enum whose member equals a plain string."""
 
     YES = "yes"
 
 
 class Name(str):
-    """Another one."""
+    """A subclass of ``str``."""
 
 
 @dataclass(frozen=True)
@@ -74,14 +74,14 @@ class Box:
 
 @dataclass(frozen=True, slots=True)
 class Parcel:
-    """A record with two."""
+    """A slotted record with two fields."""
 
     content: object
     weight: float = 1.5
 
 
 class Point:
-    """A value as people write it by hand, which remembers its hash."""
+    """A class with a handwritten ``__eq__`` and a cached hash."""
 
     def __init__(self, x):
         self.x = x
@@ -99,7 +99,7 @@ class Point:
 
 
 def groups() -> list[list[Any]]:
-    """Made anew each time: in each, all values are equal, and no two are the same."""
+    """Return fresh groups of values that compare equal but are distinguishable."""
     return [
         [Commit(1), Abort(1), (1,), (True,), (1.0,)],
         [1, True, 1.0, Light.RED, Fruit.APPLE, Decimal(1), Decimal("1.0"), Fraction(1)],
@@ -130,7 +130,7 @@ CHANNELS = (
 
 
 def typed_repr(value: Any) -> str:
-    """What tells a value apart from all others."""
+    """Return the type and ``repr`` of a value, which together identify it."""
     return f"{type(value).__name__} {value!r}"
 
 
@@ -146,7 +146,7 @@ def test_values_are_the_same_only_if_they_are_equal_and_of_the_same_types() -> N
 
 
 class Choice(Model):
-    """A process takes one of the values, which is then a state, a message, a fact or an action."""
+    """A process picks one of ``VALUES`` and uses it as a state, message, fact or action."""
 
     processes = (0, 1)
 
@@ -176,7 +176,7 @@ class Choice(Model):
         return Outcome(state=typed_repr(message))
 
     def is_seen(self, value):
-        """Is a state or a fact this value, or does a state tell that it was met?"""
+        """Return a predicate for a state or fact that is this value, or records its use."""
         describe = typed_repr if self.use in ("state", "fact") else str
         return lambda seen: describe(seen) == typed_repr(value)
 
@@ -195,7 +195,7 @@ class Choice(Model):
 
 
 class ChoiceOnChannel(Choice):
-    """The same on a network that promises something."""
+    """``Choice`` on a given kind of channel."""
 
     def __init__(self, use, channel):
         super().__init__(use)
@@ -206,7 +206,7 @@ class ChoiceOnChannel(Choice):
 
 
 def states_of(model: Model) -> int:
-    """How many states a search meets that knows nothing but the texts of the values."""
+    """Count the reachable states with a search that compares values by ``typed_repr``."""
     first = tuple(model.initial_states()[0]), (), ()
     queue, known = deque([first]), set()
     while queue:
@@ -229,7 +229,7 @@ def states_of(model: Model) -> int:
 
 
 def missed(result) -> list[str]:
-    """The values that a search took for others."""
+    """Return the unreached witnesses: values that the search confused with others."""
     return [tally.property.name for tally in result.tallies[1:] if tally.holds]
 
 
@@ -279,7 +279,7 @@ def test_a_manual_run_keeps_equal_messages_of_different_types(channel):
 
 @dataclass(frozen=True)
 class Noted:
-    """A state with something that is not compared."""
+    """A state with fields that are excluded from comparison."""
 
     number: int
     note: str = field(default="", compare=False)
@@ -287,13 +287,13 @@ class Noted:
     more: dict[str, list[int]] = field(default_factory=dict, compare=False)
 
     def text(self) -> str:
-        """It is made once."""
+        """Return the number as text, and cache it."""
         self._text[:] = self._text or [str(self.number)]
         return self._text[0]
 
 
 class Ticket:
-    """The same, written by hand."""
+    """A state whose handwritten ``__eq__`` ignores ``note``."""
 
     def __init__(self, number, note):
         self.number, self.note = number, note
@@ -306,7 +306,7 @@ class Ticket:
 
 
 class Counter(Model):
-    """A process whose state is what ``first`` and ``following`` say."""
+    """One process that moves from the state ``first`` to any of the states ``following``."""
 
     processes = (0,)
 

@@ -13,7 +13,7 @@ from model_check.reporting.limits import LimitReached
 
 
 class Stairs(Model):
-    """One climbs three steps."""
+    """One process that counts from 0 to 3."""
 
     processes = (0,)
 
@@ -34,7 +34,7 @@ class Stairs(Model):
 
 
 class UnreducedStairs(Stairs):
-    """The same, searched one by one."""
+    """``Stairs`` with ``may_end`` overridden, which selects the unreduced search."""
 
     def may_end(self, states):
         return states == (3,)
@@ -62,7 +62,7 @@ def test_a_stopped_search_is_not_reported_as_exhausted(model, where, error, monk
 
 def test_a_stopped_goal_search_is_not_reported_as_a_dead_end(monkeypatch):
     class Endless(Stairs):
-        """Who climbs can never be anywhere else."""
+        """``Stairs`` with a goal that is never reached."""
 
         def goals(self):
             return [Goal(name="elsewhere", asked=lambda _: 1, reached=lambda _: None)]
@@ -82,7 +82,7 @@ def test_a_stopped_goal_search_is_not_reported_as_a_dead_end(monkeypatch):
 @pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
 def test_the_violation_with_the_shortest_trace_is_reported(kind):
     class Broken(kind):
-        """The third step falls, or one is told that it will."""
+        """In state 2, one action raises an exception and another violates an action property."""
 
         def actions(self, process, state):
             return ["up"] if state < 2 else ["up", "look"]
@@ -102,7 +102,7 @@ def test_the_violation_with_the_shortest_trace_is_reported(kind):
 @pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
 def test_the_shortest_trace_is_reported_even_if_it_is_found_last(kind):
     class Detour(kind):
-        """One goes to 2 by way of 1, or at once, and then says so."""
+        """A process reaches state 2 directly or through 1; steps from 1 or 2 record a fact."""
 
         def actions(self, process, state):
             return [1, 2] if state == 0 else [2]
@@ -119,7 +119,7 @@ def test_the_shortest_trace_is_reported_even_if_it_is_found_last(kind):
 @pytest.mark.parametrize("kind", [Stairs, UnreducedStairs])
 def test_an_exception_in_a_later_step_is_reported_as_a_violation(kind):
     class Broken(kind):
-        """The third step falls."""
+        """The third step raises an exception."""
 
         def act(self, process, state, action):
             return Outcome(state=state + 1) if state < 2 else 1 / 0
@@ -131,7 +131,7 @@ def test_an_exception_in_a_later_step_is_reported_as_a_violation(kind):
 @pytest.mark.parametrize("over", [AnyState(), AnyStep(), AnyFact(int)], ids=str)
 def test_an_unreached_witness_is_reported_as_missing(over, kind):
     class Recorded(kind):
-        """Each step is told and recorded."""
+        """Each step exposes its starting state to action properties and records it as a fact."""
 
         def act(self, process, state, action):
             return Outcome(state=state + 1, facts=(state,), step=(state,))
@@ -147,7 +147,7 @@ def test_an_unreached_witness_is_reported_as_missing(over, kind):
 
 def test_a_vacuous_property_prevents_a_pass():
     class WithVacuousProperty(Stairs):
-        """One more claim says nothing."""
+        """``Stairs`` with an extra property that never applies."""
 
         def properties(self):
             silent = Property(name="silent", over=(AnyState(),), predicate=lambda _: None)

@@ -10,7 +10,7 @@ from model_check.core.state_space import VisitedSet
 
 COLLIDING = [t for t in range(2, 20_000, 64) if t * 0x9E3779B1 % 2**32 >> 27 == 0][:3]
 TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *COLLIDING]))
-"""The twins have the same bits in the Bloom filter."""
+"""The ``COLLIDING`` tokens set the same bits in the Bloom filter."""
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 2), TOKENS)), st.booleans())

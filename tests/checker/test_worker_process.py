@@ -23,13 +23,13 @@ def _start_worker_early(monkeypatch):
     monkeypatch.setattr(os, "fork", lambda: started.append(fork()) or started[-1])
     yield
     assert started
-    for process in started:  # none is left
+    for process in started:  # no worker outlives the check
         with pytest.raises(ChildProcessError):
             os.waitpid(process, os.WNOHANG)
 
 
 class Climbers(Model):
-    """Each climbs twenty steps, and tells the other one when it is there."""
+    """Two processes count to 20, then notify each other; ``in_worker`` injects a worker fault."""
 
     processes = (0, 1)
 

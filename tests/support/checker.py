@@ -1,4 +1,4 @@
-"""What black-box tests of the checker need besides its public names."""
+"""Imports and constants for black-box tests of the checker, beyond its public API."""
 
 from pathlib import Path
 

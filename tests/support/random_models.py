@@ -75,7 +75,7 @@ class Printable:
         return f"{type(self).__name__}({', '.join(f'{k}={v!r}' for k, v in self.arguments())})"
 
     def _repr_pretty_(self, printer, cycle):
-        """Make Hypothesis print the same."""
+        """Make Hypothesis print the ``repr``."""
         printer.text(repr(self))
 
 
@@ -221,7 +221,7 @@ class CanReach(Printable):
 
 @record
 class Group(Printable):
-    """Steps that are fair together."""
+    """A group of steps that share one fairness assumption."""
 
     actions: str = "ab"
     messages: tuple[int, ...] = ()
@@ -300,7 +300,7 @@ class RandomModel(Printable, Model):
     invariants: tuple = ()
     goal: CanReach | LeadsTo | None = None
     labels: tuple = PHASES
-    """The values that stand for phases and kinds; Python calls some of them equal."""
+    """The values that represent phases and kinds; in some models they compare equal."""
     symmetric: tuple[int, ...] = ()
     ranks: tuple[int, ...] = (0, 0, 0)
     wrong_hint: tuple[str, int, int] | None = None
@@ -426,8 +426,8 @@ class RandomModel(Printable, Model):
         return ("obsolete", self.index(state), self.index(message)) in self._hints
 
     def representative(self, process, state, source, message):
-        is_alike = ("representative", self.index(state), self.index(message)) in self._hints
-        return Vote(self.labels[0], message.peer) if is_alike else message
+        is_merged = ("representative", self.index(state), self.index(message)) in self._hints
+        return Vote(self.labels[0], message.peer) if is_merged else message
 
     def is_past(self, process, state, fact):
         return ("past", self.index(state), self.index(fact)) in self._hints
@@ -555,7 +555,7 @@ class Draw:
         return tuple(sorted(set(drawn)))
 
     def initial(self, processes):
-        """Draw one to three initial states; in most of them all but process 0 start alike."""
+        """Draw one to three initial states; in most of them all but process 0 start in phase 0."""
         rest = (0,) * (len(processes) - 1)
         usual = [(first, *rest) for first in self.one_of((0,), (0,), (1,), (0, 1))]
         return (*usual, *self.some_of(product(PHASES, repeat=len(processes)), self.rarely(3)))

@@ -1,7 +1,7 @@
 """Fair runs in the graph of ``reference_search``, by the definitions in docs/modelling.md.
 
 A run is described by the *events* that occur in it infinitely often. Instead of refining components
-as the checker does, this tries every set of events that a run may give up.
+as the checker does, this tries every set of events that a run may avoid.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from model_check import AllMessages, Sent, StepGroup, Threads
 from tests.support.reference_search import deliveries, keeps
 
 PREMISES = {"enabled strongly", "put on lossy", "delivered on repeating"}
-"""The events that oblige a run in which they occur infinitely often."""
+"""The premises of strong fairness: if one occurs infinitely often, another event must too."""
 
 
 class FairRuns:

@@ -2,7 +2,7 @@
 
 It shares only the modelling interface with the checker. Values are numbered and the steps of a
 process cached, because hashing them repeatedly takes longer than everything else. Two values get
-the same number only if their ``repr`` is equal too, since Python calls 1, 1.0 and True equal.
+the same number only if their ``repr`` is equal too, since 1, 1.0 and True compare equal.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Run a function of ``spec`` on unknown numbers: every path, each with its condition, for z3.
+"""Symbolic execution of ``spec`` functions on integers, with a z3 condition for each path.
 
-``Number`` behaves like an int that is not known yet. Each comparison whose truth is open is decided
-one way, and the function is run again for the other, until all feasible paths are seen. What a path
-returns is then a z3 term, true of all numbers that satisfy its condition. No bound on the numbers.
+``Number`` is a symbolic integer. At a comparison that can go either way, execution takes one branch
+and is repeated for the other, until all feasible paths are explored. The result of a path is valid
+for all integers that satisfy its path condition; the integers are unbounded.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ import z3
 
 @dataclass
 class Path:
-    """The decisions of one run, and the condition under which it is taken."""
+    """The branch decisions of one execution, and its path condition."""
 
     decisions: list[bool]
     condition: list[Any] = field(default_factory=list)
 
     def decide(self, prop: Any) -> bool:
-        """The truth of the claim on this path."""
+        """Choose the branch for a condition, and add it to the path condition."""
         position = len(self.condition)
         if position == len(self.decisions):
             self.decisions.append(_possible([*self.condition, prop]))
@@ -35,10 +35,10 @@ _path: list[Path] = []
 
 
 class Number:
-    """An unknown whole number."""
+    """A symbolic integer."""
 
     def __init__(self, term: Any) -> None:
-        """Stand for a z3 term."""
+        """Wrap a z3 term."""
         self.term = term
 
     def _compare(self, other: object, prop: Callable[[Any, Any], Any]) -> bool:
@@ -64,11 +64,11 @@ class Number:
         return self._compare(other, lambda a, b: a >= b)
 
     def __hash__(self) -> int:
-        raise TypeError("an unknown number has no hash")
+        raise TypeError("a symbolic integer is not hashable")
 
 
 def number(name: str) -> Any:
-    """An unknown number; typed as anything, so that it passes for a term or an index."""
+    """Return a symbolic integer, typed ``Any`` so that it can be used as a term or an index."""
     return Number(z3.Int(name))
 
 
@@ -79,7 +79,7 @@ def _possible(conditions: list[Any]) -> bool:
 
 
 def paths(run: Callable[[], Any]) -> Iterator[tuple[Any, Any]]:
-    """Condition and result of every feasible path of ``run``."""
+    """Yield the condition and result of every feasible path of ``run``."""
     pending: list[list[bool]] = [[]]
     while pending:
         start = pending.pop()
@@ -97,15 +97,15 @@ def paths(run: Callable[[], Any]) -> Iterator[tuple[Any, Any]]:
 
 
 def as_formula(run: Callable[[], bool]) -> Any:
-    """The truth of a function of unknown numbers."""
+    """Return the z3 formula that holds exactly when ``run`` returns true."""
     return z3.Or([condition for condition, result in paths(run) if result])
 
 
 def as_term(value: Any) -> Any:
-    """What z3 knows of a number."""
+    """Return the z3 term of a symbolic integer, or any other value unchanged."""
     return value.term if isinstance(value, Number) else value
 
 
 def is_valid(prop: Any) -> bool:
-    """Is the claim true of all numbers?"""
+    """Return whether a formula holds for all integers."""
     return not _possible([z3.Not(prop)])
