@@ -83,16 +83,16 @@ def with_minicheck(model: AnyModel) -> Search | None:
     with suppress(ImportError):
         from minicheck import Protocol, check_safety
 
-        dumb = NaiveSearch(model)
+        naive = NaiveSearch(model)
         protocol = Protocol(
             name=model.name,
             candidate=True,
             fields=("processes", "lines", "facts"),
-            initial=dumb.initial[0],
-            transitions=lambda state: [("step", after) for after in dumb.successors(state)],
-            invariants={"holds": lambda fields: dumb.holds((*fields.values(),))},
+            initial=naive.initial[0],
+            transitions=lambda state: [("step", after) for after in naive.successors(state)],
+            invariants={"holds": lambda fields: naive.holds((*fields.values(),))},
         )
-        if len(dumb.initial) == 1:
+        if len(naive.initial) == 1:
             search = partial(check_safety, protocol, max_states=MOST_STATES)
             return partial(timed, lambda: search()["reachable_states"])
     return None
@@ -137,10 +137,10 @@ def in_the_end(processes: int, runs: int) -> str:
     """Measure the time that checking ``Eventually`` adds to a large search."""
     model = Elects(tuple(range(processes)))
     turns = [
-        [timed(partial(ours, model, with_goals=judges)) for judges in (False, True)]
+        [timed(partial(ours, model, with_goals=with_goals)) for with_goals in (False, True)]
         for _ in range(runs)
     ]
-    more = statistics.median(judged[1] - searched[1] for searched, judged in turns)
+    more = statistics.median(with_liveness[1] - searched[1] for searched, with_liveness in turns)
     searching = statistics.median(searched[1] for searched, _ in turns)
     return (
         f"A ring of {processes} has {turns[0][0][0]:,} states. Searching them takes "
