@@ -91,7 +91,7 @@ class VerifiedSnapshot:
 
 
 def head(about: SnapshotMetadata) -> bytes:
-    """Return the header that precedes the contents."""
+    """Return the header of a backup file: the format version, a digest, and the metadata."""
     line = msgspec.json.encode(about)
     return b"%b%d\n%b\n%b\n" % (_MAGIC, FORMAT, sha256(line).hexdigest().encode(), line)
 

@@ -126,7 +126,7 @@ class Exports:
         self._open[sha256] = _Export(file, self.node.clock.now())
 
     def read(self, sha256: str, offset: int) -> bytes | None:
-        """Return a piece, which is empty at the end, or ``None`` if the file is not kept."""
+        """Return a piece of an exported snapshot: empty at its end, ``None`` if it is not open."""
         export = self._open.get(sha256)
         if export is None:
             return None

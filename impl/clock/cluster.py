@@ -112,7 +112,10 @@ class ClusterClock:
         return self._clock.wall_ms() - 1000 * self._clock.now()
 
     def _median_wall_offset(self) -> float:
-        """Return the lower median: a key that lives too long is the smaller harm."""
+        """Return the lower median of the members' wall clocks, as an offset from monotonic time.
+
+        It is the lower one because a key that lives too long is the smaller harm.
+        """
         walls = sorted([self._wall_offset(), *(w for w in self._walls.values() if w is not None)])
         return walls[(len(walls) - 1) // 2]
 
@@ -142,7 +145,7 @@ class ClusterClock:
     # --- Comparing with the other members -----------------------------------------------------
 
     def is_checked(self) -> bool:
-        """Return whether the time was compared recently; if not, start or continue a comparison."""
+        """Return whether a quorum recently confirmed this node's cluster time; if not, ask it."""
         wall = self._wall_offset()
         step_ms, self._last_wall_offset = wall - self._last_wall_offset, wall
         if abs(step_ms) > AGREED_MS:
@@ -176,7 +179,7 @@ class ClusterClock:
             self._compare(ROUND_S)
 
     def _compare(self, interval_s: float) -> None:
-        """Begin a comparison if the last one is old enough, or continue the current one."""
+        """Ask the members for their time: in a new round if one is due, or in the current one."""
         now = self._clock.now()
         if self._samples is None:
             if now < self._began_at + interval_s:
@@ -255,7 +258,7 @@ class ClusterClock:
 
     @property
     def problem(self) -> Problem | None:
-        """A difference between the cluster clock and this node's wall clock, or most of them."""
+        """A warning if the cluster time is far from this node's wall clock, or most nodes'."""
         own = self.ahead_ms
         if own is None:
             return None

@@ -70,7 +70,7 @@ class Application(ABC):
 
     @property
     def may_have_overflowed(self) -> bool:
-        """Whether the commands since the last check could have exceeded ``max_bytes``."""
+        """Whether the state may have outgrown ``max_bytes`` since its size was last measured."""
         return self.size <= self.max_bytes < (self.size + self.unchecked_bytes) / OVERSHOOT
 
     @abstractmethod
@@ -87,7 +87,7 @@ class Application(ABC):
 
     @abstractmethod
     def parts(self) -> Iterator[tuple[str, bytes]]:
-        """Yield the frozen state in pieces, each with the name of the part that it belongs to."""
+        """Yield the encoded state in pieces, each with the name of the checksum that covers it."""
 
     def query(self, time_ms: int, query: object) -> Result:
         """Return nothing: hosts read the user's object themselves."""
@@ -101,7 +101,7 @@ class Application(ABC):
         return ""
 
     def checked(self, index: int) -> None:
-        """Start a new interval between checks."""
+        """Reset the checksum of results and the count of applied bytes, at a divergence check."""
         self.results, self.unchecked_bytes = 0, 0
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
@@ -155,7 +155,7 @@ class Application(ABC):
             self.on_frozen()
 
     def read_slice(self) -> bool:
-        """Advance the readers, and return whether the state is still frozen."""
+        """Let pending snapshots and checksums read more of the state; return whether any remain."""
         left = SLICE_BYTES
         while self._readers and left > 0:
             if (size := next(self._readers[0], None)) is None:

@@ -62,7 +62,7 @@ class Caller:
         return future
 
     async def retry(self, request: Request, deadline: float | None = None) -> tuple[Done, bool]:
-        """Repeat a request until it is done; also return whether an earlier attempt may count."""
+        """Repeat a request until it is done; also return whether an earlier try is in doubt."""
         deadline, is_in_doubt = deadline or self._loop.time() + self._timeout_s, False
         while not isinstance(outcome := await self._ask(request), Done):
             is_in_doubt |= isinstance(outcome, Unknown)
@@ -92,7 +92,7 @@ class Caller:
                     future.set_exception(type(error)(*error.args))
 
     async def _prepare(self, deadline: float) -> None:
-        """Wait until there is a session with room for another result."""
+        """Open a client session if there is none, and wait if too many batches are unanswered."""
         if not self._session:
             async with self._opening:
                 try:
@@ -109,7 +109,7 @@ class Caller:
             await asyncio.sleep(PAUSE_S)
 
     async def _execute(self, calls: list[Call], deadline: float) -> list[bytes]:
-        """Return the results of the first calls. The others were not executed."""
+        """Submit calls as one batch; return the results of those that ran, which are a prefix."""
         if not (session := self._session):
             return []
         self._last_serial = serial = self._last_serial + 1

@@ -42,7 +42,7 @@ RESULTS = "results"
 
 
 class DivergenceDetector:
-    """The checks of one member."""
+    """Compares checksums of this member's state with its peers', to detect that it has diverged."""
 
     def __init__(
         self, member: Member, application: Application, on_diverged: Callable[[str], None]
@@ -66,7 +66,7 @@ class DivergenceDetector:
         member.admission.on_offer_received = self._compare  # the peer may stop before the next tick
 
     def tick(self) -> None:
-        """Compare with the peers, and request a check if one is due; call it regularly."""
+        """Compare checksums with the peers, and request new ones if due; call it regularly."""
         self._compare()
         application, since_s = self._application, self._node.clock.now() - self._finished_at
         is_due = since_s >= max(INTERVAL_S, PAUSE_FACTOR * self._took_s)
@@ -75,7 +75,7 @@ class DivergenceDetector:
             self.request()
 
     def request(self) -> None:
-        """Append a check to the log, if this node leads and the previous check is applied."""
+        """As leader, log an entry that has all members checksum their state, unless one waits."""
         node = self._node
         if node.leads and node.applied_index >= min(self._asked_index, last_index(node.server.log)):
             node.handle(ClientRequest(commands=(command_of(CHECK_TIME, ()),)))
@@ -91,7 +91,7 @@ class DivergenceDetector:
         }
 
     def _has_unchecked_peer(self) -> bool:
-        """Return whether a peer has skipped the last check, as one does that is catching up."""
+        """Return whether a peer sent no checksum for the last checked index, as when it lags."""
         return any(
             all(theirs.index != self._previous for theirs in offered)
             for offered in self._offered().values()
@@ -99,7 +99,7 @@ class DivergenceDetector:
         )
 
     def _on_check(self) -> None:
-        """Compute the checksum, unless checks arrive in a burst, as when the log is replayed."""
+        """Checksum the state at a check entry, unless those come in a burst, as in a replay."""
         application, index = self._application, self._node.applied_index + 1
         parts = {}
         if application.results is not None:
@@ -189,7 +189,10 @@ class DivergenceDetector:
 
 
 def _differ(own: Checksum, theirs: Checksum) -> list[str]:
-    """Return the parts that both have, with different values. After a colon comes a version."""
+    """Return the names of the parts of the state, such as fields, whose two checksums differ.
+
+    Only parts that both have are compared. In a part's name, a version follows the colon.
+    """
     names = [name for name, value in own.parts.items() if theirs.parts.get(name, value) != value]
     return [name.partition(":")[0] for name in names]
 
@@ -199,7 +202,7 @@ def _list(parts: list[str]) -> str:
 
 
 def _save(path: Path, checksum: Checksum) -> None:
-    """Write the file without fsync: losing it only skips one comparison."""
+    """Store the last agreed checksum, without fsync: losing it only skips one comparison."""
     with suppress(OSError):
         path.with_suffix(".new").write_bytes(msgspec.json.encode(checksum))
         path.with_suffix(".new").rename(path)

@@ -11,7 +11,7 @@ KEPT_OUTCOMES = 16
 
 @dataclass
 class Grant:
-    """One holder's lease."""
+    """One holder's lease on a lock, with its fencing token and expiry time."""
 
     token: int
     label: str
@@ -21,7 +21,7 @@ class Grant:
 
 @dataclass
 class Coordination:
-    """The library's own replicated object."""
+    """The library's own replicated state: lock leases, code versions and membership requests."""
 
     grants: dict[str, dict[str, Grant]] = field(default_factory=dict)
     """By the name of the lock, and then by holder."""
@@ -39,7 +39,7 @@ class Coordination:
 
     @command
     def acquire(self, name: str, holder: str, label: str, limit: int, ttl_s: float) -> int | None:
-        """Grant or extend a lease, and return its token; ``None`` if the lock is taken.
+        """Grant or extend a lease, and return its fencing token; ``None`` if the lock is taken.
 
         Tokens follow the time, so that they keep growing after an older backup is restored.
         """

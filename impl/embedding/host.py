@@ -172,7 +172,7 @@ class Host:
             yield Problem(kind="no-snapshot", text=text)
 
     def _read_frozen(self) -> None:
-        """Apply nothing until the state is read, and read a slice in each iteration of the loop."""
+        """Pause applying while a snapshot or checksum reads the state, one slice at a time."""
         is_frozen = self._application.read_slice()
         self.node.pause_applying(is_frozen)
         if is_frozen:
@@ -274,7 +274,10 @@ class Host:
             self._fail(f"{reason}; this copy is saved as {file}")
 
     async def _keep_copy(self, file: Path) -> None:
-        """Save the copy for the operator. A restart must not overwrite what clients have seen."""
+        """Save this member's diverged state to a file for the operator, then close the member.
+
+        An existing file is kept: a restart must not overwrite what clients have seen.
+        """
         try:
             if not file.exists():
                 await save_member(self._member, self._application.KIND, file)

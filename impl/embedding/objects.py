@@ -123,7 +123,7 @@ class ObjectMachine(Application):
         return ", ".join(sorted(name for name, index in self._ran_after.items() if index >= after))
 
     def parts(self) -> Iterator[tuple[str, bytes]]:
-        """Yield each field as a part, so that versions are compared in the fields they share."""
+        """Yield each field's encoding by name, so code versions compare their shared fields."""
         self.schema.check_attributes(self.state)
         for name, version in self.schema.versions.items():
             part = f"field {name}:{version:x}"

@@ -66,7 +66,7 @@ def command(method: F | None = None, /, *, shrinks: bool = False) -> F | Callabl
 
 
 class Command:
-    """One command. Its arguments are an array, without the defaults at its end."""
+    """A ``@command`` method and the codec of its arguments: an array without trailing defaults."""
 
     def __init__(self, name: str, marked: Callable[..., Any]) -> None:
         self.name = name

@@ -69,17 +69,17 @@ class WithAddresses:
 
     @property
     def time_ms(self) -> int:
-        """See ``machine_time_ms``."""
+        """The latest time that was passed to the wrapped machine's ``apply``, or 0."""
         return machine_time_ms(self.machine)
 
     @property
     def backlog(self) -> int:
-        """See ``backlog_of``."""
+        """How many more batches the wrapped machine needs to finish work that is due, or 0."""
         return backlog_of(self.machine)
 
     @property
     def room(self) -> float:
-        """See ``room_of``."""
+        """The size in bytes above which a batch must go through the machine's ``decide``."""
         return room_of(self.machine)
 
     @property

@@ -71,12 +71,15 @@ def show_cluster(cluster: ClusterId | None) -> str:
 
 
 class Admission:
-    """The node's network, in terms of server IDs; ``attach`` the node before anything else."""
+    """The node's network: admits peers, and maps their member numbers to Raft server IDs.
+
+    Call ``attach`` before anything else.
+    """
 
     def __init__(
         self, peers: Peers, records: IdentityStore, initial: Configuration, *, may_bootstrap: bool
     ) -> None:
-        """Create the gate; ``initial`` is the configuration that the directory was created with."""
+        """Set up peer admission; ``initial`` is the data directory's first configuration."""
         self._peers, self._records, self._initial = peers, records, initial
         self._may_bootstrap = may_bootstrap
         self.flush = peers.flush
@@ -97,14 +100,14 @@ class Admission:
         self._is_storing = self._is_switching = False
 
     def attach(self, node: Node) -> None:
-        """Start to decide for this node."""
+        """Start to decide which peers are admitted, and to deliver their messages to ``node``."""
         self._node = node
         self._peers.gate = self
         self._peers.deliver = self._deliver
         self._peers.on_connected = self._peers.on_disconnected = self._on_connection
 
     def start(self) -> None:
-        """Fence the node if it must be, and start the wait that precedes bootstrapping."""
+        """Fence the node (bar it from Raft) if need be, and start the wait before bootstrapping."""
         self._update_fence()
         wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
         self._node.clock.call_later(wait_s, self._end_wait)
@@ -115,12 +118,12 @@ class Admission:
 
     @property
     def identity(self) -> Identity:
-        """The identity that is durable."""
+        """The data directory's identity (incarnation, server ID and cluster), as stored on disk."""
         return self._records.identity
 
     @property
     def introduction(self) -> Introduction:
-        """The introduction that this node sends to its peers."""
+        """What this node tells its peers about itself in the handshake, such as its identity."""
         return introduce(self.identity, self._node.server, may_bootstrap=self._may_bootstrap)
 
     @property
@@ -133,7 +136,7 @@ class Admission:
         return next((server for server, at in self._routes.items() if at == member), None)
 
     def participants(self) -> list[Introduction]:
-        """Return the introductions of the peers to which messages are sent."""
+        """Return what each admitted peer has said about itself in its handshake."""
         return [self.introductions[m] for m in self._routes.values() if m in self.introductions]
 
     def predecessor_witness(self) -> ServerId | None:
@@ -200,7 +203,7 @@ class Admission:
     # --- The transport's gate ---------------------------------------------------------------
 
     def offer(self, peer: ServerId) -> Offer:
-        """Return what a peer is sent before any message."""
+        """Return the handshake for a peer: this node's identity, data-loss evidence and so on."""
         own = self.introduction
         return Offer(
             introduction=own,
@@ -212,7 +215,7 @@ class Admission:
         )
 
     def on_offer(self) -> None:
-        """Re-evaluate identity, fence and routes after a peer's offer."""
+        """Re-evaluate this node's identity, fencing and admitted peers after a handshake."""
         self._reevaluate()
         self.on_offer_received()
 
@@ -234,7 +237,7 @@ class Admission:
     # --- Deciding ---------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Update, store and send the evidence; call it several times a second."""
+        """Update, store and send the evidence that reveals lost data; call it often each second."""
         self._reevaluate()
         if self._records.error:
             self._choose_identity()
@@ -242,17 +245,17 @@ class Admission:
         self._peers.offer_changes()
 
     def save(self) -> None:
-        """Store the evidence, with all that peers have acknowledged by now."""
+        """Store the evidence that reveals lost data, including all that peers have acknowledged."""
         self._collect_evidence(self._peers.offers())
         if self._node.is_term_durable or self.evidence.fence is not None:
             self._records.write_evidence(self.evidence)
 
     def note_history(self) -> None:
-        """Add what is committed to the history, before a snapshot hides it."""
+        """Record committed log positions in the data-loss evidence, before a snapshot hides it."""
         self.evidence = with_history(self.evidence, self._node.server)
 
     def close(self) -> None:
-        """Store the evidence a last time."""
+        """Store the evidence that reveals lost data a last time, at shutdown."""
         if self._node.is_term_durable or self.evidence.fence is not None:
             self._records.close(self.evidence)
 
@@ -341,7 +344,7 @@ class Admission:
             node.disconnected(server)
 
     def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
-        """Return the server that has sent an offer, if messages are exchanged with it."""
+        """Return the Raft server ID in a peer's handshake; ``None`` if it is not admitted."""
         peer = introduction_in(member, offer)
         is_admitted = self._node.fence is None and exchanges_messages(self.introduction, peer)
         return (

@@ -13,7 +13,7 @@ from spec.state import ServerId
 
 
 def introduction_in(member: ServerId, offer: Offer) -> Introduction:
-    """Return the introduction that a peer has sent, or would send if it could."""
+    """Return a peer's self-description from its handshake; derive one for an earlier release."""
     if offer.introduction is not None:
         return offer.introduction
     is_fenced = offer.lost_at is not None
@@ -22,7 +22,7 @@ def introduction_in(member: ServerId, offer: Offer) -> Introduction:
 
 
 def evidence_in(member: ServerId, offer: Offer) -> Evidence:
-    """Return the evidence that a peer has sent; an earlier release has none."""
+    """Return the data-loss evidence in a peer's handshake; it is blank for an earlier release."""
     return offer.evidence or Evidence(own=HighWaterMark(incarnation=member))
 
 
@@ -34,5 +34,8 @@ def says_data_was_lost(identity: Identity, offer: Offer) -> bool:
 
 
 def has_had_data(evidence: Evidence, member: ServerId) -> bool:
-    """Return the field ``had_data`` for a peer: version 5 fences itself by it if it is empty."""
+    """Return whether this node has seen a member with data, for the handshake's ``had_data``.
+
+    If so, a peer of wire version 5 whose directory is empty fences itself.
+    """
     return any(member_of(mark.incarnation) == member for mark in evidence.witnessed)

@@ -35,7 +35,10 @@ class Reconciler:
         self._arrived: frozenset[ServerId] = frozenset()
 
     def tick(self) -> None:
-        """Take the next step if this node leads; call it several times a second."""
+        """If leading, take the next step to add learners or replace members that lost their disks.
+
+        Call it several times a second.
+        """
         node, admission = self.node, self.admission
         if not node.leads:
             return

@@ -23,7 +23,10 @@ from spec.state import ServerId
 
 
 class _Marks(msgspec.Struct):
-    """The contents of ``store/marks``. All fields but ``evidence`` are those of commit 60b23bd."""
+    """The contents of ``store/marks``, the file by which lost or stale data is detected.
+
+    All fields but ``evidence`` are those of the earlier format (commit 60b23bd).
+    """
 
     origin: int
     born: int | None = None
@@ -34,7 +37,7 @@ class _Marks(msgspec.Struct):
 
 
 class IdentityStore:
-    """Reads both files at the start, and writes them on the thread for files."""
+    """Loads a directory's identity and data-loss evidence, and writes them in the background."""
 
     def __init__(
         self,
@@ -78,7 +81,7 @@ class IdentityStore:
         self._files.write_in_background(write, finish)
 
     def write_evidence(self, evidence: Evidence) -> None:
-        """Store the evidence if it has changed; fsync it if it has a new fence or a new peer."""
+        """Store the data-loss evidence if it has changed; fsync it for a new fence or peer."""
         before = self._marks
         content = self._encode(evidence)
         self._must_sync |= _outline(before) != _outline(self._marks)
@@ -95,7 +98,7 @@ class IdentityStore:
         )
 
     def close(self, evidence: Evidence) -> None:
-        """Store the evidence a last time, after the thread has ended."""
+        """Store the data-loss evidence a last time, after the writer thread has ended."""
         with suppress(StorageError):
             self._storage.write_marks(self._encode(evidence), is_durable=False)
 
@@ -131,7 +134,7 @@ def _load_identity(
 
 
 def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:
-    """Return the stored evidence; of the marks of 60b23bd, keep which peers have had data."""
+    """Return the stored data-loss evidence; of the older format, keep which peers have had data."""
     blank = HighWaterMark(incarnation=identity.incarnation)
     witnessed = tuple(HighWaterMark(incarnation=member) for member in sorted(marks.marks))
     evidence = marks.evidence or Evidence(own=blank, witnessed=witnessed)

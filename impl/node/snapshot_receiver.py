@@ -130,7 +130,7 @@ class SnapshotFetcher:
         self._request_more(fetch)
 
     def _adapt(self, fetch: Fetch, piece: SnapshotPiece) -> None:
-        """Widen the window while latency stays low, and narrow it otherwise."""
+        """Allow more snapshot pieces in flight while latency stays low, and fewer otherwise."""
         now = fetch.heard_at = self.clock.now()
         fetch.piece_bytes = fetch.piece_bytes or len(piece.data)
         while fetch.in_flight and fetch.in_flight[0][0] <= piece.offset:

@@ -15,14 +15,14 @@ REPLICA = "Replica"
 
 
 def application_of(directory: Path) -> str:
-    """Return the kind that a directory names; empty if it names none."""
+    """Return the kind of state machine that a data directory is for; empty if not recorded."""
     with disk_errors(directory):
         path = directory / FILE
         return path.read_text(errors="replace").strip() if path.is_file() else ""
 
 
 def check(directory: Path, application: str) -> None:
-    """Raise ``StorageError`` if the directory has the data of another kind."""
+    """Raise ``StorageError`` if the directory has the data of another kind of state machine."""
     recorded = application_of(directory)
     with disk_errors(directory):
         if not recorded and not (directory / "store").exists():

@@ -106,7 +106,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
         return all(member_of(server) == member for server in named)
 
     def frame(self) -> bytes:
-        """Encode the offer as the failure of request 0, which version 3 ignores."""
+        """Encode this handshake as a ``ForwardFailed`` of request 0, which version 3 ignores."""
         reason = f"speaks {self.newest} {msgspec.json.encode(self).decode()}"
         return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
 

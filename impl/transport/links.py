@@ -172,7 +172,7 @@ class Link:
         self._peers.on_connected(self.peer)
 
     def on_answer(self, offer: Offer) -> None:
-        """Handle the offer with which the peer has answered ours."""
+        """Store the peer's reply to our handshake, and agree on the wire version."""
         self.answer, self.answered_at = offer, self._peers.now()
         self._peers.recheck_duplicates(self.peer)
         self._peers.on_offer()
@@ -214,7 +214,7 @@ class Link:
         self._queued = 0
 
     def offer(self, *, is_due: bool = False) -> None:
-        """Send the offer if it has changed, or is due; version 3 gets only the first one."""
+        """Send this node's handshake if changed or due; wire version 3 gets it only once."""
         connection = self._connection
         if connection is None or connection.transport.is_closing():
             return
@@ -400,7 +400,7 @@ class Peers:
         self._keeper = loop.create_task(self._keep_alive())
 
     def add(self, peer: ServerId, address: Address, *, is_trial: bool = False) -> None:
-        """Connect to a new peer, or to one that has moved; see ``Link`` for trials."""
+        """Connect to a new peer, or to one that has moved; see ``Link`` for ``is_trial``."""
         if peer in self._tasks:
             self._tasks[peer].cancel()
         self.addresses[peer] = address
@@ -532,11 +532,11 @@ class Peers:
         )
 
     def numbered(self, offer: Offer) -> Offer:
-        """Return the offer with the next serial number."""
+        """Return a handshake offer with the next serial number, so peers can tell the newest."""
         return msgspec.structs.replace(offer, serial=next(self._serials))
 
     def on_incoming_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
-        """Let a connection replace the peer's older one.
+        """Handle the handshake on an incoming connection, which replaces the peer's older one.
 
         It does not if it comes from a duplicate of the peer (a *twin*), or from another cluster.
         """
@@ -559,12 +559,12 @@ class Peers:
         self.on_offer()
 
     def on_offer(self) -> None:
-        """Notify the gate that an offer has arrived."""
+        """Tell the gate, which decides which peers are admitted, that a handshake has arrived."""
         if self.gate is not None:
             self.gate.on_offer()
 
     def incoming_offer(self, peer: ServerId) -> Offer | None:
-        """Return the offer that precedes the next message from a peer."""
+        """Return the latest handshake on the connection that carries a peer's messages, if any."""
         connection = self._from.get(peer)
         return connection.offer if connection else None
 
@@ -581,7 +581,7 @@ class Peers:
         return self.gate is not None and self.gate.is_foreign(peer, offer)
 
     def is_confirmed_duplicate(self, connection: Incoming) -> bool:
-        """Return whether a duplicate is confirmed: the other process has responded since.
+        """Return whether two processes claim one member: the first has responded since this came.
 
         Until then, the peer may merely have restarted.
         """
@@ -590,14 +590,17 @@ class Peers:
         return self.links[connection.peer].answered_at > connection.arrived_at + DUPLICATE_GRACE_S
 
     def _is_duplicate(self, peer: ServerId, offer: Offer) -> bool:
-        """Return whether the offer is from another process than the one that this link reaches."""
+        """Return whether a handshake is from another process than the one we reach as that peer."""
         answer = self.links[peer].answer
         if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
             return False
         return answer.process != offer.process
 
     def recheck_duplicates(self, peer: ServerId) -> None:
-        """Close the peer's connections whose twin status has changed, so that it reconnects."""
+        """Close a peer's connections that are newly, or no longer, from a duplicate process.
+
+        The peer then reconnects.
+        """
         for each in list(self.incoming):
             if (
                 each.peer == peer
@@ -607,7 +610,7 @@ class Peers:
                 each.transport.abort()
 
     def offer_changes(self) -> None:
-        """Send each peer the offer again if it has changed."""
+        """Send each peer this node's handshake offer again, if it has changed."""
         for link in self.links.values() if not self.is_cut_off else ():
             link.offer()
 
@@ -629,7 +632,7 @@ class Peers:
                 )
 
     def _is_wrong_process(self, peer: ServerId, answer: Offer) -> bool:
-        """Return whether the process is excluded, or is connected to a twin of this node."""
+        """Return whether the process reached is excluded, foreign, or linked to our duplicate."""
         is_excluded = self.gate is not None and peer in self.gate.exclusions
         return is_excluded or answer.is_twin or self._is_foreign(peer, answer)
 

@@ -188,7 +188,7 @@ def _of_dataclass(kind: Any) -> Codec:
 
 
 def _of_parts(kinds: tuple[Any, ...]) -> Codec:
-    """Derive the codec of a tuple with one value of each kind."""
+    """Derive the codec of a fixed-length tuple from the types of its elements."""
     return _of_tuple({f"value[{i}]": codec(kind) for i, kind in enumerate(kinds)}, _tuple)
 
 
@@ -212,7 +212,7 @@ def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:
 
 
 def _converted(converts: Mapping[str, Callable[[Any], Any] | None], values: Iterable[str]) -> str:
-    """Return the source code of these values, converted where necessary."""
+    """Return source code that lists these expressions, each in its converter call if it has one."""
     pairs = zip(converts.items(), values, strict=True)
     return "".join(f"{name}({v}), " if convert else f"{v}, " for (name, convert), v in pairs)
 
