@@ -85,7 +85,7 @@ def run_mutants(subject: Subject) -> int:
 
 
 def first_failure(subject: Subject, events: list[str]) -> Found | None:
-    """Return the event at which a mutant's proof fails, in this profile or the paper's."""
+    """Return the event at which a mutant's proof fails, under its own or the paper's rules."""
     paper = replace(subject, profile="paper")
     return first_refused(subject, events) or first_refused(paper, events)
 
@@ -114,7 +114,7 @@ def format_row(event: Found) -> str:
 
 
 def verdict(subject: Subject, found: Sequence[Found]) -> str:
-    """Summarise the paths, the solver and the CPU time."""
+    """Summarise a proof: the number of code paths, the solver, its seed and the CPU time."""
     paths, seconds = sum(e.paths for e in found), sum(e.seconds for e in found)
     return (
         f"{paths:,} paths, by {solver_version('z3')}, seed {subject.seed}, "

@@ -21,7 +21,7 @@ _NOT_A_GUARANTEE = {
 
 
 def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
-    """Return the tallies of each tier, without those that hold for an extension that is off."""
+    """Group the property results by tier, omitting those that hold for a disabled extension."""
     found: dict[Tier, list[Tally]] = {tier: [] for tier in Tier}
     for tally in result.properties:
         name = tally.property.name
@@ -50,7 +50,7 @@ def overview(result: Result, model: RaftModel) -> list[str]:
 
 
 def advice(result: Result, subject: Sequence[str]) -> str:
-    """Suggest how to check safety alone after another violation; ``subject`` has the flags."""
+    """Suggest a command, with the flags ``subject``, to check only safety if another tier fails."""
     violation = result.trace and result.trace.violation
     tier = TIERS.get(violation.property.name, Tier.SAFETY) if violation else Tier.SAFETY
     if not isinstance(result.model, RaftModel) or tier is Tier.SAFETY:

@@ -74,10 +74,10 @@ class Stopwatch:
 
 
 class Extension:
-    """The hooks by which a layer takes part in a search. By default they do nothing."""
+    """Hooks that add checkpoints, limits and the like to a search. By default they do nothing."""
 
     def before_chunk(self, search: Any) -> None:
-        """Run between chunks, when the state space is consistent. An exception stops the search."""
+        """Run before each batch of states is expanded. An exception stops the search."""
 
     def checks_elsewhere(self, search: Any) -> bool:
         """Return whether something else checks the new states, and has found nothing so far."""
@@ -151,7 +151,7 @@ class Loop(ABC):
                 extension.after_check(self)
 
     def violated(self) -> Property:
-        """Return the property of the finding."""
+        """Return the property that the search has found to be violated."""
         assert self.finding
         return self.checker.properties[self.finding.order]
 

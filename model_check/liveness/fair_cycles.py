@@ -113,7 +113,7 @@ class FairCycles:
         return range(self._states.first[state], self._states.first[state + 1])
 
     def _roles(self, edge: int, role: int) -> set[int]:
-        """Return the conditions in which an edge has this role."""
+        """Return the fairness conditions that an edge affects in this role, such as ``FULFILS``."""
         return {
             number for edge_role, number in self._notes[self._labels[edge]] if edge_role == role
         }

@@ -121,7 +121,7 @@ class Clients(Part[Client]):
         return client.reads == self.bounds.reads and client.commands == self.bounds.commands
 
     def _drop_unused(self, client: Client) -> Client:
-        """Reset ``known`` once the client's last read has begun, since nothing uses it then."""
+        """Forget which entry a client knows of once its last read has begun: nothing uses it."""
         if client.reads < self.bounds.reads:
             return client
         return replace(client, known=new_client(client.client_id).known)
@@ -145,7 +145,7 @@ class Clients(Part[Client]):
         return state.reads + state.commands
 
     def is_past(self, process: int, state: Client, fact: Facts) -> bool:
-        """Drop every fact but commits, which properties compare with sets of servers."""
+        """Let the search forget any fact but a commit, which properties compare with servers."""
         return not isinstance(fact, Committed)
 
     def within_bounds(self, state: Client) -> bool:
@@ -245,13 +245,13 @@ class ServersOfClients(Servers):
         )
 
     def is_obsolete(self, process: int, state: Server, source: int, message: AnyMessage) -> bool:
-        """Return whether a message is obsolete; a client's message never is."""
+        """Return whether a message can no longer affect the server; a client's always can."""
         if isinstance(message, ToServer):
             return False
         return super().is_obsolete(process, state, source, cast(Message, message))
 
     def is_past(self, process: int, state: Server, fact: Facts) -> bool:
-        """Return whether a fact is past. Client facts never are: any server may still apply."""
+        """Return whether the server can no longer contradict a fact; never for a client's fact."""
         if isinstance(fact, ClientFact):
             return False
         return super().is_past(process, state, fact)

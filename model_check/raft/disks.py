@@ -65,7 +65,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
                 return self._step(state, action)
 
     def deliver(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Result:
-        """Deliver a message. The driver's own responses do not wait for pending writes."""
+        """Deliver a message to a server. Direct replies to clients do not wait for disk writes."""
         found = self.servers.direct_response(state.server, message)
         if found is not None:
             return Outcome(state=state, sends=found[0], facts=found[1])

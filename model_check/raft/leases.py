@@ -95,7 +95,7 @@ class ServersWithClocks(Part[Server]):
         return replace(outcome, state=_with_clock(self._bounded(after), since), sends=sends)
 
     def _bounded(self, server: Server) -> Server:
-        """Apply the bound: after the last round a leader gets no new lease in its term."""
+        """Deny a leader new leases in its term once it has used all permitted heartbeat rounds."""
         match server.role:
             case Leader(reads=reads) if reads.round >= self.bounds.rounds and not reads.lease_runs:
                 reads = replace(reads, lease_runs=None)

@@ -23,7 +23,7 @@ from model_check.runs.stepper import Path
 def trace_to(
     model: AnyModel, space: StateSpace, node: int, prop: Property | None = None
 ) -> Trace | None:
-    """Return a run through the tuples that led to a node, or ``None`` if the model has none.
+    """Rebuild a concrete run to a state that the search stored; ``None`` if the model has none.
 
     With a property, the run violates it: at the latest in that node, or by a step from there.
     """

@@ -42,7 +42,7 @@ RENAMED = "obsolete and merged messages are the same after renaming the processe
 
 
 class RelevanceCheck:
-    """Verifies these conditions for one finished search."""
+    """Verifies that a finished search was right to drop or merge messages, and to drop facts."""
 
     def __init__(
         self,
@@ -131,7 +131,7 @@ class RelevanceCheck:
         return [t for t, value in enumerate(self.transitions.tokens) if len(value) == MESSAGE_SIZE]
 
     def _kept(self) -> Words:
-        """Return the table [state, message] -> the message that is kept.
+        """Return the table [state, message] -> its canonical equivalent, or ``OBSOLETE``.
 
         The model is called for only one renaming of each state.
         """
@@ -157,7 +157,7 @@ class RelevanceCheck:
         return table
 
     def _compare(self, states: list[list[int]], found: list[list[list[int]]], table: Words) -> None:
-        """Add a failure for each answer of the model or the search that differs from the table."""
+        """Report each message that was dropped or merged differently in two symmetric states."""
         transitions = self.transitions
         for p, columns in enumerate(found):
             for message, column in zip(self._messages(p), columns, strict=True):
@@ -176,7 +176,7 @@ class RelevanceCheck:
     def _verify_cells(
         self, states: list[int], messages: list[int], table: Words, column: Words
     ) -> Iterator[SideConditionFailure]:
-        """Verify each cell of the [state, message] table of kept messages."""
+        """Verify in each state that dropping or replacing each message changes no effect."""
         self.pairs += table.size
         again = np.take_along_axis(table, column[np.where(table == OBSOLETE, messages, table)], 1)
         violated = [
@@ -236,7 +236,7 @@ class RelevanceCheck:
         kept: Words,
         column: Words,
     ) -> Iterator[SideConditionFailure]:
-        """Verify along every step that obsolete stays obsolete, and merged stays merged."""
+        """Verify that no step revives an obsolete message, or separates two equivalent ones."""
         first, last, _ = self._taken.T
         moves = unique((first << 32 | last)[np.isin(first, states) & (first != last)])
         ordered = np.searchsorted(states, np.column_stack([moves >> 32, moves & LOW]))
@@ -261,7 +261,7 @@ class RelevanceCheck:
     # --- Facts ------------------------------------------------------------------------------------
 
     def _verify_facts(self) -> Iterator[SideConditionFailure]:
-        """Verify the conditions about facts."""
+        """Verify that no fact that the search has dropped could still violate a property."""
         transitions = self.transitions
         facts = transitions.facts()
         if not facts:
@@ -295,7 +295,7 @@ class RelevanceCheck:
         yield from failures("no state violates a property with a past fact", violated)
 
     def _past(self, facts: list[int], column: dict[int, int]) -> Words:
-        """Return [state, fact] -> whether it is past.
+        """Return [state, fact] -> whether the model says that the state can forget the fact.
 
         The model is called for only one renaming of each state.
         """

@@ -59,7 +59,7 @@ class LabelledSteps(RepeatingSteps):
         return self._about[key]
 
     def cause(self, kind: str, cause: Cause) -> int:
-        """Intern a cause of this kind."""
+        """Return the number of a step's cause, an action or a delivery, and record its kind."""
         if (number := self.causes[cause]) == len(self.kind_of_cause):
             self.kind_of_cause.append(self.kinds[kind])
         return number

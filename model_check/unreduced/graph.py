@@ -87,7 +87,7 @@ class Graph(Native):
         self._apply_constraint()
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
-        """Return the leaves of an initial state."""
+        """Return a number for each process's initial state with the messages that it has sent."""
         sends: list[list[tuple[int, int]]] = [[] for _ in states]
         for source, target, message in initial_messages(self.model, states):
             send = self.processes.index(target), self.steps.number("a message", message)
@@ -101,7 +101,7 @@ class Graph(Native):
     # --- What properties see ----------------------------------------------------------------------
 
     def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
-        """Return states as rows of ``quantifiers``: processes, facts, and messages if requested."""
+        """Return global states as rows of numbers: processes, facts, and messages if requested."""
         rows = self.states.all().take(states, axis=0)
         messages = np.zeros(len(rows), np.uint32)
         if with_messages:
@@ -124,7 +124,7 @@ class Graph(Native):
         return of_leaves.take(self.states.all().take(states, axis=0)[:, :-1])
 
     def _tokens(self, position: int, sent: Lines) -> Numbers:
-        """Return the messages in flight from a position."""
+        """Return the numbers of the messages in flight from the process at a position."""
         links = zip(self.channels[position], self.processes, sent, strict=True)
         return tuple(
             self.steps.numbering.of(one)
@@ -270,7 +270,7 @@ class Graph(Native):
     # --- The steps of a process -------------------------------------------------------------------
 
     def row(self, leaf: int, line: int) -> list[int]:
-        """Return the steps of a leaf for an incoming channel, or else its actions and its losses.
+        """Return a process's steps for one incoming channel, or else its actions and losses.
 
         Each is four numbers, a ``struct step``.
         """

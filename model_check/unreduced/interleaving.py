@@ -32,7 +32,7 @@ class Interleaving(Graph):
     _positions = 0
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
-        """Return the leaves of an initial state: one per thread, and the memory."""
+        """Return the interned parts of an initial state: each thread's state, and the memory."""
         (shared,) = states
         if not isinstance(shared, Shared) or self._positions not in (0, len(shared.threads) + 1):
             error = ModelError("begin() must list Shared values with the same number of threads")
@@ -43,7 +43,7 @@ class Interleaving(Graph):
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
 
     def rows_of(self, states: Words, *, with_messages: bool = False) -> Words:
-        """Return states as rows. Threads send nothing, and record no facts."""
+        """Return states as rows for property checks, with empty sets of facts and messages."""
         return np.pad(states[:, None], ((0, 0), (0, 2)))
 
     def processes_in(self, states: Words) -> Words:

@@ -68,7 +68,7 @@ class UnreducedSearch(Loop):
         self.graph.expand(count)
 
     def is_finished(self) -> bool:
-        """Stop a level earlier than the core, since states are checked when they are queued."""
+        """Return whether the queue is empty, or no shorter counterexample can be found."""
         is_nearest = self.finding and self.finding.depth <= self.counters.level
         return bool(is_nearest) or super().is_finished()
 
@@ -150,7 +150,7 @@ class UnreducedSearch(Loop):
                 self._add_finding(prop, states[edge], causes[edge])
 
     def _check_ends(self) -> None:
-        """Check ``may_end`` in the states in which no step is required after all losses."""
+        """Report a deadlock if message loss can end a run in a state that ``may_end`` rejects."""
         graph, tally = self.graph, self.checker.tallies.get(NO_DEADLOCK.name)
         ends, graph.struct.ends.count = view(graph.struct.ends).copy(), 0
         if tally:

@@ -32,7 +32,7 @@ class BuildError(ImportError):
 
 
 def load(folder: Path) -> tuple[Any, Any]:
-    """Return the types and the functions of a folder, as ``ffi`` and ``lib`` of cffi."""
+    """Compile and load a folder of C sources; return cffi's ``ffi`` and ``lib`` for it."""
     library, declarations = build(folder)
     ffi = runpy.run_path(str(declarations))["ffi"]
     return ffi, ffi.dlopen(str(library))

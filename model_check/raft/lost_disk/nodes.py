@@ -81,7 +81,7 @@ class LoseDisk:
 
 @dataclass(frozen=True, slots=True)
 class TakeBackup:
-    """The directory is copied."""
+    """The action that takes a backup of the node's data directory."""
 
 
 # --- Messages -----------------------------------------------------------------------------------
@@ -89,7 +89,7 @@ class TakeBackup:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
-    """The evidence that a node sends, and the history variables to check it against."""
+    """What a node sends so that peers detect a stale backup, with history variables to check it."""
 
     evidence: Evidence
     own: Progress | None = None
