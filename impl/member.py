@@ -143,14 +143,14 @@ class Member:
         self._tasks[-1].add_done_callback(ended)
 
     def _learn(self, book: AddressBook) -> None:
-        """Adopt the addresses in the address book, and save it for the next start."""
+        """Adopt the peer addresses in the replicated address book, and save it for restarts."""
         for member, address in self._usable(book).items():
             if member != self.settings.member and self.peers.addresses.get(member) != address:
                 self.peers.add(member, address)
         self._save(book)
 
     def _usable(self, book: AddressBook) -> dict[ServerId, Address]:
-        """Return the addresses in the book that take precedence over those in the settings.
+        """Return the peer addresses in the replicated address book that override the settings.
 
         A node that is not where the book says has moved, or is a copy whose book leads to the
         original cluster. It trusts its settings for all the members that they list.

@@ -23,7 +23,7 @@ Actions = Mapping[str, Callable[[int], None]]
 
 
 class LocalPage(ThreadingHTTPServer):
-    """Serves the page until it is closed."""
+    """The HTTP server of the web page that shows a local cluster and injects faults into it."""
 
     daemon_threads = True
 

@@ -356,7 +356,7 @@ def import_command(
 
 
 def _stop(copies: list[Copy], reason: str, if_nothing: type[click.ClickException]) -> NoReturn:
-    """End the command before everything is copied."""
+    """Abort the import: raise ``OutcomeUnknown`` if keys were changed, or else ``if_nothing``."""
     copied = sum(copy.copied + copy.deleted for copy in copies)
     if not copied:
         raise if_nothing(reason)

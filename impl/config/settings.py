@@ -507,7 +507,7 @@ def _from_file(path: Path) -> dict[str, str]:
 
 
 def _lookalike(text: str, error: tomllib.TOMLDecodeError) -> str:
-    """Name the character at the place of a syntax error, if it is not ASCII."""
+    """Return a hint that names the character at a TOML syntax error, if it is not ASCII."""
     if place := re.search(r"line (\d+), column (\d+)", str(error)):
         character = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1]
         if not character.isascii():

@@ -182,7 +182,7 @@ _gauges = partial(_family, Gauge)
 
 
 def _known(peers: Iterable[PeerStatus], name: str) -> dict[ServerId, float]:
-    """Return one field of each peer for which it is known, by member number."""
+    """Return the status field ``name`` of each peer by member number, omitting ``None``."""
     values = {peer.member: getattr(peer, name) for peer in peers}
     return {member: value for member, value in values.items() if value is not None}
 

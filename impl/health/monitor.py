@@ -203,5 +203,5 @@ class Monitor:
 
 
 def _key(problem: Problem) -> str:
-    """Return a name that stays the same while figures in the text change."""
+    """Return an identifier for a problem that stays the same while figures in its text change."""
     return " ".join([problem.kind, *problem.text.split()[:2]])

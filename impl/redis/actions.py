@@ -72,13 +72,13 @@ class Queued(Script):
     reply: bytes = b""
 
     def render(self, result: Result) -> bytes:
-        """Keep the reply for EXEC."""
+        """Reply QUEUED, and keep the command's real reply for EXEC."""
         self.reply = super().render(result)
         return b"+QUEUED\r\n"
 
 
 class Unparsed(msgspec.Struct, frozen=True):
-    """An unparsed command after an EXEC that may or may not select another database."""
+    """A command whose parsing waits for an earlier EXEC, which may select another database."""
 
     args: list[bytes]
 
@@ -107,7 +107,7 @@ class Read(_Request):
 
     @property
     def is_cheap(self) -> bool:
-        """Whether it looks at one key and copies no value, so that every node may evaluate it."""
+        """Whether the read touches one key and copies no value, so that it may go in the log."""
         match self.query:
             case ("in", _, (name, _)) | (name, _):
                 return name in CHEAP
@@ -130,7 +130,7 @@ class LoggedRead(Write):
     read: Read
 
     def render(self, result: Result) -> bytes:
-        """Return the reply for the single result of the transaction that wraps the read."""
+        """Return the read's reply, unwrapping the one-command transaction that logged it."""
         return self.read.render(result[0] if isinstance(result, list) else result)
 
 
@@ -212,7 +212,7 @@ class ReadChanges(Read):
         return self.take(result) or self.nothing()
 
     def take(self, result: Result) -> bytes | None:
-        """Return the reply, or ``None`` if there are no changes yet."""
+        """Return the XREAD reply for a query's result, or ``None`` if no key has changed yet."""
         if not isinstance(result, list):
             return super().render(result)
         changes = found(self.xread, result)

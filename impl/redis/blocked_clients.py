@@ -31,7 +31,7 @@ class StreamRead:
         self._stop_watching: Callable[[], None] = lambda: None
 
     def answer(self, results: Sequence[Result] = ()) -> None:
-        """Schedule a check for changes, since thousands of readers may become ready at once."""
+        """Queue this XREAD's check for changes, since thousands of readers may wake at once."""
         self.listener.stream_queue.add(self._poll)
 
     def _poll(self) -> None:

@@ -61,7 +61,7 @@ class LargeWriteQueue:
         self._waiting: deque[tuple[int, Callable[[], None]]] = deque()
 
     def take(self, cost: int, begin: Callable[[], None]) -> None:
-        """Call ``begin`` when a large request of this cost may begin: now or later."""
+        """Queue a large write request, and call ``begin`` when its turn comes: now or later."""
         self._waiting.append((cost, begin))
         self._start_waiting()
 

@@ -22,7 +22,10 @@ class ClientMemory:
         """Keyed by the function that closes the connection, which is called with the limit."""
 
     def note(self, close: Callable[[int], None], size: int) -> int:
-        """Record what a connection holds, and return how much of it is counted."""
+        """Record a connection's memory use, and close the largest while the total is too high.
+
+        Return the bytes counted for this connection, which is 0 if it holds little.
+        """
         before = self._sizes.pop(close, 0)
         if size <= UNCOUNTED:
             size = 0

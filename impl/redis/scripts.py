@@ -234,7 +234,7 @@ class Scripts:
             turn.release()
 
     async def _evaluate(self, job: Job, action: Script) -> Outcome:
-        """Run a script until the keys that it read are unchanged when its changes are applied."""
+        """Run a script optimistically: retry if a key it read changes before its writes apply."""
         call = action.call
 
         def ask(question: Operation) -> Result:
@@ -360,7 +360,7 @@ def key_query(database: int, keys: Sequence[bytes]) -> Operation:
 
 
 def _reply(job: Job, reply: bytes) -> Done:
-    """Return a script's reply as an outcome."""
+    """Decode the reply of a Lua script, and wrap it as the outcome of a successful request."""
     result: Any = decode_result(reply)
     return _done(Rendered(result) if job.protocol == 3 else result)
 

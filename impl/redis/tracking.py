@@ -84,7 +84,7 @@ class Tracker:
             self._held += changes
 
     def hold(self) -> None:
-        """Hold invalidations back until ``release``."""
+        """Buffer this client's cache invalidations until ``release`` is called."""
         self._held = []
 
     def release(self) -> None:
@@ -94,7 +94,7 @@ class Tracker:
         self._send(None if holds_all else [key for _, key in held])
 
     def enclose(self, commands: Sequence[bytes]) -> list[bytes]:
-        """Hold invalidations back, and return the commands between two reads of the revision.
+        """Buffer cache invalidations; return the commands between two reads of the store revision.
 
         Their outcome goes to ``answer`` or ``fail``. The revisions show which changes came before
         the commands, and which are their own.

@@ -106,7 +106,10 @@ class _Calls:
         self.notes: list[tuple[int, bytes]] = []
 
     def load(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
-        """Load keys from the result of ``key_query``; return ``False`` if they are too large."""
+        """Copy keys fetched from the node into the script's private store, noting their revisions.
+
+        ``found`` is the result of ``key_query``. Return ``False`` if the values are too large.
+        """
         revisions, left_ms, values = found
         if not isinstance(values, list):
             return False
@@ -159,7 +162,7 @@ class _Calls:
         return self._apply(command.operation(args))
 
     def _fetch(self, keys: list[bytes]) -> bool:
-        """Fetch further keys from the node."""
+        """Fetch keys that the script has not loaded yet; return ``False`` if they are too large."""
         if self._database in self._flushed:
             self.known[self._database] |= dict.fromkeys(keys, False)
             return True
@@ -323,7 +326,7 @@ class _Reply:
     """Removes a table's metatable, so that its fields are read raw."""
 
     def of(self, value: Any, depth: int = 0) -> Any:
-        """Convert a value, or a part of one."""
+        """Convert a Lua value that a script returned, or one nested in it, to a Redis reply."""
         if isinstance(value, bytes):
             return value
         if isinstance(value, bool):

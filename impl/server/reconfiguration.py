@@ -245,7 +245,7 @@ def _parse_one_member(text: str) -> tuple[ServerId, Address]:
 
 
 def require_done(outcome: Outcome) -> None:
-    """Raise ``Refusal`` unless the commands were executed."""
+    """Raise ``Refusal`` unless the outcome of a proposal says that it was executed."""
     match outcome:
         case Done():
             return

@@ -148,7 +148,7 @@ class Server:
         )
 
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
-        """Return this node's lasting health problems, and whether the peer was removed."""
+        """Return what to tell a peer: this node's lasting problems, and if the peer was removed."""
         is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
         return self.health.lasting(), is_removed
 

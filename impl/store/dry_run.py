@@ -59,7 +59,10 @@ class DryRun:
             self._other_bytes[number] = source.used_bytes - copy.used_bytes
 
     def run(self, command: bytes, max_value: int = 0, quota: int = 0) -> bytes:
-        """Run a command, and return it or its substitute for the log. A limit of 0 means none."""
+        """Try a command; return it for the log, or a failing substitute if it exceeds a limit.
+
+        A limit of 0 means none.
+        """
         with suppress(*NOT_AN_OPERATION):
             operation = _decode(command)
             used = self.store.used_bytes + sum(self._other_bytes.values())
@@ -95,7 +98,10 @@ class DryRun:
 
 
 def _out_of_memory(operation: list[Any]) -> list[Any]:
-    """Return the refusal of an operation. A repeated request still gets its first result."""
+    """Return an operation that fails with OOM, to be logged in place of ``operation``.
+
+    A request that is repeated in a session still gets its first result.
+    """
     match operation:
         case ["session_call", *call, _]:
             return ["session_call", *call, OUT_OF_MEMORY]

@@ -77,7 +77,7 @@ def conditional(
 
 
 def _parsed(command: bytes, version: int, member: int) -> _Conditional:
-    """Return a command's preconditions; a failure takes its place if it is too new for a member."""
+    """Split a command from its preconditions; one too new for ``member`` becomes a failure."""
     if command.startswith(CONDITIONAL):
         given = _decode(command.removeprefix(CONDITIONAL))
         if given.since <= version:
@@ -106,7 +106,10 @@ def for_leader(
 def for_log(
     store: KeyValueStore, commands: Sequence[bytes], version: int, member: int
 ) -> list[bytes]:
-    """Return the commands of the leader's next entry; ``member`` has the oldest ``version``."""
+    """Check preconditions and limits on the leader, and return the commands for its next entry.
+
+    ``member`` is the one with the oldest ``version``.
+    """
     timeline = store.timeline
     entry = [_parsed(command, max(version, timeline.version), member) for command in commands]
     has_limits = sum(map(len, commands)) > store.room or any(g.longest or g.quota for g in entry)

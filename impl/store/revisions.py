@@ -62,7 +62,7 @@ class _Piece:
         return sorted({(event.database, event.key) for event in _decode(self.data)})
 
     def has(self, prefix: Prefix) -> bool:
-        """Return whether a key with this prefix changes; the first call decodes the piece."""
+        """Return whether these events change a key with this prefix; decode them once."""
         at = bisect_left(keys := self._sorted_keys, prefix)
         return at < len(keys) and keys[at][0] == prefix[0] and keys[at][1].startswith(prefix[1])
 
@@ -118,7 +118,7 @@ class Timeline:
         return revision
 
     def _encode_newest(self) -> None:
-        """Encode the newest events as a piece, and drop old pieces beyond the limits."""
+        """Encode the newest change events as one block, and drop old blocks beyond the limits."""
         if not self._newest:
             return
         last, data = self._newest[-1], _encode(self._newest)

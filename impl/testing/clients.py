@@ -77,7 +77,7 @@ class History:
 
 
 def steps(words: Words) -> list[Words]:
-    """Return the commands to send for one operation, which may be on a pair of keys."""
+    """Return the Redis commands for an operation; a key ending in ``pair`` stands for two keys."""
     if not words[1].endswith(b"pair"):
         return [words]
     one, other = words[1] + b":1", words[1] + b":2"

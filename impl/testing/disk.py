@@ -39,7 +39,7 @@ class Disk:
     tested: set[DurableFile] = field(default_factory=set)
 
     def while_full(self, call: Callable[[], object]) -> None:
-        """Run a callback of this machine with the few pages that happen to be free."""
+        """Run a callback as on a full disk, with a small random number of pages left to write."""
         self.free_pages = self.random.randint(0, self.frees)
         if not self.free_pages:
             with reject_writes():
@@ -48,7 +48,7 @@ class Disk:
             call()
 
     def take_page(self) -> bool:
-        """Take one page, and return whether there was room for it."""
+        """Use up one free page of the simulated disk, and return whether the write fits."""
         self.free_pages -= 1
         return not self.is_full or self.free_pages >= 0
 

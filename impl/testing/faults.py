@@ -23,7 +23,7 @@ BAD_RETURN_S = 4.0
 
 
 class Nemesis:
-    """Injects faults into a cluster, at most one at a time into each part of a node."""
+    """Injects faults into a cluster, one at a time into each part of a node, such as its disk."""
 
     def __init__(self, cluster: Cluster[Any]) -> None:
         self.cluster = cluster
@@ -34,7 +34,7 @@ class Nemesis:
         self._partitions: Counter[Direction] = Counter()
 
     def idle(self, part: str) -> list[Node]:
-        """Return the voters that run and have no fault in this part."""
+        """Return the running voters that have no fault in ``part``, such as their disk."""
         voters = [node for node in self.cluster.nodes if node not in self.cluster.joining]
         return [node for node in voters if node.task and (node, part) not in self.busy]
 
@@ -51,14 +51,14 @@ class Nemesis:
 
     @contextmanager
     def occupy(self, node: Node, part: str) -> Iterator[None]:
-        """Keep other faults away from a part of a node."""
+        """Keep other faults away from one part of a node, such as its disk, during the block."""
         self.busy.add((node, part))
         yield
         self.busy.discard((node, part))
 
     @contextmanager
     def partition(self, links: set[Direction]) -> Iterator[None]:
-        """Cut some directions. Partitions may overlap."""
+        """Cut these one-way network links during the block. Partitions may overlap."""
         self._partitions += Counter(links)
         self.loop.cut |= links
         yield
@@ -181,7 +181,7 @@ async def move(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[st
 
 @fault("process", loses_data=True)
 async def twin(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    """Start a duplicate. If the member is away meanwhile, the duplicate may take its place."""
+    """Start a second node with this member's number; it may take over if the member is away."""
     async with nemesis.cluster.maintenance:
         duplicate = nemesis.cluster.twin(node)
         duplicate.start()

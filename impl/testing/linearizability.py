@@ -123,7 +123,10 @@ def candidates(answered: Sequence[Operation], done: int) -> tuple[list[int], flo
 
 
 def first_of_each(unanswered: Sequence[Operation], used: int, horizon: float) -> Iterator[int]:
-    """Yield the first of each group of equal operations, since the others can wait longer."""
+    """Yield the indexes of unanswered operations to try next, only the first of equal ones.
+
+    The others can wait longer.
+    """
     equal = set()
     for i, operation in enumerate(unanswered):
         if operation.invoked < horizon and not used >> i & 1 and operation.words not in equal:
@@ -155,7 +158,7 @@ def broken_keys(operations: Sequence[Operation]) -> list[bytes]:
 
 
 def simplified(operations: Sequence[Operation]) -> list[Operation]:
-    """Return an equivalent history with fewer orders to try, if all values end with their comma.
+    """Return an equivalent history with fewer orders to try, if each value's one comma ends it.
 
     A write without a reply whose value was read has happened, before the reply that shows it. Of a
     value that nobody has read only the length matters, so such writes become equal.

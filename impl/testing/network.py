@@ -54,7 +54,7 @@ class NetworkLoop(Loop):
         self._listeners[place] = machine, factory
 
         async def closed() -> None:
-            """Return at once."""
+            """Return at once, since a simulated listener needs no time to close."""
 
         return SimpleNamespace(
             close=lambda: self._listeners.pop(place, None), wait_closed=closed, sockets=()

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class Shape(Enum):
-    """What a property quantifies over."""
+    """What a property of ``spec`` quantifies over: a step, or servers, past facts, or both."""
 
     STEP = auto()
     PRESENT = auto()
@@ -73,7 +73,7 @@ def cases(
 def choices(
     kinds: tuple[Any, ...], servers: Collection[Server], history: Collection[Fact]
 ) -> Iterator[tuple[Any, ...]]:
-    """Yield the cases, with a server in the place of each log."""
+    """Yield each choice of a property's arguments, with a log represented by its server."""
     if not kinds:
         yield ()
         return
@@ -139,7 +139,7 @@ class Monitor:
                 self._mirror_lost_partner(cluster, step.after, step.event.source)
 
     def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
-        """Model a lost server as a copy of the partner that answers for it."""
+        """Model a server that lost its disk as a copy of ``survivor``, which answers for it."""
         is_lost = not any(
             node.process.admission.identity.server_id == source for node in self._last_steps
         )

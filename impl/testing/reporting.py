@@ -21,7 +21,7 @@ POLL_S = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """How a fault shows in a cluster of at least three voters."""
+    """The expected symptoms of a fault in status, metrics and logs, with at least three voters."""
 
     own: str = ""
     """The kind of problem that the node itself reports."""
@@ -115,7 +115,7 @@ async def _keep_writing(client: PlainClient) -> None:
 
 
 async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: float = 0) -> str:
-    """Wait until no problem is found for ``stable_s``; return the last one on timeout."""
+    """Poll until no problem is found for ``stable_s``; return "", or the problem on timeout."""
     now = asyncio.get_running_loop().time
     deadline, clean_since = now() + within_s, now()
     while True:
@@ -129,7 +129,7 @@ async def _poll(find_problem: Callable[[], str], within_s: float, stable_s: floa
 
 
 def _missing(operator: Operator, report: Report, victim: ServerNode, since: float) -> str:
-    """Return which part of a report is missing; an empty string if none is."""
+    """Describe an expected symptom of a fault that the cluster does not show, or return ""."""
     if not report.is_ready and victim.is_ready:
         return "its /readyz answers 200"
     if report.own and (missing := _missing_problem(victim, report.own, since)):
@@ -148,7 +148,7 @@ def _missing(operator: Operator, report: Report, victim: ServerNode, since: floa
 
 
 def _missing_problem(node: ServerNode, kind: str, since: float) -> str:
-    """Return which of a node's status, metrics and log lacks a problem."""
+    """Say which of a node's status, metrics and log omits a problem of this kind; "" if none."""
     problems = node.problems()
     if kind not in problems:
         return f"the status of {node} has no {kind!r}, only {list(problems)}"

@@ -33,7 +33,10 @@ EXEMPT = "logging", "importlib", "warnings"
 
 
 class StrictMachine(ObjectMachine):
-    """Passes each mistake to ``report``, and then goes on as a production member would."""
+    """A state machine for tests that detects mistakes in a replicated object.
+
+    It passes each to ``report``, and then goes on as a production member would.
+    """
 
     report: Callable[[str], None]
 
@@ -90,7 +93,7 @@ def _changed(one: dict[str, bytes], other: dict[str, bytes]) -> str:
 
 
 def _losses(own: Any, restored: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
-    """Yield what equality does not see: types, extra attributes, and shared references."""
+    """Yield what a snapshot loses unseen by ``==``: types, extra attributes, shared references."""
     if type(own) is not type(restored):
         if not isinstance(own, int | float | str):
             yield f"that {path} is a {type(own).__name__}"

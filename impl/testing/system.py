@@ -33,7 +33,10 @@ MAX_NODES = 5
 
 
 class System:
-    """Methods with a ``wait`` start their work in the background, and let that much time pass."""
+    """A simulated cluster with its clients, faults and operator, which the stateful tests drive.
+
+    Methods with a ``wait`` start their work in the background, and let that much time pass.
+    """
 
     def __init__(self, size: int, seed: int) -> None:
         self._stack = ExitStack()
@@ -85,7 +88,7 @@ class System:
         self.run(asyncio.sleep(wait))
 
     def close(self, failure: BaseException | None) -> None:
-        """Heal unless there is a failure, add the timeline to any, and end the simulation."""
+        """End the simulation. Heal first unless the test failed; add the timeline to a failure."""
         with self._stack:
             try:
                 if failure is None:
@@ -118,7 +121,7 @@ class System:
         return f"{self._now():8.3f} s  {text}"
 
     def note(self, text: str) -> None:
-        """Add a line to the timeline."""
+        """Add a line to the timeline of faults and operator actions that a failure prints."""
         self.timeline.append(self._at(text))
 
     async def _until(self, holds: Callable[[], object], within_s: float) -> bool:
@@ -208,7 +211,7 @@ class System:
     # --- The operator ---------------------------------------------------------------------------
 
     def operate(self, procedure: Work, wait: float) -> None:
-        """Run a procedure after those that were started before it."""
+        """Run an operator's procedure, such as a membership change, after the earlier ones."""
 
         async def in_turn() -> None:
             with closing(procedure):
@@ -316,7 +319,7 @@ class System:
         assert is_ready, f"a node is not ready after healing: {node}, {node.problems()}"
 
     async def _check_clients(self, node: ServerNode) -> None:
-        """Check the pipelines and the caches against the values at a node."""
+        """Check the clients' pipelined writes and cached keys against the values at a node."""
 
         async def value(key: bytes) -> bytes | None:
             deadline = self.loop.now + checks.RECOVERY_S
@@ -337,7 +340,7 @@ class System:
 
     @property
     def may_check_reports(self) -> bool:
-        """Whether ``check_reported`` applies. It is slow, so once in an example is enough."""
+        """Whether to test that a lasting fault is reported; it is slow, so once per example."""
         is_plain = len(self.operator.nodes) >= 3 and not self.operator.joining
         return is_plain and not (self._wrong_clocks or self._has_checked_reports)
 
@@ -366,7 +369,7 @@ class System:
                 assert own == self._cluster_id, f"a member is in a second cluster: {node}"
 
     def check_readiness(self) -> None:
-        """Check that no node is ready too early."""
+        """Check that no running node reports itself ready before it is a voter."""
         for node in self.operator.nodes:
             if node.task and not self._is_voter(node):
                 self._is_ready(node)
@@ -382,7 +385,7 @@ class System:
         return not is_incarnation(server_id) or server_id in self._monitor.voters
 
     def check_locks(self) -> None:
-        """Check the lock, as long as the nodes with wrong clocks have been a minority."""
+        """Check that the clients' lock lasted for its TTL, if wrong clocks were a minority."""
         self._is_time_reliable &= 2 * len(self._wrong_clocks) < len(self._voters())
         if "clock_drift" in self._disturbances:  # only a majority of running nodes outvotes it
             self._is_time_reliable &= self._disturbances == {"clock_drift"}

@@ -49,7 +49,7 @@ class ObjectStateMachine(RuleBasedStateMachine):
 
     @property
     def state(self) -> Any:
-        """A copy of the object, with every call so far."""
+        """A copy of the replicated object that reflects every call made so far."""
         return self.simulation.read(lambda state: state)
 
     def _recover(self) -> None:

@@ -31,7 +31,7 @@ class Pipeline:
 
     @property
     def is_open(self) -> bool:
-        """Whether it can send. There is no order between connections, so it never reconnects."""
+        """Whether the pipeline can send. It never reconnects, as that could reorder commands."""
         return self._connection is None or self._connection.is_open
 
     async def send(self, count: int = 1) -> None:
@@ -89,7 +89,7 @@ class Lock:
         self._attempts: list[Attempt] = []
 
     async def acquire(self, client: PlainClient, ttl_s: float) -> None:
-        """Try once, and close the client."""
+        """Try once to take the lock with ``SET NX PX``, record the result, and close the client."""
         now = asyncio.get_running_loop().time
         self._attempts.append(attempt := Attempt(ttl_s, now()))
         words = b"SET", b"lock", b"held", b"NX", b"PX", b"%d" % (1000 * ttl_s)

@@ -115,7 +115,7 @@ def within(database: int, operation: T) -> T | Operation:
 
 
 def unchanged(database: int, key: bytes, revision: int) -> tuple[object, ...]:
-    """Return a watched key in the form that the operation ``exec`` takes."""
+    """Return the condition that a watched key still has ``revision``, for the store's ``exec``."""
     return (key, revision, database) if database else (key, revision)
 
 
@@ -285,7 +285,7 @@ def _getset(args: list[bytes]) -> Operation:
 
 
 def _same(name: str) -> Convert:
-    """Return a converter that passes the arguments on unchanged."""
+    """Return a converter from a Redis command to store operation ``name``, arguments as is."""
     return lambda args: (name, *args[1:])
 
 

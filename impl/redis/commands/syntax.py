@@ -28,7 +28,7 @@ _TYPES = {
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """An argument, an option, a choice, or several parts that belong together."""
+    """An element of a Redis command's syntax: an argument, an option, a choice, or a group."""
 
     name: str = ""
     """The name of the argument, if any."""
@@ -49,28 +49,28 @@ class Part:
 
     @property
     def size(self) -> int:
-        """The minimum number of words in this part, excluding its token."""
+        """The minimum number of words in this syntax element, without its keyword (such as EX)."""
         sizes = [part.least for part in self.parts]
         least = min(sizes, default=0) if self.is_choice else sum(sizes)
         return max(1, least) if self.parts else bool(self.name)
 
     @property
     def least(self) -> int:
-        """The minimum number of words in this part, including its token; 0 if it is optional."""
+        """The minimum number of words in this syntax element, with its keyword; 0 if optional."""
         return 0 if self.is_optional else self.size + bool(self.token)
 
     @property
     def is_open(self) -> bool:
-        """Whether this part may have more than ``least`` words."""
+        """Whether this syntax element may take more words than its minimum."""
         return self.is_optional or self.repeats or any(part.is_open for part in self.parts)
 
     @property
     def is_plain(self) -> bool:
-        """Whether it is one required word."""
+        """Whether this syntax element is one required argument, without a keyword."""
         return bool(self.name) and not (self.token or self.is_optional or self.repeats)
 
     def options(self, alternatives: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
-        """Yield the tokens in this part, each with its own part and the choice it belongs to."""
+        """Yield each option keyword in this syntax element, with its element and its choice."""
         if self.token:
             yield self.token.encode(), (self, alternatives)
         else:
@@ -92,12 +92,12 @@ class Part:
 
 
 def parse(text: str) -> tuple[Part, ...]:
-    """Parse a syntax into its parts."""
+    """Parse a command's syntax, such as ``key [NX | XX]``, into its elements."""
     return _sequence(deque(_WORDS(text)))
 
 
 def _sequence(words: deque[str]) -> tuple[Part, ...]:
-    """Parse the parts up to a closing bracket; alternatives are one part."""
+    """Parse syntax elements up to a closing bracket; ``a | b`` becomes one choice element."""
     choices: list[list[Part]] = [[]]
     while words and (word := words.popleft()) not in ("]", ")"):
         if word == "|":
@@ -110,7 +110,7 @@ def _sequence(words: deque[str]) -> tuple[Part, ...]:
 
 
 def _part(word: str, rest: deque[str]) -> Part:
-    """Parse the part that begins with a word."""
+    """Parse the syntax element that begins with ``word`` and continues in ``rest``."""
     token = ""
     if word[0].isupper():
         if not rest or not (rest[0] == "(" or rest[0][0].islower()):
