@@ -30,8 +30,8 @@ import hiredis
 import msgspec
 import uvloop
 
+from impl.cli.host_commands import prepare_process
 from impl.cli.local_cluster import choose_ports
-from impl.cli.nodes import prepare_process
 from impl.config.settings import Settings, configure
 from impl.membership.address_book import WithAddresses
 from impl.node.writes import command_of

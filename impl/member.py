@@ -19,13 +19,13 @@ from impl.health.monitor import Monitor
 from impl.machine import StateMachine
 from impl.membership.address_book import NOTHING, AddressBook, WithAddresses, load, save
 from impl.membership.admission import Admission
+from impl.membership.identity_files import IdentityStore
 from impl.membership.reconciler import Reconciler
-from impl.membership.records import IdentityStore
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.recording import Recorder
-from impl.storage.application import bind_directory
+from impl.storage.application_marker import bind_directory
 from impl.storage.journal import PersistentState
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.storage.threads import DiskThread, SnapshotThread

@@ -25,7 +25,7 @@ from impl.machine import StateMachine, machine_time_ms, restore_at_once
 from impl.membership import address_book
 from impl.membership.address_book import MemberAddresses, WithAddresses
 from impl.node.writes import commands_in
-from impl.storage.application import REPLICA, application_of, bind_directory, check
+from impl.storage.application_marker import REPLICA, application_of, bind_directory, check
 from impl.storage.files import (
     StorageDamaged,
     StorageError,

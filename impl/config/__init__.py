@@ -2,5 +2,5 @@
 
 ``settings`` merges flags, environment and file. ``address`` parses ``host:port``. ``tls`` loads
 certificates, and ``dev_certificates`` generates some for development.
-``memory`` derives the default quota from the container's limit.
+``default_maxmemory`` derives the default quota from the container's limit.
 """

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, Literal, NewType
 
 from impl.config.address import Address, ConfigError, Members, parse_member, parse_members, whole
-from impl.config.memory import default_maxmemory
+from impl.config.default_maxmemory import default_maxmemory
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.settings")

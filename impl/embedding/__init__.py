@@ -11,7 +11,7 @@ For a replicated dataclass:
 
 ``replicated``    the API; ``blocking`` is the same without asyncio
 ``schema``        ``@command``, and the checks of the class
-``objects``       its state machine, with ``coordination`` for leases, versions and members
-``calls``         batching and retrying calls; ``results`` brings back values and exceptions
-``encoding``      a large value as MessagePack, in verified pieces
+``objects``       its state machine, with ``internal_state`` for leases, versions and members
+``exactly_once_calls``         batching and retrying calls; ``results`` brings back values and
+exceptions ``encoding``      a large value as MessagePack, in verified pieces
 """

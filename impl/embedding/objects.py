@@ -17,7 +17,7 @@ from msgspec.msgpack import Decoder, decode, encode
 
 from impl.embedding import results
 from impl.embedding.application import SLICE_BYTES, Application, is_local
-from impl.embedding.coordination import Coordination
+from impl.embedding.internal_state import Coordination
 from impl.embedding.schema import NOW_MS, Command, Schema
 from impl.machine import Result
 from impl.store.sessions import Packed, Sessions

@@ -12,7 +12,7 @@ from impl.conditions import Problem
 from impl.config.settings import Settings
 from impl.config.tls import Validity
 from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, Admission, show_cluster
-from impl.membership.compat import introduction_in
+from impl.membership.legacy_handshake import introduction_in
 from impl.node.node import Node
 from impl.storage.storage import SqliteStorage
 from impl.storage.threads import DiskThread

@@ -1,7 +1,7 @@
 """Cluster membership. The rules are in ``spec.identity``, ``fencing``, ``replacement``.
 
-``records`` stores a directory's identity and its evidence about lost data. ``admission`` stands
-between the node and its connections, and decides whose messages count. ``reconciler`` lets a leader
-replace members that have lost their disks. ``compat`` translates the handshake of earlier releases.
-``address_book`` is the replicated list of the members' addresses.
+``identity_files`` stores a directory's identity and its evidence about lost data. ``admission``
+stands between the node and its connections, and decides whose messages count. ``reconciler`` lets a
+leader replace members that have lost their disks. ``legacy_handshake`` translates the handshake of
+earlier releases. ``address_book`` is the replicated list of the members' addresses.
 """

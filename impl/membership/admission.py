@@ -12,8 +12,13 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from hashlib import sha256
 
-from impl.membership.compat import evidence_in, has_had_data, introduction_in, says_data_was_lost
-from impl.membership.records import IdentityStore
+from impl.membership.identity_files import IdentityStore
+from impl.membership.legacy_handshake import (
+    evidence_in,
+    has_had_data,
+    introduction_in,
+    says_data_was_lost,
+)
 from impl.node.node import Node
 from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers

@@ -12,7 +12,7 @@ Start with ``node``, the main loop. Each other module does one part of its work:
 - ``compaction``   takes snapshots, and serves them to peers
 - ``snapshot_receiver``  receives the snapshots of other nodes
 - ``apply_grace_period``  tolerates peers that are busy applying a large entry
-- ``ports``        the interfaces of the network and the disk
+- ``io_interfaces``        the interfaces of the network and the disk
 - ``limits``       bounds of queues and messages
 
 Disk, network and clock are injected, so tests can use fakes.

@@ -2,7 +2,7 @@
 
 - ``listener`` accepts clients; ``connection`` is one client on TCP.
 - ``parser`` turns bytes into commands.
-- ``session`` looks a command up in ``commands`` and decides what it asks for (``actions``).
+- ``session`` looks a command up in ``commands`` and decides what it asks for (``command_actions``).
   ``transactions``: MULTI to EXEC; ``auth``: AUTH, HELLO, names; ``configuration``: CONFIG;
   ``sentinel``: where the leader is.
 - ``batching`` combines the commands of many clients into one request to the node.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from impl.machine import Result
 from impl.node.requests import NotDone, Unknown
-from impl.redis.actions import ReadChanges
+from impl.redis.command_actions import ReadChanges
 
 if TYPE_CHECKING:
     from impl.redis.connection import Client

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from impl.machine import Failure
 from impl.node.requests import NotDone
-from impl.redis.actions import Action, Read, Script, Unparsed, Write
+from impl.redis.command_actions import Action, Read, Script, Unparsed, Write
 from impl.redis.commands.data import SYNTAX, Refused, number, shown
 from impl.redis.commands.syntax import Options
 from impl.store.database import integer

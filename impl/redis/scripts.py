@@ -28,7 +28,7 @@ import msgspec
 from impl.clock.local import monotonic
 from impl.machine import Failure, Result, decode_result
 from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_of
-from impl.redis.actions import Script
+from impl.redis.command_actions import Script
 from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
 from impl.store.preconditions import conditional

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, cast
 
 from impl.machine import Failure, Result
 from impl.node.requests import NotDone, Unknown
-from impl.redis.actions import pack
+from impl.redis.command_actions import pack
 from impl.redis.commands.data import Refused, number
 from impl.redis.commands.syntax import Options
 from impl.redis.replies import encode

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TypeAlias
 
 from impl.machine import Failure
-from impl.redis.actions import Step
+from impl.redis.command_actions import Step
 from impl.redis.commands.data import Command, Convert, Operation, Refused
 
 MAX_QUEUED_BYTES = 16 << 20

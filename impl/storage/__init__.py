@@ -2,5 +2,5 @@
 
 Start with ``storage``. ``journal`` holds term, vote and log, and ``snapshots`` the snapshot files.
 ``files`` has the steps that make a file durable, and ``threads`` writes without blocking the node.
-``application`` records which kind of state machine a directory is for.
+``application_marker`` records which kind of state machine a directory is for.
 """

@@ -12,7 +12,7 @@ from impl.embedding.schema import Schema
 from impl.testing.clusters import Cluster
 from impl.testing.nodes import EmbeddedNode
 from impl.testing.simulation import simulate
-from impl.testing.strict import StrictMachine
+from impl.testing.strict_machine import StrictMachine
 
 S = TypeVar("S")
 R = TypeVar("R")

@@ -86,7 +86,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     checksums: tuple[Checksum, ...] | None = None
     """The latest checksums of an embedded member."""
 
-    # Version 5 detects lost data by these; see ``impl.membership.compat``.
+    # Version 5 detects lost data by these; see ``impl.membership.legacy_handshake``.
     own: tuple[int, int, int, int, int] | None = None
     is_empty: bool = False
     lost_at: int | None = None

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from string import ascii_lowercase
 
-from model_check.cli.options import require_writable, seconds
+from model_check.cli.common_flags import require_writable, seconds
 from model_check.cli.prove_states import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of

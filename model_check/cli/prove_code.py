@@ -12,7 +12,7 @@ from pathlib import Path
 
 from model_check.proof.prover import solver_version
 from model_check.proof.symbolic.check import Found, Subject, first_refused, prove
-from model_check.proof.symbolic.scope import (
+from model_check.proof.symbolic.covered_events import (
     ALL,
     NOT_COVERED,
     events_that_use,

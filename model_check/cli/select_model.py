@@ -23,9 +23,9 @@ from model_check.raft.flags import (
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.properties import of_steps
+from model_check.raft.property_tiers import with_tiers_expanded
 from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
-from model_check.raft.tiers import with_tiers_expanded
 
 if TYPE_CHECKING:
     from model_check.raft.mutants import Mutant

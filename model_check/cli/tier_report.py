@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from model_check.core.invariants import Tally
 from model_check.raft.model import RaftModel
-from model_check.raft.tiers import TIERS, is_switched_off
+from model_check.raft.property_tiers import TIERS, is_switched_off
 from model_check.reporting.result import Result
 from spec.invariants import FIGURE_3
 from spec.properties.base import Tier

@@ -6,10 +6,15 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any
 
-from model_check.core.calls import actions_of, outcomes_of, reject_incomparable, reject_unhashable
 from model_check.core.errors import ModelError, definition_of
 from model_check.core.kernel import lib
 from model_check.core.model import AnyCoreModel, AnyOutcome
+from model_check.core.model_calls import (
+    actions_of,
+    outcomes_of,
+    reject_incomparable,
+    reject_unhashable,
+)
 from model_check.core.values import Numbering
 
 Effect = tuple[int, list[tuple[int, int]], list[int], AnyOutcome | str]

@@ -1,5 +1,6 @@
 """Report the mistakes in a user's model, each in one line with its file and line number.
 
 ``validation`` checks the form of a model before a search. ``watchdog`` ends a call that does not
-return. What methods return is checked by ``model.guards``, and steps by ``core.calls``.
+return. What methods return is checked by ``model.method_validation``, and steps by
+``core.model_calls``.
 """

@@ -1,8 +1,8 @@
 """The public classes for writing a model.
 
 ``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
-``diagram_style`` what diagrams show. ``guards`` validates what the methods of a user's model
-return. The quantifiers and properties are those of the core.
+``diagram_style`` what diagrams show. ``method_validation`` validates what the methods of a user's
+model return. The quantifiers and properties are those of the core.
 """
 
 from model_check.core.errors import ModelError

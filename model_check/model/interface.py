@@ -15,7 +15,7 @@ from model_check.core.model import Action, CoreModel, Fact, Message, State
 from model_check.core.properties import Sent
 from model_check.core.values import names_in, show
 from model_check.model.diagram_style import Look
-from model_check.model.guards import guard
+from model_check.model.method_validation import guard
 from model_check.model.temporal import Goal
 
 

@@ -109,7 +109,7 @@ class Servers(Part[Server]):
     """Servers that run ``rules``; ``setup.first_members`` form the initial cluster."""
 
     def __init__(self, setup: Setup, rules: Rules, *, early_timeouts: bool = False) -> None:
-        """Create the servers of ``setup``. For ``early_timeouts`` see the module of that name."""
+        """Create the servers of ``setup``. See also ``early_timeout_reduction``."""
         self.setup = setup
         self.rules = rules
         self.processes = tuple(range(1, setup.servers + 1))

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from impl.recording import RULES, Beginning, Ended, Happened
-from model_check.replay.records import NoRecords, Recording, name_of
+from model_check.replay.record_files import NoRecords, Recording, name_of
 from spec.cluster import Fact, facts
 from spec.events import Effects, Event, Receive, Send
 from spec.fast_replace import maker, replace

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from model_check.model import Outcome, Property
-from model_check.raft.notation import Notation
 from model_check.raft.properties import properties
 from model_check.raft.setup import Setup
-from model_check.replay.records import name_of
+from model_check.raft.value_formatting import Notation
+from model_check.replay.record_files import name_of
 from model_check.reporting.trace_step import TraceStep
 from spec.cluster import Fact, facts
 from spec.disk import durable_up_to

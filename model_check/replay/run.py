@@ -11,12 +11,12 @@ from pathlib import Path as File
 
 from impl.recording import RULES
 from model_check.core.errors import ModelError
-from model_check.replay.batches import Batches, BatchFailed
 from model_check.replay.checking import RunChecker
+from model_check.replay.checks_without_replay import first_violation
 from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
 from model_check.replay.model import RecordedCluster, trace_step
-from model_check.replay.observed import first_violation
-from model_check.replay.records import NoRecords, Recording, find_recordings, since_upgrade
+from model_check.replay.parallel_checking import Batches, BatchFailed
+from model_check.replay.record_files import NoRecords, Recording, find_recordings, since_upgrade
 from model_check.reporting.trace_step import Violation
 from model_check.runs.stepper import Path
 from spec.events import Receive

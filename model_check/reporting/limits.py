@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from model_check.core.loop import Extension, Loop, Stopwatch
+from model_check.core.search_loop import Extension, Loop, Stopwatch
 from model_check.reporting.result import Sharing
 
 ESTIMATE_AFTER = 1 << 15

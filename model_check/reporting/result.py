@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from model_check.core.invariants import Tally
-from model_check.core.loop import Coverage
 from model_check.core.properties import NO_EXCEPTION, Witness
 from model_check.core.reductions import Reductions, SideConditionFailure
+from model_check.core.search_loop import Coverage
 from model_check.model import AnyModel
 from model_check.model.temporal import Eventually, Goal
 from model_check.reporting.trace import Trace

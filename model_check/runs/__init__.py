@@ -1,6 +1,6 @@
 """Single runs of the model itself. Every counterexample is one of them.
 
-``evaluation`` defines a step and a violation, and ``stepper`` takes a run step by step.
-``counterexample`` follows a path of the search with reductions, and ``shrinking`` replays and
+``step_evaluation`` defines a step and a violation, and ``stepper`` takes a run step by step.
+``trace_reconstruction`` follows a path of the search with reductions, and ``shrinking`` replays and
 shortens a run. ``simulation`` takes random walks.
 """

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from model_check.core.calls import actions_of
+from model_check.core.model_calls import actions_of
 from model_check.diagnostics.validation import reject_unknown_names
 from model_check.diagnostics.watchdog import watchdog
 from model_check.model import AnyModel, AnyStep, Property, Witness

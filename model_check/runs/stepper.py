@@ -14,7 +14,7 @@ from model_check.channels.deadlock import (
 )
 from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
-from model_check.core.calls import actions_of
+from model_check.core.model_calls import actions_of
 from model_check.core.properties import (
     NO_EXCEPTION,
     AllMessages,
@@ -27,7 +27,7 @@ from model_check.core.values import Content, among
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep, Violation
-from model_check.runs.evaluation import (
+from model_check.runs.step_evaluation import (
     steps_of,
     violation_in_state,
     violation_in_step,

@@ -1,6 +1,6 @@
 """The search of every state, for models that use ``channels`` and for ``--reduction none``.
 
 ``search`` runs the loop of the core on ``graph``, which holds the states and, for liveness, the
-edges; ``interleaving`` is the graph of threads. ``causes`` labels the edges. The inner loop is the
-``kernel``, in C.
+edges; ``thread_graph`` is the graph of threads. ``edge_labels`` labels the edges. The inner loop is
+the ``kernel``, in C.
 """

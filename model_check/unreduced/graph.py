@@ -23,7 +23,7 @@ from model_check.channels.network import (
     losses,
     with_sent,
 )
-from model_check.channels.requirements import has_constraint
+from model_check.channels.reduction_eligibility import has_constraint
 from model_check.core.arrays import Native, Rows, Words, address, assign, distinct, view
 from model_check.core.model import AnyOutcome
 from model_check.core.properties import AllMessages, AllStates, truth
@@ -32,8 +32,8 @@ from model_check.core.values import Numbered
 from model_check.model import AnyModel, Channel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.evaluation import steps_of
-from model_check.unreduced.causes import LabelledStep, LabelledSteps
+from model_check.runs.step_evaluation import steps_of
+from model_check.unreduced.edge_labels import LabelledStep, LabelledSteps
 from model_check.unreduced.kernel import ffi, lib
 
 Lines = tuple[Numbers, ...]

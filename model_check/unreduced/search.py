@@ -19,17 +19,17 @@ from model_check.channels.refinement import Refines
 from model_check.channels.shared_memory import Threads
 from model_check.core.arrays import Words, distinct, unique, view
 from model_check.core.invariants import PropertyChecker, Tally
-from model_check.core.loop import Finding, Loop, Stopwatch
 from model_check.core.properties import AllMessages, AnyMessage, Now, Property
 from model_check.core.quantifiers import FAILS, HOLDS, Combinations
+from model_check.core.search_loop import Finding, Loop, Stopwatch
 from model_check.core.values import Numbering, among
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import Violation
-from model_check.runs.evaluation import violation_in_state
 from model_check.runs.shrinking import minimised, not_arrived, replay_steps
+from model_check.runs.step_evaluation import violation_in_state
 from model_check.unreduced.graph import LOST, Graph
-from model_check.unreduced.interleaving import Interleaving
+from model_check.unreduced.thread_graph import Interleaving
 
 
 class UnreducedSearch(Loop):

@@ -16,7 +16,7 @@ from model_check.replay.checking import StateChecker, StepChecker
 from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.model import ALL_PROPERTIES, RecordedCluster
 from model_check.replay.step_dedup import StepDedup
-from model_check.runs.evaluation import violation_in_state
+from model_check.runs.step_evaluation import violation_in_state
 from spec.cluster import Committed, Elected, facts, initial_server
 from spec.events import (
     ChangeMembership,

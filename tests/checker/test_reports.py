@@ -33,7 +33,7 @@ def test_a_stable_estimate_of_the_time_left_is_shown():
     ("limit", "sample"),
     [
         ("symmetry.ALL_STEPS", "renamed steps, 1 in 16"),
-        ("relevance.MAX_VERDICTS", "dropped messages, in 1 state of 64"),
+        ("obsolete_messages.MAX_VERDICTS", "dropped messages, in 1 state of 64"),
     ],
 )
 def test_the_report_states_when_a_side_condition_was_only_sampled(

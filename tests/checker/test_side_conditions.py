@@ -14,7 +14,7 @@ import pytest
 from model_check import AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcome, Property, check
 from model_check.core.transitions import Transitions
 from model_check.model import AllStates, AllWhere
-from model_check.soundness.relevance import RelevanceCheck
+from model_check.soundness.obsolete_messages import RelevanceCheck
 from model_check.soundness.symmetry import Symmetry
 
 

@@ -9,7 +9,7 @@ from model_check.cli.command_line import main
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
-from model_check.raft.tiers import TIERS, with_tiers_expanded
+from model_check.raft.property_tiers import TIERS, with_tiers_expanded
 
 SMALL = ["--terms", "2", "--log-length", "1", "--workers", "1"]
 FIGURE_3 = (

@@ -18,7 +18,7 @@ MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
 @pytest.fixture(autouse=True)
 def _start_worker_early(monkeypatch):
     monkeypatch.setattr("model_check.core.search.BREADTH_FIRST_STATES", 20)
-    monkeypatch.setattr("model_check.core.loop.CHUNK", 10)
+    monkeypatch.setattr("model_check.core.search_loop.CHUNK", 10)
     fork, started = os.fork, []
     monkeypatch.setattr(os, "fork", lambda: started.append(fork()) or started[-1])
     yield

@@ -18,7 +18,7 @@ from selenium.webdriver.support.ui import WebDriverWait
 from impl.cli.local_cluster import LocalCluster
 from impl.cli.local_page import LocalPage
 from model_check.cli.explore import begin_run
-from model_check.diagrams.files import write
+from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.server import Explorer, Server
 from model_check.runs.stepper import Path

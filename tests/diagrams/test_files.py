@@ -15,9 +15,9 @@ import pytest
 
 from model_check import AnyState, Model, Outcome, Property
 from model_check.cli.explore import begin_run
-from model_check.diagrams.files import write
 from model_check.diagrams.svg import shorten_distinctly, svg_of
 from model_check.diagrams.timeline import Fate, timeline_of
+from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.traces import follow, read
 from model_check.reporting.trace import as_text

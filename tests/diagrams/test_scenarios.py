@@ -7,9 +7,9 @@ from pathlib import Path as File
 import pytest
 
 from model_check.cli.explore import begin_run
-from model_check.diagrams.files import write
 from model_check.diagrams.svg import svg_of
 from model_check.diagrams.timeline import timeline_of
+from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import BadScenario, find, parse, play, scenarios
 from model_check.explorer.traces import BadTrace, follow, read
 from spec.state import Follower, Leader

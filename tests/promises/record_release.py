@@ -1,4 +1,4 @@
-"""Record what a release stores, as a fixture for ``test_stored.py``.
+"""Record what a release stores, as a fixture for the tests of stored data.
 
 Usage: ``python -m tests.promises.record_release COMMIT SOURCE``, where SOURCE is a checkout of the
 commit. The archive has the directories ``n1`` to ``n3`` of a stopped cluster, each with a snapshot

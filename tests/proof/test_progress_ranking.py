@@ -6,7 +6,7 @@ import pytest
 
 from model_check.proof.symbolic import progress_ranking
 from model_check.proof.symbolic.check import Subject, proof_of
-from model_check.proof.symbolic.paths import Explorer
+from model_check.proof.symbolic.executor import Explorer
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
 
 pytestmark = pytest.mark.slow

@@ -12,13 +12,9 @@ import z3
 from model_check.cli import prove_code
 from model_check.proof.symbolic import check
 from model_check.proof.symbolic.check import Subject, explore, proof_of, prove
+from model_check.proof.symbolic.covered_events import ALL
 from model_check.proof.symbolic.events import EVENTS
-from model_check.proof.symbolic.obligations import (
-    EFFECT_PROPERTIES,
-    PROGRESS_PROPERTIES,
-    Obligation,
-)
-from model_check.proof.symbolic.paths import (
+from model_check.proof.symbolic.executor import (
     RULE_ERRORS,
     CompletedPath,
     Explorer,
@@ -27,7 +23,11 @@ from model_check.proof.symbolic.paths import (
     Unsupported,
     path,
 )
-from model_check.proof.symbolic.scope import ALL
+from model_check.proof.symbolic.obligations import (
+    EFFECT_PROPERTIES,
+    PROGRESS_PROPERTIES,
+    Obligation,
+)
 from model_check.reporting.result import EXIT_STOPPED
 
 SERVER = Subject("server")

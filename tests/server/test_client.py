@@ -21,8 +21,8 @@ from impl.client import (
 )
 from impl.connection import Connection as ClientConnection
 from impl.machine import Failure
-from impl.redis.actions import Admin, Local, Read, ReadChanges, Write
 from impl.redis.change_stream import Watchers
+from impl.redis.command_actions import Admin, Local, Read, ReadChanges, Write
 from impl.redis.connection import TOO_MANY
 from impl.store import revisions
 from impl.store.sessions import EXPIRED

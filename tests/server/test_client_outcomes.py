@@ -15,9 +15,9 @@ import pytest
 
 from impl import connection as client_side
 from impl.client import Client, OutcomeUnknown, Transaction, Unavailable
-from impl.redis.actions import Admin
+from impl.redis.command_actions import Admin
 from tests.support.redis_commands import Connection, Server
-from tests.support.replicas import shrink_store_limits
+from tests.support.small_limits import shrink_store_limits
 
 FAULTS = {
     "is down": b"",

@@ -18,8 +18,8 @@ from hypothesis import strategies as st
 from impl.machine import Failure
 from impl.redis import parser as resp_parser
 from impl.redis import transactions
-from impl.redis.actions import Admin, Local, Read, Write
 from impl.redis.client_registry import ClientRegistry
+from impl.redis.command_actions import Admin, Local, Read, Write
 from impl.redis.fairness import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.redis.memory import UNCOUNTED, ClientMemory
 from impl.redis.parser import ExactParser, Parser, ProtocolError

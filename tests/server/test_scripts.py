@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from impl.machine import Result
 from impl.node.requests import Answer, Done
 from impl.redis import scripts
-from impl.redis.actions import Script
+from impl.redis.command_actions import Script
 from impl.redis.commands.server import KNOWN
 from impl.redis.scripts import ATTEMPTS, Ask, Job, Process, ScriptResult, WorkerPool
 from tests.support.redis_commands import (

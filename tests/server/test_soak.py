@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from impl.testing.clients import History, NotExecuted, UnknownOutcome, Words
-from tests.soak.clients import load, save
+from tests.soak.history_files_and_watcher import load, save
 from tests.support.processes import ROOT
 
 

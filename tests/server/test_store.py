@@ -42,7 +42,7 @@ from tests.support.redis_commands import (
     parsed,
     real_redis,
 )
-from tests.support.replicas import shrink_store_limits
+from tests.support.small_limits import shrink_store_limits
 
 pack = msgspec.msgpack.encode
 

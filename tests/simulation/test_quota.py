@@ -8,10 +8,10 @@ import pytest
 
 from impl.client import Client
 from impl.config.address import ConfigError
-from impl.config.memory import default_maxmemory
+from impl.config.default_maxmemory import default_maxmemory
 from impl.config.settings import flags_from_keywords
 from impl.testing import agree, check_replicas
-from tests.simulation.test_time import pipeline
+from tests.simulation.test_clock_faults import pipeline
 
 MB = 1 << 20
 VALUE = "x" * 100_000

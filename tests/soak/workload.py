@@ -10,7 +10,7 @@ from random import Random
 from impl.client import Client
 from impl.testing.clients import History, LibraryClient, PlainClient, use
 from impl.testing.linearizability import broken_keys
-from tests.soak.clients import Watcher
+from tests.soak.history_files_and_watcher import Watcher
 from tests.soak.locks import Lock
 from tests.soak.pipelines import Pipelines
 from tests.soak.sessions import Sessions

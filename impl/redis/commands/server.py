@@ -11,8 +11,8 @@ from time import time
 from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
-from impl.redis.actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
 from impl.redis.change_stream import parse
+from impl.redis.command_actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
 from impl.redis.commands import command_info
 from impl.redis.commands.data import (
     COMMANDS,

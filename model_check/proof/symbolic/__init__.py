@@ -2,7 +2,7 @@
 
 Reading order:
 
-1. ``paths``: the symbolic executor: branches, path conditions and path merging
+1. ``executor``: the symbolic executor: branches, path conditions and path merging
 2. ``values``: symbolic numbers, servers, configurations and sets
 3. ``sequences``: symbolic sequences, generators over them, and per-server tables
 4. ``builtin``: symbolic versions of the built-in functions that the rules use
@@ -15,6 +15,6 @@ Reading order:
 11. ``progress_ranking``: ranking functions: round trips lead to a leader and a committed log
 12. ``check``: proves the obligations of every path with z3, in several processes
 13. ``concretize``: a small concrete counterexample for an unproved path
-14. ``scope``: which events are covered, and which functions they use
+14. ``covered_events``: which events are covered, and which functions they use
 15. ``unsupported``: an expression that the executor cannot run, and what to write instead
 """

@@ -11,7 +11,7 @@ from typing import Any
 
 import z3
 
-from model_check.proof.symbolic.paths import EACH, Infeasible, Unmerged, Unsupported, path
+from model_check.proof.symbolic.executor import EACH, Infeasible, Unmerged, Unsupported, path
 from model_check.proof.symbolic.sequences import HIGHEST, Items, Seq, Table, for_all, on_items
 from model_check.proof.symbolic.values import FOR_ALL, INT, SERVER, Id, Num, Set, Term, size, z
 

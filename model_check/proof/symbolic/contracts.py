@@ -16,8 +16,8 @@ import z3
 from model_check.proof import lemmas
 from model_check.proof.logic import member
 from model_check.proof.symbolic.events import receive, round_invariant
+from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.lift import replace, unless_idle
-from model_check.proof.symbolic.paths import Unsupported, path
 from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
 from model_check.proof.symbolic.server import (
     ME,

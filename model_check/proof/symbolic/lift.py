@@ -13,7 +13,7 @@ from typing import Any, TypeAlias
 import z3
 
 from model_check.proof.symbolic.builtin import BUILTINS, as_server_set, merge_numbers, truth
-from model_check.proof.symbolic.paths import Unmerged, path
+from model_check.proof.symbolic.executor import Unmerged, path
 from model_check.proof.symbolic.sequences import Table
 from model_check.raft.mutants import PATCHED
 from spec import fast_replace

@@ -24,7 +24,7 @@ from model_check.proof.refinement_mapping import Call, StepAdapter
 from model_check.proof.symbolic.builtin import truth
 from model_check.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
 from model_check.proof.symbolic.events import is_request, message_invariants
-from model_check.proof.symbolic.paths import Unmerged, Unsupported, path
+from model_check.proof.symbolic.executor import Unmerged, Unsupported, path
 from model_check.proof.symbolic.pending_reads import ASKER, IS_ASKED_HERE, ONE, Earlier, Requests
 from model_check.proof.symbolic.sequences import Seq
 from model_check.proof.symbolic.server import (

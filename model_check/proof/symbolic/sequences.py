@@ -10,7 +10,7 @@ from typing import Any
 import z3
 
 from model_check.proof.logic import occurs, subterms
-from model_check.proof.symbolic.paths import Unsupported, path
+from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.values import FOR_ALL, INT, Id, Num, Payload, Set, Term, made, z
 from spec.state import Entry, NoOp
 

@@ -7,7 +7,7 @@ import traceback
 from model_check.proof.abstraction import NotRefined
 from model_check.proof.symbolic.builtin import BUILTINS
 from model_check.proof.symbolic.concretize import Line
-from model_check.proof.symbolic.paths import RULE_ERRORS, Infeasible, Unsupported
+from model_check.proof.symbolic.executor import RULE_ERRORS, Infeasible, Unsupported
 
 OPERATIONS = (
     "on numbers use + - * and comparisons; on sets of servers use in | & - == and len(), so "

@@ -1,9 +1,9 @@
 """Symbolic numbers, servers, configurations and sets for the rules of ``spec``.
 
 Each class impersonates a concrete type through ``__class__``, so ``isinstance`` and ``match`` work.
-A comparison branches at once (``paths``), so there is no symbolic boolean that Python could mistake
-for true. A loop over a set runs for one arbitrary server, which represents all. An operation that
-needs several servers at once raises ``Unsupported``.
+A comparison branches at once (``executor``), so there is no symbolic boolean that Python could
+mistake for true. A loop over a set runs for one arbitrary server, which represents all. An
+operation that needs several servers at once raises ``Unsupported``.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any, TypeAlias
 import z3
 
 from model_check.proof.logic import member
-from model_check.proof.symbolic.paths import Unsupported, path
+from model_check.proof.symbolic.executor import Unsupported, path
 from spec.state import Command, Configuration, NoOp
 
 SET_UPDATE = opmap["SET_UPDATE"]

@@ -11,8 +11,8 @@ import pytest
 
 from model_check.proof.symbolic.check import PROFILES, Subject, proof_of
 from model_check.proof.symbolic.concretize import evaluating_in, executed, values
+from model_check.proof.symbolic.covered_events import ALL, functions_of
 from model_check.proof.symbolic.lift import production
-from model_check.proof.symbolic.scope import ALL, functions_of
 
 Line = tuple[str, int]
 

@@ -26,7 +26,7 @@ from itertools import permutations
 import numpy as np
 
 from model_check.core.arrays import Words, unique, view
-from model_check.core.calls import outcomes_of
+from model_check.core.model_calls import outcomes_of
 from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property
 from model_check.core.reductions import SideConditionFailure
 from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions

@@ -11,8 +11,8 @@ from dataclasses import replace
 from itertools import zip_longest
 from typing import Any
 
-from model_check.core.calls import outcomes_of, reject_unhashable
 from model_check.core.model import AnyCoreModel
+from model_check.core.model_calls import outcomes_of, reject_unhashable
 from model_check.core.properties import NO_EXCEPTION, AllStates, Now, Property, Witness
 from model_check.reporting.trace_step import TraceStep, Violation
 

@@ -9,7 +9,7 @@ import pytest
 
 from impl.connection import encode
 from impl.store import revisions
-from tests.simulation.test_time import pipeline
+from tests.simulation.test_clock_faults import pipeline
 
 
 class Peer(asyncio.Protocol):

@@ -20,7 +20,7 @@ from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
 from model_check.replay.merge import Cluster as Replaying
 from model_check.replay.model import ALL_PROPERTIES
-from model_check.replay.records import find_recordings
+from model_check.replay.record_files import find_recordings
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart, Send
 from spec.log import last_index
@@ -158,7 +158,7 @@ def test_records_after_an_upgrade_are_replayed_in_full(tmp_path, is_faulty, code
 
 @pytest.mark.parametrize("batch", [10, 10_000])
 def test_replay_covers_every_recorded_event(tmp_path, capsys, monkeypatch, batch):
-    monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
+    monkeypatch.setattr("model_check.replay.parallel_checking.BATCH", batch)
     events = record_run(tmp_path)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events) == ("", None, events)
@@ -235,7 +235,7 @@ def commits_at_once(options, server, event):
 )
 def test_replay_names_the_violated_property(tmp_path, monkeypatch, rules, among, broken, batch):
     """The nodes and the replay share the same faulty rules, so only the properties can fail."""
-    monkeypatch.setattr("model_check.replay.batches.BATCH", batch)
+    monkeypatch.setattr("model_check.replay.parallel_checking.BATCH", batch)
     record_run(tmp_path, rules=rules)
     monkeypatch.setattr("model_check.replay.merge.step", rules)
     monkeypatch.setattr("model_check.replay.model.step", rules)

@@ -16,7 +16,7 @@ from model_check.core.values import Content
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.evaluation import violation_in_step
+from model_check.runs.step_evaluation import violation_in_step
 from model_check.runs.stepper import Path
 
 

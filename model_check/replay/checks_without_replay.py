@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from impl.recording import Beginning, Happened
-from model_check.replay.records import Recording, name_of
+from model_check.replay.record_files import Recording, name_of
 from spec.events import Receive, Restart
 from spec.messages import AppendEntries, InstallSnapshot, RequestVoteResponse
 from spec.state import Entry

@@ -11,7 +11,7 @@ from msgspec import DecodeError
 from impl.connection import Connection, encode
 from impl.machine import restore_at_once
 from impl.redis import session
-from impl.redis.actions import pack
+from impl.redis.command_actions import pack
 from impl.redis.commands.data import table
 from impl.store import database
 from impl.store.store import KeyValueStore

@@ -16,8 +16,8 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
-from model_check.cli.imports import prefer_python
-from model_check.cli.settings import default_in, parse_value
+from model_check.cli.import_path import prefer_python
+from model_check.cli.model_parameters import default_in, parse_value
 from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"

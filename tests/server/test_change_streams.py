@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.machine import restore_at_once
-from impl.redis.actions import ReadChanges
 from impl.redis.change_stream import Watchers, Xread, parse
+from impl.redis.command_actions import ReadChanges
 from impl.store import revisions
 from impl.store.store import KeyValueStore
 from tests.support.redis_commands import Connection, Server, encoded, parsed

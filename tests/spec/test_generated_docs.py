@@ -1,6 +1,6 @@
 """docs/raft.md and docs/invariants.md are generated from ``spec``, and are up to date.
 
-Rewrite them by ``pytest -m slow tests/spec/test_reference_pages.py --rewrite-figures``.
+Rewrite them by ``pytest -m slow tests/spec/test_generated_docs.py --rewrite-figures``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import pytest
 
 import spec.raft
 from model_check.cli.command_line import main
-from model_check.proof.symbolic.scope import IMPLIED
+from model_check.proof.symbolic.covered_events import IMPLIED
 from model_check.raft.mutants import every, find
 from spec.progress import GOALS
 from spec.properties.base import Tier

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from model_check.cli.options import add_model_flags, add_refinement
+from model_check.cli.common_flags import add_model_flags, add_refinement
 from model_check.cli.select_model import unreduced_model
 from model_check.explorer.traces import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
