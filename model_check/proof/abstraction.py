@@ -41,7 +41,10 @@ class Covered:
     index: int
 
     def __eq__(self, other: object) -> Any:
-        """Return ``True`` for the same field, entry and snapshot, else ``UNCLEAR``."""
+        """Return ``True`` for the same field of the same compacted entry, else ``UNCLEAR``.
+
+        The snapshot that covers the entry must be the same too.
+        """
         return True if isinstance(other, Covered) and self._name == other._name else UNCLEAR
 
     def __ne__(self, other: object) -> Any:
@@ -49,7 +52,7 @@ class Covered:
         return False if isinstance(other, Covered) and self._name == other._name else UNCLEAR
 
     def __le__(self, number: int) -> Any:
-        """Compare an unknown index, which is at most the index of its entry."""
+        """Compare an index recorded in a compacted entry: it is at most that entry's own index."""
         return True if self.index <= number else UNCLEAR
 
     def __hash__(self) -> int:
@@ -163,7 +166,7 @@ def entry_term(log: Log) -> Callable[[int], Any]:
 
 
 def known_of(value: Any, server: Server) -> Any:
-    """Return the part of a value that a server knows: no history, and nothing compacted."""
+    """Return what a server knows of an entry's value: no proof-only or compacted part."""
     if not isinstance(value, Value):
         return value
     base = base_index(server.log)
@@ -179,12 +182,12 @@ def _not_before(index: Any, base: int) -> Any:
 
 
 def with_payload_of(value: Any, entry: Entry) -> Any:
-    """Return the value with the payload that was actually sent."""
+    """Return an entry's abstract value, with the payload of the entry that was actually sent."""
     return replace(value, payload=entry.payload) if isinstance(value, Value) else entry.payload
 
 
 def functions() -> dict[str, Callable[..., Any]]:
-    """Return the accessors of values, and the relations between configurations (§6)."""
+    """Return the accessors of entry values, and the relations between configurations (§6)."""
     return {
         "configuration_index": lambda v: _by(v).index,
         "entry_configuration": lambda v: _by(v).configuration,
@@ -199,7 +202,7 @@ def functions() -> dict[str, Callable[..., Any]]:
 
 
 def _by(value: Value | None) -> Governing:
-    """Return what governs an entry, or a meaningless placeholder if there is no entry."""
+    """Return the configuration in force at an entry, and its origin; a placeholder if no entry."""
     return value.by if value else Governing(0, None, 0, None, None, None)
 
 

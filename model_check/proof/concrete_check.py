@@ -82,7 +82,10 @@ class Counts:
 
 @dataclass
 class CachedLemma:
-    """A lemma, its variables and the tables that it reads; ``seen`` caches those checked."""
+    """A lemma, its variables, and the state functions that it reads, as look-up tables.
+
+    ``seen`` holds the combinations of tables that were already checked.
+    """
 
     lemma: Lemma
     names: tuple[tuple[str, Sort], ...]
@@ -136,7 +139,7 @@ class Runs:
         return node
 
     def state(self, tables: tuple[int, ...]) -> Any:
-        """Return the abstract state that these tables represent."""
+        """Return the abstract state whose functions are the look-up tables with these numbers."""
         functions = {
             name: known[number]
             for name, known, number in zip(self.changing, self._functions, tables, strict=True)
@@ -144,7 +147,7 @@ class Runs:
         return self.theory.state(**functions, **self.fixed)
 
     def _number(self, position: int, table: Table) -> int:
-        """Intern a table of the function at this position, and return its number."""
+        """Intern a look-up table of the state function at this position; return its number."""
         numbers = self._numbers[position]
         if table not in numbers:
             numbers[table] = len(numbers)
@@ -186,7 +189,10 @@ class Runs:
     def _tables(
         self, before: Any, after: Any, tables: tuple[int, ...], requests: Iterable[Request]
     ) -> tuple[int, ...]:
-        """Tabulate the functions of ``after``, reusing the tables of unchanged ones."""
+        """Return the number of a look-up table for each function of the state ``after``.
+
+        A function that is the same as in ``before`` keeps its table.
+        """
         numbers = list(tables)
         for position, name in enumerate(self.changing):
             function = getattr(after, name)

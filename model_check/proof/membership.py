@@ -43,7 +43,10 @@ from model_check.proof.state import Function, State
 
 
 class Governing(NamedTuple):
-    """The configuration that governs an entry, and its origin. The last three are history."""
+    """The configuration in force at a log entry, and its origin.
+
+    The last three fields are history variables, which only the proof uses.
+    """
 
     index: Index
     """The index of the entry that introduced it; 0 for the initial configuration."""
@@ -74,7 +77,7 @@ class JointState(State):
     is_near: Annotated[Function, (Configuration, Configuration), Truth]
 
     def about(self, term: Term, value: Value) -> list[Any]:
-        """Return the z3 terms that trigger the lemmas about an entry."""
+        """Return the z3 expressions that make the solver instantiate the lemmas about an entry."""
         return [term, self.previous_index(value)]
 
     def near(self, c: Configuration, d: Configuration) -> Formula:
@@ -90,7 +93,7 @@ class JointState(State):
         )
 
     def governing(self, value: Callable[[Index], Value], last: Index) -> Governing:
-        """Return what governs a log that ends at ``last``."""
+        """Return the configuration in force in a log that ends at ``last``, and its origin."""
         empty, v = last == 0, self.governing_of(value(last))
         return v._replace(
             index=choose(empty, 0, v.index),
@@ -260,7 +263,10 @@ def previous_configuration_was_committed_before(s: JointState, t: Term, i: Index
 
 
 def shares(s: JointState, t: Term, a: Index, u: Term, b: Index) -> Formula:
-    """Return whether log u, up to b, has the previous configuration entry of log t, up to a."""
+    """Return whether one leader's log has the second latest configuration entry of another's.
+
+    The first is the log of term u up to index b; the other is the log of term t up to index a.
+    """
     p = _entry(s, t, a).previous_index
     return any_of(p == 0, all_of(p <= b, same(s.log(t, p), s.log(u, p))))
 

@@ -48,7 +48,10 @@ def named(message: Message | None) -> Name | None:
 
 
 def functions(server: Server, event: Event) -> dict[str, Callable[..., Any]]:
-    """Return the abstract read state that a server knows from its rounds and the message."""
+    """Return the abstract state's functions about ReadIndex reads, as far as a server knows them.
+
+    They come from its heartbeat rounds and the incoming message.
+    """
     reads = _reads(server)
     source = event.source if isinstance(event, Receive) else None
     message = event.message if isinstance(event, Receive) else None
@@ -118,7 +121,7 @@ def served_and_begun(
 
 
 def _serving(before: Server, after: Server, read: Read) -> Reads | None:
-    """Return the round that serves a request: its own, or the latest if that has completed."""
+    """Return the heartbeat round that serves a read: its own, or the latest if that completed."""
     rounds, new = _of_term(before, after), _reads(after)
     is_over = new.round != rounds[-1].round or not new.confirming
     for each in rounds:
@@ -142,12 +145,12 @@ def has_answered(
 
 
 def _last(before: Server, after: Server) -> Reads:
-    """Return the latest round before the step, or ``NO_READS`` if the term changed."""
+    """Return the latest heartbeat round before the step, or ``NO_READS`` if the term changed."""
     return _reads(before) if before.current_term == after.current_term else NO_READS
 
 
 def _of_term(before: Server, after: Server) -> tuple[Reads, ...]:
-    """Return the rounds before the step, or only ``NO_READS`` if the term changed."""
+    """Return the heartbeat rounds before the step, or only ``NO_READS`` if the term changed."""
     return _rounds(before) if before.current_term == after.current_term else (NO_READS,)
 
 

@@ -199,7 +199,10 @@ def local_state(server: Server, event: Event, abstraction: Abstraction = STATIC)
 
 
 def adapter_for(step: Step, received: Wrap, abstraction: Abstraction) -> StepAdapter:
-    """Return the adapter of a concrete step; ``received`` adds values and history to requests."""
+    """Return the operations that the refinement mapping needs for a step of a concrete server.
+
+    ``received`` converts a message to an abstract request, with entry values and history variables.
+    """
     before, event, after = step.before, step.event, step.after
     n = before.server_id
 
@@ -462,7 +465,7 @@ def _received(server: Server, abstraction: Abstraction) -> Wrap:
 
 
 def _values_of(server: Server, message: AppendEntries, abstraction: Abstraction) -> list[Any]:
-    """Return the values of a request's entries; those under the snapshot are unknown."""
+    """Return the abstract values of an AppendEntries' entries; compacted ones are unknown."""
     log, start = abstraction.values(server), message.prev_log_index
     covered = max(base_index(server.log) - start, 0)
     begin = log[start : start + covered][: len(message.entries)]

@@ -123,7 +123,7 @@ class State:
         return self.entry_term(server, index), self.entry_value(server, index)
 
     def log(self, term: Term, index: Index) -> tuple[Term, Value]:
-        """Return the entry at an index of the log of a term."""
+        """Return the entry at an index of the log of a term, which is its leader's log."""
         return self.log_term(term, index), self.log_value(term, index)
 
     def sent(self, request: Request, index: Index) -> tuple[Term, Value]:
@@ -137,7 +137,7 @@ class State:
         return 0
 
     def about(self, term: Term, value: Value) -> list[Any]:
-        """Return the z3 terms that trigger the lemmas about an entry."""
+        """Return the z3 expressions that make the solver instantiate the lemmas about an entry."""
         return [term]
 
     def near(self, c: Configuration, d: Configuration) -> Formula:

@@ -113,7 +113,7 @@ class StateChecker:
     def _violations_after(
         self, before: Server, after: Server, new: Iterable[Fact]
     ) -> list[Violation]:
-        """Return the violations caused by the change of one server and by its new facts.
+        """Return the violations caused by one server's change and its new elections and commits.
 
         If ``before`` is ``after``, this is the first check of that server.
         """

@@ -54,7 +54,10 @@ def _assertions(recording: Recording) -> Iterator[Assertion]:
 def _of_entries(
     index: int, term: int, entries: Iterable[Entry], commit_index: int
 ) -> Iterator[Assertion]:
-    """Yield the assertions that follow from the entries after this index and term."""
+    """Yield what consecutive entries imply for Log Matching and State Machine Safety.
+
+    ``index`` and ``term`` are those of the entry before them.
+    """
     if index <= commit_index:
         yield "State Machine Safety", f"committed entry {index}", term
     for at, entry in enumerate(entries, index + 1):
@@ -65,7 +68,10 @@ def _of_entries(
 
 
 def _decrease(recording: Recording) -> str:
-    """Name what decreases while a process runs. A crash may lose a term that was not durable."""
+    """Name what decreased without a restart: the term, the commit index, or nothing (empty).
+
+    A crash may lose a term that was not durable.
+    """
     before = None
     for record in recording:
         if isinstance(record, Happened) and record.event != Restart():

@@ -36,7 +36,7 @@ class History:
         """The commits that each server lacks in its log, keyed by object identity."""
 
     def remember(self, new: Iterable[Fact]) -> None:
-        """Record facts without checking them."""
+        """Record elections and commits without checking them."""
         for fact in new:
             if isinstance(fact, Elected):
                 self._elections.append(fact)
@@ -73,7 +73,10 @@ class History:
                 yield from self._violations_of_candidate(server)
 
     def _add(self, fact: Fact) -> Iterator[Violation]:
-        """Record a fact, and yield its conflicts. Commits at different indices never conflict."""
+        """Record an election or a commit, and yield its conflicts with earlier ones.
+
+        Commits at different indices never conflict.
+        """
         if isinstance(fact, Elected):
             if fact in self._elections:
                 return
@@ -105,7 +108,7 @@ class History:
             yield from self._commits.get(Index(index), ())
 
     def _violations_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
-        """Check a commit against the changed servers, and against the set of its holders."""
+        """Check a committed entry against changed servers, and the set of those holding it."""
         for server in changed:
             yield from self._check_shape((Committed, AnyState), commit, server)
             if has_committed_entry(commit, server):

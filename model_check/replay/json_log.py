@@ -212,7 +212,7 @@ def _step_names(model: AnyModel, step: TraceStep) -> list[Any]:
 
 
 def _first_mismatch(model: AnyModel, line: Line, allowed: dict[str, list[Any]]) -> str | None:
-    """Return the first key whose value a step does not allow."""
+    """Return the first key of a log line whose value a model step does not allow, or ``None``."""
     for key, values in allowed.items():
         logged = line.values[key]
         if not any(
@@ -224,7 +224,7 @@ def _first_mismatch(model: AnyModel, line: Line, allowed: dict[str, list[Any]]) 
 
 
 def _explain(model: AnyModel, line: Line, steps: Sequence[TraceStep]) -> str:
-    """Name the key at which the closest steps differ from the line, and list these steps."""
+    """Explain why no step of the model matches a log line: the key, and the closest steps."""
     if not steps:
         return f"{line}\n  the model can take no step here"
     ranked = []

@@ -19,7 +19,10 @@ STRIDE = 16
 
 
 class LogViews:
-    """The view of each server for comparison with each other server, or with itself."""
+    """Copies of the servers that hide already checked log prefixes, to speed up comparisons.
+
+    Each server has one such view for each other server, and one for checks of itself alone.
+    """
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
         """Keep ``servers`` as a live mapping; the caller reports commits and crashes."""
@@ -30,7 +33,10 @@ class LogViews:
         self._logs: dict[tuple[ServerId, ServerId], tuple[Log, Log]] = {}
 
     def of(self, one: ServerId, peer: ServerId) -> Server:
-        """Return the view of ``one`` for comparison with ``peer``, which may be itself."""
+        """Return server ``one`` without the log prefix already compared with ``peer``'s.
+
+        ``peer`` may be ``one`` itself.
+        """
         pair, server = (one, peer), self._servers[one]
         if pair not in self._floors:
             return server
@@ -52,7 +58,10 @@ class LogViews:
         return cached[1]
 
     def raise_floors(self, one: ServerId) -> None:
-        """Hide more entries, after the state was checked and this server has committed more."""
+        """Hide more of the committed log prefixes from later checks, after ``one`` committed more.
+
+        The current state must have been checked.
+        """
         for other, server in self._servers.items():
             upto = min(self._servers[one].commit_index, server.commit_index)
             floor = self._floors.get((one, other))

@@ -56,7 +56,7 @@ class ReplayedStep:
 
 
 def merge_steps(steps: Iterable[ReplayedStep]) -> Iterable[ReplayedStep]:
-    """Merge all steps of each server into one."""
+    """Collapse each server's steps into one, from its first state to its last."""
     found: dict[ServerId, ReplayedStep] = {}
     for taken in steps:
         first = found.get(taken.after.server_id)
@@ -137,7 +137,7 @@ class Member:
         return self.waiting.event.source
 
     def may_receive_from_gap(self, source: Member) -> bool:
-        """Return whether its next message may have been sent in a gap of the sender's records.
+        """Return whether the node's next message may date from a gap in the sender's records.
 
         That is ruled out once messages sent after the last gap have been arriving for a while.
         Clocks of different nodes are never compared: each may be years off.
@@ -233,7 +233,7 @@ class Cluster:
         return None
 
     def _receiver_from_gap(self, member: Member) -> Member:
-        """Return a node whose message was sent in a gap, when all nodes wait for a message.
+        """Return a node whose next message was sent unrecorded, when all nodes wait for a message.
 
         A node that waits for another waiting node may still get its message, unless they wait in a
         cycle. Terms only grow, so in a cycle the message that leads to the lowest term was sent

@@ -58,9 +58,10 @@ class Batches:
             process.join()
 
     def violations(self, taken: ReplayedStep) -> Sequence[Violation]:
-        """Submit a step. Violations are returned only for the first steps, which are checked here.
+        """Queue a step for checking in a forked process; check the run's first steps here instead.
 
-        Raises ``BatchFailed`` if a batch has failed.
+        Only the violations of those first steps are returned. Raises ``BatchFailed`` if a batch has
+        failed.
         """
         if self._submitted < BATCH // 4:
             self._submitted += 1

@@ -72,7 +72,10 @@ def find_recordings(directories: Sequence[Path]) -> list[Recording]:
 
 
 def since_upgrade(recordings: Sequence[Recording]) -> list[Recording]:
-    """Return the files after the last one with other rules; none unless every server has some."""
+    """Return each server's record files since it was upgraded to the current Raft rules.
+
+    The result is empty unless every server has some.
+    """
     found = []
     for recording in recordings:
         files = recording.files

@@ -83,7 +83,7 @@ def replay(
 def _replay_all(
     recordings: Sequence[Recording], report: Callable[[int], None]
 ) -> tuple[ReplayResult, bool]:
-    """Return the result, and whether a node followed other rules when the replay ended.
+    """Replay and check the records; also return whether a node ended on other Raft rules.
 
     This process takes the steps, and others check them. If one of them finds a violation, this
     process replays up to that batch and checks it again.
@@ -134,7 +134,7 @@ def _replay(
 
 
 def _is_about(violation: Violation, gone: Set[ServerId]) -> bool:
-    """Return whether the unrecorded last steps of a ``gone`` server may explain a violation."""
+    """Return whether the unrecorded last steps of servers that died may explain a violation."""
     values = [*violation.values.values()]
     if any(isinstance(value, Server) and value.server_id in gone for value in values):
         return True
@@ -196,7 +196,7 @@ class Window:
         return duplicate
 
     def path(self) -> Path:
-        """Replay the window with every property checked, and committed entries compacted."""
+        """Return the last steps as a checked run of a model, with committed entries compacted."""
         servers = shortened(self._before)
         path = Path(model := RecordedCluster(self._name, servers))
         for step in self._steps:

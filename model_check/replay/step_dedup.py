@@ -55,11 +55,14 @@ stable_fields = attrgetter(
 
 
 class NoForm(Exception):
-    """A step has no form."""
+    """A step cannot be normalised to relative indices, so it cannot be skipped as a repeat."""
 
 
 class StepDedup:
-    """Computes the form of each step, and remembers the forms that were checked."""
+    """Recognises repeated steps by their *form*: the step with its numbers replaced by offsets.
+
+    It remembers the forms that were checked.
+    """
 
     def __init__(self, servers: Mapping[ServerId, Server]) -> None:
         """Start from the first recorded states."""
@@ -80,14 +83,17 @@ class StepDedup:
         self._reset()
 
     def _reset(self) -> None:
-        """Forget all forms: a steady state can start only after the last entry of any server."""
+        """Forget which steps were checked; look for repeats only beyond the longest current log."""
         self._log = max((server.log for server in self._servers.values()), key=last_index)
         """The longest log of any server."""
         self._steady_after = last_index(self._log)
         self.verified.clear()
 
     def form(self, taken: ReplayedStep) -> object:
-        """Advance over a step, and return its form, or ``None`` if it has none."""
+        """Advance over a step, and return a key that its repeats at later log indices share.
+
+        Return ``None`` if the step has no such key (its *form*).
+        """
         before, event, after, forms = taken.before, taken.event, taken.after, self._forms
         if type(event) is ReadRequest:
             self._serials[event.read_id.client_id] = event.read_id.serial_number
@@ -119,7 +125,7 @@ class StepDedup:
             return None
 
     def skip(self, taken: ReplayedStep) -> None:
-        """Advance over a step without computing its form."""
+        """Advance over a step without computing the key by which repeats are recognised."""
         self._stays_steady(taken)
         self._put(taken.then)
 
@@ -135,7 +141,7 @@ class StepDedup:
                 self._forms.clear()
 
     def _stays_steady(self, taken: ReplayedStep) -> bool:
-        """Return whether a step keeps the steady state, and reset the forms if it does not."""
+        """Return whether a step is routine replication in one term; else forget checked steps."""
         before, after = taken.before, taken.after
         if taken.then is before:
             return True
@@ -170,22 +176,22 @@ class StepDedup:
         return True
 
     def _form_of(self, server: Server, low: int) -> object:
-        """Return the form of a server; ``low`` is the highest index that stays absolute."""
+        """Return a server's role and indices, with those above ``low`` made relative to it."""
         role, end = server.role, last_index(server.log)
         indices = end, server.commit_index, server.durable_index
         return form_of(type(role))(role, low, self), *[i - low if i > low else -i for i in indices]
 
     def request(self, request: RequestId) -> object:
-        """Return the form of a request ID: its offset from the same node's last request."""
+        """Return a request ID's node, and its offset from that node's last request."""
         last = self._serials.get(request.client_id, 0)
         return request.client_id, request.serial_number - last
 
     def reads(self, reads: frozenset[Read]) -> object:
-        """Return the form of a set of pending reads."""
+        """Return a set of pending reads with each ID made relative to its node's last request."""
         return frozenset([(self.request(read.read_id), read.asked_by) for read in reads])
 
     def entries(self, first: Index, entries: tuple[Entry, ...]) -> object:
-        """Return the number of entries. Raises ``NoForm`` if they differ from the log's."""
+        """Reduce entries to their number; raise ``NoForm`` unless the longest log has them."""
         log = self._log
         if entries and (
             first <= base_index(log) or entries_from(log, first, len(entries)) != entries
@@ -198,9 +204,10 @@ Form = Callable[[Any, int, StepDedup], object]
 
 
 def _form_of_kind(kind: type) -> Form:
-    """Return a function that computes the form of a record class. It is generated, for speed.
+    """Return a function that converts a record of this class to a tuple with relative indices.
 
-    Its arguments are the record, the highest index that stays absolute, and the ``StepDedup``.
+    It is generated, for speed. Its arguments are the record, the highest index that stays absolute,
+    and the ``StepDedup``.
     """
     hints = get_type_hints(kind)
     if Snapshot in hints.values():
@@ -216,7 +223,7 @@ form_of: Callable[[Any], Form] = cache(_form_of_kind)
 
 
 def _source(name: str, hint: object, hints: Mapping[str, object]) -> str:
-    """Return the Python expression for the form of a field."""
+    """Return the Python expression that normalises a record's field, making indices relative."""
     value = f"record.{name}"
     if hint is Index:
         return f"i - low if (i := {value}) > low else -i"

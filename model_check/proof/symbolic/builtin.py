@@ -151,7 +151,10 @@ def symbolic_sorted(items: Any, **options: Any) -> Any:
 
 
 def symbolic_all(items: Any) -> bool:
-    """Implement ``all``: true implies the representative item; false may be due to another."""
+    """Implement ``all`` over a symbolic collection, by testing one arbitrary item.
+
+    True implies that this item passes; false may be due to another.
+    """
     found = on_items(items)
     if found is not None:
         (source, made_of), at = found, path().fresh("place", INT)

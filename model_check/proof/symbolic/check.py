@@ -137,7 +137,7 @@ class Found:
 
 
 class Proof:
-    """The lifted rules of a subject, with a solver."""
+    """The rules of ``spec``, prepared for symbolic execution, with a solver."""
 
     def __init__(self, subject: Subject) -> None:
         """Load the rules, applying the subject's mutant if it has one."""

@@ -80,7 +80,7 @@ VALUES = (S.entry_value, ME), (S.sent_value, MESSAGE)
 
 
 class Values(Path):
-    """A stand-in for a path, which evaluates every term in a z3 model."""
+    """A stand-in for a symbolic execution path, which takes its values from a z3 model."""
 
     def __init__(self, path: Path, model: Any) -> None:
         """Create a path that takes its decisions from ``model``."""
@@ -297,7 +297,10 @@ def replay_concretely(obligation: Obligation, before: Server, event: Any, step: 
 
 
 def rejection_reason(before: Server, event: Any, after: Server, effects: Any) -> str:
-    """Return why the bounded checks reject a step; empty if they accept it or cannot decide."""
+    """Return why the model checker's checks reject a concrete step: refinement, or a property.
+
+    The result is empty if they accept it or cannot decide.
+    """
     try:
         check_step(before, event, after, effects, Abstraction(WholeState))
     except NotRefined as refused:

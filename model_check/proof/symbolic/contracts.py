@@ -50,7 +50,10 @@ from spec.state import Candidate, Leader, Server
 
 
 def has_agreed(index: Term, reached: Any, configuration: Any) -> Term:
-    """Return whether the index is 0 or on a quorum, and is the last if a quorum has all."""
+    """Return the contract of ``agreed_index``: the index is 0, or a quorum has reached it.
+
+    If a quorum has the leader's whole log, the index must be the last one.
+    """
     some, all_of_it = (
         quorum(holders(upto, reached), term_of(configuration)) for upto in (index, reached.end)
     )
@@ -195,7 +198,7 @@ def changed(server: Any, rule: str) -> Any:
 
 
 def of_any_server(covers: Callable[..., bool]) -> Callable[..., bool]:
-    """Replace ``covers`` by the same test for one arbitrary server."""
+    """Replace ``covers``, a superset test on servers, by that test for one arbitrary server."""
 
     def has_it(servers: Any) -> Term:
         if type(servers) is Set:
@@ -206,7 +209,10 @@ def of_any_server(covers: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def as_quorum(can_decide: Callable[..., bool]) -> Callable[..., bool]:
-    """Replace the properties' ``can_decide`` by ``quorum``; the tests compare the two."""
+    """Replace ``can_decide``, the properties' majority test, by the symbolic ``quorum``.
+
+    The tests compare the two.
+    """
     return lambda servers, configuration: path().decide(
         quorum(Set.of(servers).term, term_of(configuration))
     )
@@ -273,7 +279,10 @@ def another_vote() -> Any:
 
 
 def another_answer() -> Any:
-    """Return a response that says nothing about the log, but may confirm a round."""
+    """Return the arrival of an AppendEntries response that can only confirm a heartbeat round.
+
+    It says nothing about the log.
+    """
     message = made(
         AppendEntriesMismatch,
         term=Num(S.current_term(ME)),
@@ -289,7 +298,7 @@ ANSWER = Id(SOURCE), Num(MESSAGE_ROUND)
 
 
 def is_answered(server: Any, *reply: Any) -> Term:
-    """Return whether the sender is another server that confirmed the round, if there is one."""
+    """Return whether the responder is another server and confirmed the heartbeat round, if any."""
     by, of_round = reply or ANSWER
     return z3.And(by.term != ME, round_invariant(S, z(server.current_term), z(of_round), by.term))
 

@@ -50,7 +50,7 @@ from spec.state import RequestId
 
 
 def round_invariant(s: Any, term: Term, number: Term, by: Term = None) -> Term:
-    """Return the fact that a round has begun and ``by`` confirmed it. Round 0 means no round."""
+    """Return the fact that a heartbeat round has begun and ``by`` confirmed it; 0 is no round."""
     r = round_of(term, number)
     facts = s.read_begun(r), s.read_term(r) == term, True if by is None else s.read_confirmed(r, by)
     return z3.And(number >= 0, z3.Or(number == 0, z3.And(facts)))
@@ -119,7 +119,7 @@ def is_request(m: Term, message: Any) -> list[Term]:
 
 
 def assume_of_event(*facts: Any) -> None:
-    """Assume these facts about the event. The tests delete each in turn."""
+    """Add facts about the incoming event to the path condition. The tests delete each in turn."""
     path().assume(*facts)
 
 
@@ -207,7 +207,7 @@ def a_client_request() -> Any:
 
 
 def a_request_id() -> RequestId:
-    """Return the ID of the tracked read request, or of another one."""
+    """Return the ID of the one arbitrary read request that the proof tracks, or of another one."""
     return ONE if path().decide(z3.Bool("it is the request")) else NEW
 
 

@@ -118,12 +118,12 @@ class Path:
             raise Infeasible
 
     def record_pruning(self, condition: Any) -> None:
-        """Record that the facts seem to imply ``condition``, and that its negation was pruned."""
+        """Record that the branch with ``condition`` false was skipped: it seems infeasible."""
         self.pruned.append((len(self.facts), condition))
 
     @property
     def share(self) -> Fraction:
-        """Return this path's share of all paths, including the branches that it pruned."""
+        """Return the fraction of the decision tree that this path and its pruned branches cover."""
         return self.pruned_share + Fraction(1, 2 ** len(self.taken))
 
     def pruning_is_sound(self) -> Any:
@@ -135,7 +135,7 @@ class Path:
         return z3.Implies(z3.And(self.facts[:end]), does)
 
     def follows(self, kind: object, is_there: Any) -> bool:
-        """Return whether the tracked representative of this kind is present.
+        """Return whether the one arbitrary message or read that stands for its kind is present.
 
         Each obligation is about one message or one read. So a path that already tracks another kind
         may assume that this representative is absent.

@@ -141,7 +141,7 @@ WRAPPER_BY_RETURN_TYPE: dict[str, Any] = {
 
 
 class Namespace:
-    """A lifted module, for a rule that calls into it by ``module.function``."""
+    """A symbolic copy of a ``spec`` module, for a rule that calls it by ``module.function``."""
 
     def __init__(self, names: dict[str, Any]) -> None:
         self.__dict__ = names

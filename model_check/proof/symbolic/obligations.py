@@ -160,7 +160,7 @@ NO_SERVERS = z3.Const("nobody", SET)
 
 
 def counted(index: Any) -> Term:
-    """Return the quorum that the rules counted for an index, or ``NO_SERVERS``."""
+    """Return the quorum that the leader counted to commit an index, or ``NO_SERVERS``."""
     return path().notes.get("counted", {}).get(str(index), NO_SERVERS)
 
 
@@ -222,7 +222,10 @@ def append_configuration(s: Any, n: Term, configuration: Term) -> act.Effect:
 
 
 def governed(value: Term, by: joint.Governing) -> list[Term]:
-    """Return the facts that a value records ``by``. Such a value exists for every ``by``."""
+    """Return the facts that an entry's value records the configuration and origin ``by``.
+
+    Such a value exists for every ``by``.
+    """
     return [fact == wanted for fact, wanted in zip(S.governing_of(value), by, strict=True)]
 
 
@@ -322,14 +325,20 @@ class Decided:
 
 
 def voted(s: Any, vote: Any) -> Term:
-    """Return whether the abstract vote equals ``vote``, or is unchanged if that is still lazy."""
+    """Return whether the server's vote in the abstract state equals ``vote``.
+
+    If ``vote`` is a lazy field that no rule evaluated, the abstract vote must be unchanged.
+    """
     if type(vote) is FunctionType:
         return z3.And(s.has_voted(ME) == S.has_voted(ME), s.voted_for(ME) == S.voted_for(ME))
     return z3.And(s.has_voted(ME) == (vote is not None), vote is None or s.voted_for(ME) == z(vote))
 
 
 def configurations_kept(s: Any, server: Server) -> Iterator[Term]:
-    """Yield lemma instances that relate the log's last configuration to likely indices of it."""
+    """Yield instances of the lemma that a configuration is in force until the next one in the log.
+
+    They relate the log's last configuration to the indices at which its entry is likely to be.
+    """
     end, places = s.last_index(ME), [z(server.configuration_index)]
     if not isinstance(server.role, Leader):  # the log may have been truncated
         governing = s.governing(lambda i: s.entry_value(ME, i), end)
@@ -460,7 +469,10 @@ def property_obligations(
 
 
 def read_is_not_forgotten(step: Step) -> Obligation:
-    """Return ``reads_are_not_forgotten`` for the tracked request (see ``pending_reads``)."""
+    """Return the obligation that a pending read keeps waiting or is answered, but not both.
+
+    This is ``reads_are_not_forgotten`` for one arbitrary request (see ``pending_reads``).
+    """
     before, after = step.before, step.after
     arrives = isinstance(before.role, Leader) and step.event == ReadRequest(read_id=ONE)
     waited = z3.Or(waits(before.role), z3.And(arrives, IS_ASKED_HERE))
@@ -498,7 +510,10 @@ def is_violated(prop: Callable[[Step], bool | None], step: Step) -> bool:
 
 
 def to_write(rest: SkippedCall) -> list[PersistEntries]:
-    """Return a stand-in for a helper rule's effects: an empty write, if the rule may write."""
+    """Return a stand-in for the effects of a rule that is proved separately, and skipped here.
+
+    It is an empty log write if the rule may write, else nothing.
+    """
     log = rest.server.log
     end: Any = Num(base_of(log) + Seq.of(log.entries).count + 1)
     return [PersistEntries(first_index=end, entries=())] if PARTS[rest.rule].writes else []
@@ -545,7 +560,10 @@ def sent(s: Any, after: Server, effects: Effects) -> list[Obligation]:
 
 
 def carries_own_entries(s: Any, after: Server, message: Any, m: Term) -> Term:
-    """Define ``m`` as the message's abstract request; return whether it matches the log."""
+    """Return whether a sent AppendEntries or InstallSnapshot matches its sender's log.
+
+    Also define ``m`` as the message's counterpart in the abstract protocol.
+    """
     i, own = z3.Int("i"), z3.BoolVal(True)
     first, last = S.prev_log_index(m), S.final_index(m)
     if isinstance(message, InstallSnapshot):

@@ -32,7 +32,10 @@ class Requests:
     __class__ = property(lambda self: frozenset)
 
     def __init__(self, has_it: Term, some: Term) -> None:
-        """Create a set from two conditions: it has the tracked request; it has any request."""
+        """Create a set of reads from two conditions: it has the tracked one; it is non-empty.
+
+        The tracked read is one arbitrary request, which stands for all.
+        """
         self.has_it, self.some = has_it, z3.Or(has_it, some)
 
     @staticmethod
@@ -56,7 +59,7 @@ class Requests:
         return path().decide(self.some) and path().either("it is among them")
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield the tracked request if it is present, else another one if there is any."""
+        """Yield the one read that the proof tracks if it is present, else another, if any."""
         if path().follows(Requests, self.has_it):
             yield FOLLOWED
         elif path().decide(self.some):
@@ -73,7 +76,7 @@ class Requests:
     __hash__ = object.__hash__
 
     def __le__(self, other: Any) -> bool:
-        """Test inclusion for the tracked request only."""
+        """Test for a subset, considering only the one arbitrary read that the proof tracks."""
         return path().decide(z3.Implies(self.has_it, Requests.of(other).has_it))
 
     def __ge__(self, other: Any) -> bool:
@@ -98,7 +101,7 @@ class Earlier:
     __class__ = property(lambda self: tuple)
 
     def __init__(self, one: Any) -> None:
-        """Take ``one`` as the representative, in case any earlier round is pending."""
+        """Let the heartbeat round ``one`` stand for all earlier pending ones, if there are any."""
         self.one, self.some = one, z3.Bool("an earlier round is under way")
 
     def __iter__(self) -> Iterator[Any]:
@@ -107,7 +110,7 @@ class Earlier:
 
     @staticmethod
     def of(rounds: Any) -> list[tuple[Term, Any]]:
-        """Return the rounds, each with the condition under which it exists."""
+        """Return the pending heartbeat rounds, each with the condition under which it exists."""
         if type(rounds) is Earlier:
             return [(rounds.some, rounds.one)]
         return [(z3.BoolVal(True), each) for each in rounds]

@@ -87,7 +87,7 @@ def assume_step(lifted: Any, step: Step, other: Any, *properties: Callable[..., 
 
 
 def finish(server: Any, name: str, holds: Term) -> SymbolicStep:
-    """Return the obligations of a completed exchange, including ``holds``."""
+    """Return a step with the proof obligations of a completed round trip, including ``holds``."""
     obligations = [*path().notes["applies"], Obligation(name, holds)]
     return SymbolicStep(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
 

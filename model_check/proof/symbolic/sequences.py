@@ -147,7 +147,7 @@ def for_all(variable: Term, low: Term, high: Term, body: Term) -> Term:
 
 
 def _asked(variable: Term, body: Term) -> Iterator[tuple[Term, Term]]:
-    """Yield each index argument that depends on the variable, with its function application."""
+    """Yield each integer argument in ``body`` that depends on ``variable``, with its call."""
     for term in subterms(body):
         if z3.is_app(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
             yield from ((p, term) for p in term.children() if z3.is_int(p) and occurs(variable, p))
@@ -178,7 +178,10 @@ class Items:
 
 
 def on_items(generator: Any) -> tuple[Items, Callable[[Any], list[Any]]] | None:
-    """Return a generator's symbolic source and its body for one item; ``None`` if concrete."""
+    """Split a generator expression into its symbolic sequence and a function of one item.
+
+    Return ``None`` if it does not iterate over a symbolic sequence.
+    """
     frame: Any = generator.gi_frame if type(generator) is GeneratorType else None
     source = frame.f_locals.get(".0") if frame else None
     if type(source) is not Items:

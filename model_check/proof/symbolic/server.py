@@ -249,7 +249,7 @@ HAS_OLDER_ENTRIES = z3.ForAll(
 
 
 def keeps_configurations(upto: Term) -> None:
-    """Assume the lemma that relates each entry's configuration to the one at ``upto``."""
+    """Assume the lemma that a configuration is in force until the next, in the log to ``upto``."""
     path().define(_kept(upto))
 
 
@@ -418,7 +418,7 @@ def read_invariants(s: Any, server: Any, k: Term) -> list[tuple[str, Term]]:
 
 
 def waits_once(one: Any, other: Any) -> Term:
-    """Return whether the tracked read request is in at most one of two collections."""
+    """Return whether the one read that the proof tracks is in at most one of two sets of reads."""
     return z3.Not(z3.And(Requests.of(one).has_it, Requests.of(other).has_it))
 
 
@@ -468,7 +468,10 @@ def is_changing(role: Any) -> Term:
 
 
 def counts_answers(role: Any) -> Term:
-    """Return whether the leader tracks responses. Rules with a contract never change this."""
+    """Return whether the leader tracks which servers have responded to it.
+
+    The helper rules that are proved separately never change this.
+    """
     answered = inspect.unwrap(part_of(role, "answered"))
     return COUNTS if type(answered) is FunctionType else z3.BoolVal(answered is not None)
 

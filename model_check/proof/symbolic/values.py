@@ -160,7 +160,7 @@ def quorum(servers: Term, configuration: Term) -> Term:
 
 
 class Payload(Members):
-    """A symbolic payload: a configuration if ``brings`` holds, else opaque content."""
+    """A log entry's symbolic payload: a configuration if ``brings`` holds, else opaque content."""
 
     __class__ = property(lambda self: Configuration if path().decide(self.brings) else Command)
 
