@@ -251,13 +251,17 @@ class Walk:
     def _states(self) -> list[int]:
         return [self.tables.state_id(p, server) for p, server in enumerate(self.servers)]
 
+    def _token(self, value, *positions: int) -> int:
+        """Return the number of a message between two positions, or of a fact (position -1)."""
+        return self.tables._token_id(*positions, self.tables.table.number("a value", value))
+
     def _needed(self) -> set[int]:
         """Return the tokens of the unreduced state that still matter."""
         tables, states = self.tables, self._states()
-        facts = map(tables.token_id, self.facts)
+        facts = [self._token(fact, -1) for fact in self.facts]
         needed = {f for f in facts if not all(tables.is_past(state, f) for state in states)}
         for q, p, message in self.sent:
-            needed.add(tables.kept_for(states[p - 1], tables.token_id(message, q - 1, p - 1)))
+            needed.add(tables.kept_for(states[p - 1], self._token(message, q - 1, p - 1)))
         return needed - {-1}
 
     def _follow(self, reduced) -> None:

@@ -178,7 +178,7 @@ def test_live_cluster_page_shows_a_failover(browser, tmp_path):
         list(cluster.start())
         with closing(LocalPage(cluster.http, cluster.actions)) as page:
             browser.get(page.url)
-            wait_for(browser, "#summary", " leads term ")
+            wait_for(browser, "#summary", " is the leader in term ")
             leader = text_of(browser, "#summary").split()[0]
             card = browser.find_element(By.ID, leader)
             stop, *others = card.find_elements(By.CSS_SELECTOR, "button")
@@ -187,7 +187,7 @@ def test_live_cluster_page_shows_a_failover(browser, tmp_path):
             assert [stop.text, *(other.is_enabled() for other in others)] == ["start", False, False]
             WebDriverWait(browser, 60).until(
                 lambda _: (
-                    " leads term " in (summary := text_of(browser, "#summary"))
+                    " is the leader in term " in (summary := text_of(browser, "#summary"))
                     and summary.split()[0] != leader
                 )
             )
