@@ -50,10 +50,12 @@ class RecordedCluster(Notation):
         return self.act(process, state, Receive(source=ServerId(source), message=message))
 
     def act(self, process: int, state: Server, action: Event) -> Outcome[Server, Message, Fact]:
+        """Take a step of the rules. Messages to a node without records are lost."""
         after, effects = step(SERVER, state, action)
+        sends = (e for e in effects if isinstance(e, Send) and e.to in self.processes)
         return Outcome(
             state=after,
-            sends=tuple((e.to, e.message) for e in effects if isinstance(e, Send)),
+            sends=tuple((e.to, e.message) for e in sends),
             facts=facts(state, after, effects),
             step=(state, action, after, effects),
         )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from operator import or_, sub
@@ -11,13 +11,15 @@ from pathlib import Path as File
 
 from impl.recording import RULES
 from model_check.core.errors import ModelError
+from model_check.core.properties import Sent
+from model_check.core.values import Content
 from model_check.replay.checking import RunChecker
 from model_check.replay.checks_without_replay import first_violation
 from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
 from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.parallel_checking import Batches, BatchFailed
 from model_check.replay.record_files import NoRecords, Recording, find_recordings, since_upgrade
-from model_check.reporting.trace_step import Violation
+from model_check.reporting.trace_step import TraceStep, Violation
 from model_check.runs.stepper import Path
 from spec.events import Receive
 from spec.log import base_index
@@ -199,9 +201,27 @@ class Window:
         """Return the last steps as a checked run of a model, with committed entries compacted."""
         servers = shortened(self._before)
         path = Path(model := RecordedCluster(self._name, servers))
-        for step in self._steps:
-            path.take(trace_step(model, step.before, step.event))
+        steps = [trace_step(model, step.before, step.event) for step in self._steps]
+        for source, target, message in _initially_in_flight(steps):
+            path.network.send(source, [(target, message)])
+        for step in steps:
+            path.take(step)
         return path
+
+
+def _initially_in_flight(steps: Iterable[TraceStep]) -> Iterator[Sent]:
+    """Yield the messages that are delivered in these steps before any of them sends them.
+
+    They were sent earlier, or their sending is not recorded; the sender may have no record at all.
+    """
+    sent = set[Content]()
+    for step in steps:
+        if step.source is not None:
+            delivered = step.source, step.process, step.message
+            if Content(delivered) not in sent:
+                yield Sent(*delivered)
+        if step.outcome:
+            sent.update(Content((step.process, *send)) for send in step.outcome.sends)
 
 
 def shortened(servers: Mapping[ServerId, Server]) -> dict[ServerId, Server]:

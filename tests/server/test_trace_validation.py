@@ -493,6 +493,19 @@ def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
     path.take(path.choices()[0].step)
 
 
+@pytest.mark.parametrize("nodes", [("n1", "n2", "n3"), ("n1", "n2")])
+def test_the_last_steps_may_deliver_messages_that_they_do_not_send(tmp_path, monkeypatch, nodes):
+    """Such a message was sent before the first of these steps, or by a node without records."""
+    monkeypatch.setattr("model_check.replay.run.WINDOW_STEPS", 7)
+    record_run(tmp_path)
+    path = last_steps([tmp_path / node for node in nodes])
+    assert path.steps[0].source is not None
+    assert timeline_of(path.trace()).lanes == nodes
+    offered = [(one.source, one.process, one.message) for one, _ in path.choices()]
+    for one in path.steps:
+        assert one.source is None or (one.source, one.process, one.message) in offered
+
+
 def test_the_last_steps_omit_trailing_heartbeats(tmp_path, capsys):
     """A message that changes no state is still shown as delivered."""
 
