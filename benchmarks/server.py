@@ -1,8 +1,8 @@
 """``python -m benchmarks.server``: compare the server with etcd and PySyncObj under the same load.
 
 Three nodes and the load share this machine. Every server gets the same closed loop of clients
-(``benchmarks.load``), sent to its leader; ours also gets redis-benchmark. ``--write`` puts the
-tables into BENCHMARKS.md. A server that is not installed gets a row that says so.
+(``benchmarks.load_generator``), sent to its leader; ours also gets redis-benchmark. ``--write``
+puts the tables into BENCHMARKS.md. A server that is not installed gets a row that says so.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ from pathlib import Path
 
 import hiredis
 
-from benchmarks import bulk_load, outages, pauses
+from benchmarks import bulk_load, event_loop_stalls, write_outage
 from benchmarks.checker import machine, replace_between
-from benchmarks.peers import NotInstalled
+from benchmarks.compare_checkers import NotInstalled
 from impl.cli.local_cluster import LocalCluster, choose_ports
 
 BEGIN, END = "<!-- begin: make bench-server -->", "<!-- end: make bench-server -->"
@@ -150,7 +150,7 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
     own = [f"127.0.0.1:{p.peers}" for p in ports]
     commands = []
     for i, p in enumerate(ports):
-        command = [sys.executable, "-m", "benchmarks.replicated_dict", str(p.clients), own[i]]
+        command = [sys.executable, "-m", "benchmarks.pysyncobj_server", str(p.clients), own[i]]
         command += [address for address in own if address != own[i]]
         commands.append([*command, *(["--journal", str(folder / f"{i}")] if has_journal else [])])
     with processes(commands, folder) as pids:
@@ -197,7 +197,7 @@ def cpu_s(pids: Sequence[int]) -> float:
 
 def measure(served: Served, operation: str, connections: int, seconds: float) -> Cell:
     """Run one load."""
-    command = [sys.executable, "-m", "benchmarks.load", served.leader]
+    command = [sys.executable, "-m", "benchmarks.load_generator", served.leader]
     command += ["--protocol", served.protocol, "--operation", operation]
     command += ["--connections", str(connections), "--seconds", str(seconds)]
     before = cpu_s(served.pids)
@@ -320,7 +320,7 @@ def main() -> None:
     if redis:
         emit("", *heading("redis-benchmark, this server"), *redis)
     if options.only in (None, "ours"):
-        for table in (outages.table, pauses.table, bulk_load.table):
+        for table in (write_outage.table, event_loop_stalls.table, bulk_load.table):
             with tempfile.TemporaryDirectory(dir=ROOT) as name:
                 emit("", *table(Path(name)))
     if options.write:

@@ -3,11 +3,12 @@
 This package only re-exports; ``docs/embedding.md`` is its manual.
 """
 
-from checked_raft import _shadowing  # noqa: F401  # isort: skip
+from checked_raft import _import_shadowing  # noqa: F401  # isort: skip
 from impl.client import Client, CommandFailed, WatchTrimmed
 from impl.config.address import ConfigError
+from impl.embedded_offline_backup import backup_directory, restore
 from impl.embedding.blocking import Blocking, BlockingClient, BlockingLease
-from impl.embedding.host import Status
+from impl.embedding.lifecycle import Status
 from impl.embedding.replicated import Options, Replicated
 from impl.embedding.schema import command, now
 from impl.errors import (
@@ -22,7 +23,6 @@ from impl.errors import (
 )
 from impl.locks import Lease
 from impl.machine import Failure, Result, StateMachine
-from impl.recovery import backup_directory, restore
 from impl.replica import Replica
 from impl.storage.files import DirectoryInUse, StorageError
 

@@ -2,11 +2,11 @@
 
 from importlib.util import find_spec
 
-from impl.testing.objects import Simulation
+from impl.testing.object_simulation import Simulation
 
 __all__ = ["ObjectStateMachine", "Simulation", "state_machine"]
 
 if find_spec("hypothesis") is None:
     raise ImportError("checked_raft.testing needs Hypothesis: pip install hypothesis")
 
-from impl.testing.user_machine import ObjectStateMachine, state_machine
+from impl.testing.stateful_user_objects import ObjectStateMachine, state_machine

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import aclosing, suppress
 from typing import Any, Protocol, cast
 
-from impl.connection import Word
+from impl.client_connection import Word
 from impl.errors import ClientError, Stopped
 from impl.locks import LockRequest
 

@@ -24,11 +24,11 @@ from impl.membership.reconciler import Reconciler
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
-from impl.recording import Recorder
 from impl.storage.application_marker import bind_directory
 from impl.storage.journal import PersistentState
 from impl.storage.storage import SqliteStorage, open_storage
-from impl.storage.threads import DiskThread, SnapshotThread
+from impl.storage.writer_threads import DiskThread, SnapshotThread
+from impl.trace_recording import Recorder
 from impl.transport.links import PeerLimits, Peers, Security
 from spec.identity import as_identified
 from spec.log import base_index, last_index

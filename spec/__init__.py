@@ -35,7 +35,7 @@ The protocol, and the rules for its drivers:
 19. ``identity``: cluster IDs, bootstrapping, and which server a data directory is
 20. ``fencing``: detecting a stale copy of a data directory
 21. ``replacement``: replacing a server that has lost its disk (§6)
-22. ``cluster``: the initial cluster, and its history variables
+22. ``history_variables``: the initial cluster, and its history variables
 23. ``disk``: durable state, pending writes, and the messages that wait for them
 24. ``sessions``: client sessions, so that a retried command takes effect once (§8)
 25. ``clients``: what clients request and observe (§8)

@@ -14,9 +14,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from spec.cluster import remembered
 from spec.events import ReadReady
 from spec.fast_replace import replace
+from spec.history_variables import remembered
 from spec.log import base_index, entries_from, entry_at, term_at
 from spec.sessions import (
     ClientCommand,

@@ -10,9 +10,9 @@ import itertools
 from typing import assert_never
 
 from spec.check_quorum import forget_leader, reset_answers
-from spec.cluster import Committed, Elected, Fact
 from spec.events import ElectionTimeout, Event, Receive
 from spec.fast_replace import replace
+from spec.history_variables import Committed, Elected, Fact
 from spec.membership import is_outside
 from spec.messages import (
     AppendEntries,

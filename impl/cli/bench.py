@@ -13,7 +13,7 @@ import click
 import hiredis
 import uvloop
 
-from impl.cli.connection import (
+from impl.cli.common import (
     ClusterAccess,
     NotReached,
     Refused,
@@ -24,8 +24,8 @@ from impl.cli.connection import (
     output_options,
     show,
 )
+from impl.client_connection import Connection, encode, why_unreachable
 from impl.config.address import Address
-from impl.connection import Connection, encode, why_unreachable
 
 WARM_UP_S = 0.5
 """The warm-up time before the measurement starts."""

@@ -16,9 +16,9 @@ from typing import Any
 import click
 import uvloop
 
-from impl.cli.connection import Refused, usage
+from impl.cli.common import Refused, usage
 from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
-from impl.cli.local_page import LocalPage
+from impl.cli.local_cluster_page import LocalPage
 from impl.config.address import ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.settings import ResolvedSettings, Settings, configure, parse_cluster, read_password

@@ -21,7 +21,7 @@ from urllib.parse import parse_qsl, unquote_to_bytes, urlsplit
 import click
 import hiredis
 
-from impl.cli.connection import (
+from impl.cli.common import (
     ClusterAccess,
     NotReached,
     OutcomeUnknown,
@@ -33,9 +33,9 @@ from impl.cli.connection import (
     tls_context,
     usage,
 )
+from impl.client_connection import Connection, Word
 from impl.config.address import Address, ConfigError, whole
 from impl.config.settings import read_password
-from impl.connection import Connection, Word
 from impl.errors import CommandFailed, Unavailable
 from impl.store.database import MAX_VALUE_BYTES
 from impl.store.store import DATABASES

@@ -14,8 +14,8 @@ import msgspec
 
 from impl.backup.restore import restore, save_directory
 from impl.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, new_file, verify
-from impl.cli.cluster import CATCH_UP_S
-from impl.cli.connection import (
+from impl.cli.cluster_commands import CATCH_UP_S
+from impl.cli.common import (
     ClusterAccess,
     Refused,
     connection_options,
@@ -24,9 +24,9 @@ from impl.cli.connection import (
     show,
     usage,
 )
+from impl.client_connection import Connection
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.config.settings import parse_cluster
-from impl.connection import Connection
 from impl.storage.files import StorageError, disk_errors
 from spec.state import ServerId
 

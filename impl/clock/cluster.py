@@ -27,7 +27,7 @@ from collections.abc import Callable
 from math import inf
 
 from impl.clock.local import LoopClock
-from impl.conditions import Problem
+from impl.health_conditions import Problem
 from impl.machine import decode_result, encode_result
 from impl.transport.wire import Forward, ForwardDone, ForwardFailed, NodeMessage
 from spec.quorum import is_quorum, members

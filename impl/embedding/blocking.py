@@ -16,7 +16,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from impl.client import Client
 from impl.config.address import ConfigError
-from impl.embedding.host import Status
+from impl.embedding.lifecycle import Status
 from impl.embedding.replicated import Options, Replicated
 from impl.errors import OutcomeUnknown, Stopped
 from impl.locks import TTL_S, Lease, LockRequest, Locks, make_lock_request

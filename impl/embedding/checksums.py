@@ -20,7 +20,7 @@ from zlib import crc32
 
 import msgspec
 
-from impl.embedding.application import CHECK_TIME, Application, describe
+from impl.embedding.base_state_machine import CHECK_TIME, Application, describe
 from impl.member import Member
 from impl.node.writes import command_of
 from impl.transport.handshake import Checksum

@@ -9,8 +9,8 @@ from typing import cast
 
 from msgspec.msgpack import encode
 
-from impl.embedding.objects import OPEN_SESSION, Call
-from impl.embedding.results import MAX_BYTES
+from impl.embedding.dataclass_state_machine import OPEN_SESSION, Call
+from impl.embedding.result_encoding import MAX_BYTES
 from impl.errors import OutcomeUnknown, Stopped, Unavailable
 from impl.machine import Failure, Result
 from impl.node.node import Node

@@ -8,14 +8,14 @@ from datetime import UTC, datetime
 from errno import EFBIG, EMFILE, ENOSPC
 from typing import Protocol
 
-from impl.conditions import Problem
 from impl.config.settings import Settings
 from impl.config.tls import Validity
+from impl.health_conditions import Problem
 from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, Admission, show_cluster
 from impl.membership.legacy_handshake import introduction_in
 from impl.node.node import Node
 from impl.storage.storage import SqliteStorage
-from impl.storage.threads import DiskThread
+from impl.storage.writer_threads import DiskThread
 from impl.transport.links import ONE_WAY, Peers
 from spec.fencing import Cause
 from spec.identity import member_of, numbers_in

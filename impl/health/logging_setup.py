@@ -20,7 +20,7 @@ from queue import Full, Queue
 from threading import Thread
 from typing import Any, TextIO
 
-from impl.conditions import printable
+from impl.health_conditions import printable
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.logs")

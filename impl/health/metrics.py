@@ -31,10 +31,10 @@ from prometheus_client.core import CounterMetricFamily, Metric
 from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
-from impl.conditions import printable
 from impl.config.address import Address
 from impl.health.readiness import why_not_ready
 from impl.health.status import PeerStatus, Status
+from impl.health_conditions import printable
 from spec.state import ServerId, Term
 
 PAGE = Path(__file__).with_name("page.html")

@@ -11,9 +11,9 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 
-from impl.conditions import Problem
 from impl.health import checks
 from impl.health.checks import Monitored
+from impl.health_conditions import Problem
 from impl.node.requests import NotDone, Outcome
 from spec.fencing import Cause
 from spec.log import last_index

@@ -15,7 +15,7 @@ import msgspec
 
 from impl.storage.files import StorageError
 from impl.storage.storage import SqliteStorage
-from impl.storage.threads import SnapshotThread
+from impl.storage.writer_threads import SnapshotThread
 from spec.fast_replace import replace
 from spec.fencing import Cause, Evidence, Fence, HighWaterMark
 from spec.identity import NONCE_BITS, Identity, incarnation_of

@@ -3,13 +3,13 @@
 - ``listener`` accepts clients; ``connection`` is one client on TCP.
 - ``parser`` turns bytes into commands.
 - ``session`` looks a command up in ``commands`` and decides what it asks for (``command_actions``).
-  ``transactions``: MULTI to EXEC; ``auth``: AUTH, HELLO, names; ``configuration``: CONFIG;
+  ``transactions``: MULTI to EXEC; ``auth``: AUTH, HELLO, names; ``config_command``: CONFIG;
   ``sentinel``: where the leader is.
 - ``batching`` combines the commands of many clients into one request to the node.
 - ``replies`` encodes the results.
 
-``memory`` and ``fairness`` keep greedy clients from delaying others; ``client_registry`` lists,
-pauses and closes connections. ``change_stream`` serves changes, and ``blocked_clients`` holds the
-XREADs that wait for one. ``scripts`` runs EVAL in a worker process, ``impl.scripting``.
-``tracking`` invalidates client-side caches.
+``client_memory_limit`` and ``fair_scheduling`` keep greedy clients from delaying others;
+``client_registry`` lists, pauses and closes connections. ``change_stream`` serves changes, and
+``blocked_clients`` holds the XREADs that wait for one. ``scripts`` runs EVAL in a worker process,
+``impl.scripting``. ``tracking`` invalidates client-side caches.
 """

@@ -21,7 +21,6 @@ from aiohttp.web import AppRunner
 
 from impl.backup.snapshot_download import Exports
 from impl.clock.local import LoopClock
-from impl.conditions import Problem, printable
 from impl.config import tls
 from impl.config.address import Address, ConfigError
 from impl.config.settings import Settings, read_password
@@ -29,6 +28,7 @@ from impl.health.checks import check_certificates, check_clients, check_memory, 
 from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
 from impl.health.status import PeerStatus, Status, resident_bytes, version
+from impl.health_conditions import Problem, printable
 from impl.member import Member, limits_of, open_directory
 from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.membership.admission import show_cluster

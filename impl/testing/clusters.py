@@ -8,8 +8,8 @@ from collections.abc import Callable
 from itertools import count
 from typing import Generic, TypeVar
 
-from impl.testing.checks import agree
 from impl.testing.disk import Disks
+from impl.testing.final_checks import agree
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import M, Node, ReplicaNode, ServerNode
 from spec.identity import numbers_in

@@ -13,7 +13,7 @@ from random import Random
 from typing import Any
 
 from impl.testing.filesystem import DurableFile, FileSystem
-from impl.testing.loop import CURRENT_MACHINE
+from impl.testing.virtual_time_loop import CURRENT_MACHINE
 
 LATENCY_S = 0.001, 0.004
 """The range of the latency of one job, such as a write with its fsync."""

@@ -10,8 +10,8 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any
 
-from impl.testing.logs import Log
-from impl.testing.loop import CURRENT_MACHINE, Call, Loop, Machine
+from impl.testing.log_capture import Log
+from impl.testing.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
 TCP_TIMEOUT_S = 10.0

@@ -13,8 +13,8 @@ from enum import Enum, auto
 from inspect import signature
 from typing import TYPE_CHECKING, Annotated, Any, get_origin, get_type_hints
 
-from spec.cluster import Committed, Elected, Fact, facts
 from spec.events import Receive
+from spec.history_variables import Committed, Elected, Fact, facts
 from spec.identity import ClusterId
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
@@ -22,8 +22,8 @@ from spec.raft import SERVER, recover
 from spec.state import Configuration, Log, Server, ServerId
 
 if TYPE_CHECKING:
-    from impl.testing.loop import Loop
     from impl.testing.nodes import Node
+    from impl.testing.virtual_time_loop import Loop
 
 
 class Shape(Enum):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from math import inf
 
-from impl.connection import Connection, encode
+from impl.client_connection import Connection, encode
 from impl.testing.clients import REPLY_S, NotExecuted, PlainClient, UnknownOutcome, result_of
 
 TTL_TOLERANCE_S = 0.5

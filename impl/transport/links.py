@@ -21,8 +21,8 @@ from typing import Any, Protocol
 
 import msgspec
 
-from impl.conditions import SILENT
 from impl.config.address import Address, ConfigError
+from impl.health_conditions import SILENT
 from impl.transport.connections import Incoming, Outgoing
 from impl.transport.handshake import HandshakeError, Offer, RejectReason
 from impl.transport.resolver import Resolver

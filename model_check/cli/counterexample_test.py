@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from model_check.cli.common_flags import add_model_flags, add_refinement
 from model_check.cli.select_model import unreduced_model
-from model_check.explorer.traces import BadTrace, follow
+from model_check.explorer.trace_loading import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import title_of

@@ -12,7 +12,7 @@ from pathlib import Path
 from string import ascii_lowercase
 
 from model_check.cli.common_flags import require_writable, seconds
-from model_check.cli.prove_states import run_states
+from model_check.cli.evaluate_lemmas import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
 from model_check.proof import (
@@ -157,7 +157,7 @@ def main(options: argparse.Namespace) -> int:
 
 def prove_code(options: argparse.Namespace) -> int:
     from model_check.cli import prove_code as code
-    from model_check.proof.symbolic.check import Subject
+    from model_check.proof.symbolic.prove_refinement import Subject
 
     for flag in ("theory", "list", "states", "export", "details"):
         if getattr(options, flag):

@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from model_check.proof.prover import solver_version
-from model_check.proof.symbolic.check import Found, Subject, first_refused, prove
 from model_check.proof.symbolic.covered_events import (
     ALL,
     NOT_COVERED,
@@ -19,6 +18,7 @@ from model_check.proof.symbolic.covered_events import (
     events_touched_by,
     must_be_refused,
 )
+from model_check.proof.symbolic.prove_refinement import Found, Subject, first_refused, prove
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED

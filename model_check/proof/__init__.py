@@ -10,7 +10,7 @@ Reading order:
 6. ``prover``: the proof obligations: one query per lemma and action
 7. ``quorums``: the proof that quorums intersect, for any finite sets of servers
 8. ``refinement``: the check that a concrete step of ``spec.raft`` refines the protocol
-9. ``concrete_check``: evaluation of the lemmas on states that ``spec.raft`` reaches
+9. ``lemmas_on_concrete_runs``: evaluation of the lemmas on states that ``spec.raft`` reaches
 10. ``symbolic``: refinement for every server, by symbolic execution of ``spec``
 
 ``snapshots``, ``membership`` and ``reads`` extend 2, 3 and 4 with §7, §6 and §8 of the paper.

@@ -4,8 +4,8 @@ The value of an entry is its payload. With joint consensus the value also record
 that governs the entry, and that configuration's origin (``membership``).
 
 The abstract protocol keeps compacted entries, but a server does not. They are unknown here
-(``Covered``), so a step must refine the protocol *whatever* they are. ``concrete_check`` tracks the
-true entries.
+(``Covered``), so a step must refine the protocol *whatever* they are. ``lemmas_on_concrete_runs``
+tracks the true entries.
 """
 
 from __future__ import annotations

@@ -32,8 +32,8 @@ from spec.clients import (
     is_awaited,
     new_client,
 )
-from spec.cluster import Committed, Fact, led
 from spec.events import ClientRequest, ClientRequestAccepted, Effects, Event, ReadReady, ReadRequest
+from spec.history_variables import Committed, Fact, led
 from spec.leases import holds_lease
 from spec.messages import Message, ReadIndexRequest
 from spec.sessions import ClientCommand

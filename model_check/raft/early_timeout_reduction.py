@@ -20,9 +20,9 @@ from typing import Any
 
 from model_check.model import AnyStep, Property
 from model_check.raft.servers import Servers
-from spec.cluster import facts
 from spec.events import Effects, Event, Send
 from spec.fast_replace import replace
+from spec.history_variables import facts
 from spec.messages import PreVoteResponse
 from spec.reduction_hints import after_timeout, is_hindered, possible_before_timeout
 from spec.state import Leader, Server

@@ -28,10 +28,10 @@ from model_check.raft.servers import Action, Servers
 from model_check.raft.setup import Setup
 from spec import progress
 from spec.clients import Client, ClientFact
-from spec.cluster import Committed, Fact, remembers
 from spec.disk import ServerOnDisk, WriteCompletes, recovered
 from spec.events import Restart
 from spec.fast_replace import maker
+from spec.history_variables import Committed, Fact, remembers
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import DURABLY
@@ -84,7 +84,7 @@ VIEWS: dict[type, Callable[[object], object]] = {
 def snapshots_remember(commit: Committed, state: object) -> bool | None:
     """Check that a snapshot was made of the committed entries, each at its index (§7).
 
-    It applies where the state machine is ``spec.cluster.remembered``.
+    It applies where the state machine is ``spec.history_variables.remembered``.
     """
     server = server_in(state)
     snapshot = server and server.log.snapshot

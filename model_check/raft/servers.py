@@ -17,7 +17,6 @@ import spec.raft
 from model_check.model import Outcome
 from model_check.raft.setup import Membership, Setup, Snapshots
 from spec.check_quorum import forget_leader, hears_leader
-from spec.cluster import C_NEW, C_OLD_NEW, facts, initial_server, remembered
 from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,
@@ -38,6 +37,7 @@ from spec.events import (
     TransferLeadership,
 )
 from spec.fast_replace import maker, replace
+from spec.history_variables import C_NEW, C_OLD_NEW, facts, initial_server, remembered
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, AppendEntriesSuccess, TimeoutNow
 from spec.quorum import members

@@ -16,10 +16,10 @@ from model_check.raft.properties import make_step
 from model_check.replay.history_properties import History, check_each
 from model_check.replay.log_suffixes import LogViews
 from model_check.replay.merge import ReplayedStep, merge_steps
-from model_check.replay.model import ALL_PROPERTIES
+from model_check.replay.recorded_cluster_model import ALL_PROPERTIES
 from model_check.replay.step_dedup import StepDedup
 from model_check.reporting.trace_step import Violation
-from spec.cluster import Fact
+from spec.history_variables import Fact
 from spec.properties.catalog import PROPERTIES
 from spec.state import Server, ServerId
 

@@ -13,11 +13,11 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from impl.recording import RULES, Beginning, Ended, Happened
+from impl.trace_recording import RULES, Beginning, Ended, Happened
 from model_check.replay.record_files import NoRecords, Recording, name_of
-from spec.cluster import Fact, facts
 from spec.events import Effects, Event, Receive, Send
 from spec.fast_replace import maker, replace
+from spec.history_variables import Fact, facts
 from spec.identity import is_incarnation
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, InstallSnapshot

@@ -9,16 +9,16 @@ from dataclasses import dataclass, replace
 from operator import or_, sub
 from pathlib import Path as File
 
-from impl.recording import RULES
+from impl.trace_recording import RULES
 from model_check.core.errors import ModelError
 from model_check.core.properties import Sent
 from model_check.core.values import Content
 from model_check.replay.checking import RunChecker
 from model_check.replay.checks_without_replay import first_violation
 from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
-from model_check.replay.model import RecordedCluster, trace_step
 from model_check.replay.parallel_checking import Batches, BatchFailed
 from model_check.replay.record_files import NoRecords, Recording, find_recordings, since_upgrade
+from model_check.replay.recorded_cluster_model import RecordedCluster, trace_step
 from model_check.reporting.trace_step import TraceStep, Violation
 from model_check.runs.stepper import Path
 from spec.events import Receive

@@ -22,8 +22,8 @@ from operator import attrgetter
 from typing import Any, get_type_hints
 
 from model_check.replay.merge import ReplayedStep
-from spec.cluster import Elected, Fact
 from spec.events import ClientRequest, ReadRequest
+from spec.history_variables import Elected, Fact
 from spec.log import agreement, base_index, entries_from, last_index, last_term
 from spec.state import (
     NO_ROUND,

@@ -18,7 +18,7 @@ from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
 from model_check.raft.setup import Membership, Setup
 from model_check.reporting.result import EXIT_DEAD_END
-from tests.support.reduction_evidence import ALL_REDUCTIONS
+from tests.support.reached_state_summaries import ALL_REDUCTIONS
 from tests.support.reference_search import Reference
 
 pytestmark = pytest.mark.slow

@@ -23,7 +23,7 @@ from model_check import (
     Sent,
     check,
 )
-from tests.support.checker import main, simulate
+from tests.support.checker_imports import main, simulate
 from tests.support.reference_search import Reference
 
 

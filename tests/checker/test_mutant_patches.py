@@ -1,6 +1,7 @@
 """The mutant catalogue: every patch applies, changes the rules, and has no side effects.
 
-Where the unreduced graph is small, ``model_check.small`` confirms which property kills a mutant.
+Where the unreduced graph is small, ``model_check.reference_checker`` confirms which property kills
+a mutant.
 """
 
 from __future__ import annotations
@@ -29,11 +30,11 @@ from model_check.raft.mutants import (
 )
 from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
-from model_check.small import explore
-from spec.cluster import initial_server
+from model_check.reference_checker import explore
 from spec.events import (
     ElectionTimeout,
 )
+from spec.history_variables import initial_server
 from spec.progress import GOALS
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import PAPER

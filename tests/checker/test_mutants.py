@@ -22,7 +22,7 @@ from model_check.raft.servers import RULES
 from model_check.raft.setup import ParallelWrite, Setup
 from spec.progress import GOALS
 from spec.properties.catalog import PROPERTIES, WITNESSES
-from tests.support.reduction_evidence import ALL_REDUCTIONS, PLAIN
+from tests.support.reached_state_summaries import ALL_REDUCTIONS, PLAIN
 
 pytestmark = pytest.mark.slow
 

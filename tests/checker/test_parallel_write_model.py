@@ -12,7 +12,7 @@ from model_check.raft.model import RaftModel
 from model_check.raft.setup import ParallelWrite, Setup
 from spec.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
-from tests.support.reduction_evidence import ALL_REDUCTIONS, Seen, searched
+from tests.support.reached_state_summaries import ALL_REDUCTIONS, Seen, searched
 
 pytestmark = pytest.mark.slow
 

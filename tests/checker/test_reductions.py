@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from model_check import small
+from model_check import reference_checker
 from model_check.core.reductions import Reductions
 from model_check.core.search import Search
 from model_check.core.state_space import StateSpace
@@ -19,10 +19,10 @@ from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.servers import Action
 from model_check.raft.setup import ClientBounds, Membership, ParallelWrite, Setup, Snapshots
-from spec.cluster import Committed, Fact
+from spec.history_variables import Committed, Fact
 from spec.messages import Message
 from spec.state import Server
-from tests.support.reduction_evidence import (
+from tests.support.reached_state_summaries import (
     ALL_REDUCTIONS,
     PLAIN,
     Seen,
@@ -185,8 +185,10 @@ def test_unreduced_counts_match_the_small_checker(bounds: tuple[int, int, int, s
     model = WithoutProperties(
         Setup(servers=servers, terms=terms, log_length=log_length, profile=profile)
     )
-    states, _, _ = small.explore(model)
-    taken = [(now[0], after[0]) for now in states for _, after in small.steps(model, now)]
+    states, _, _ = reference_checker.explore(model)
+    taken = [
+        (now[0], after[0]) for now in states for _, after in reference_checker.steps(model, now)
+    ]
     moves = sum(before != after for before, after in taken)
     counts = (
         search.space.counters.states,

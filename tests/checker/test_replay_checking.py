@@ -14,10 +14,9 @@ from model_check.core.properties import Now
 from model_check.model import AllWhere, AnyState, AnyStep
 from model_check.replay.checking import StateChecker, StepChecker
 from model_check.replay.merge import ReplayedStep, merge_steps
-from model_check.replay.model import ALL_PROPERTIES, RecordedCluster
+from model_check.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
 from model_check.replay.step_dedup import StepDedup
 from model_check.runs.step_evaluation import violation_in_state
-from spec.cluster import Committed, Elected, facts, initial_server
 from spec.events import (
     ChangeMembership,
     ClientRequest,
@@ -31,6 +30,7 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
+from spec.history_variables import Committed, Elected, facts, initial_server
 from spec.log import base_index
 from spec.persistent_sequence import Entries
 from spec.properties.base import Step

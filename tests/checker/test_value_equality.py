@@ -27,8 +27,8 @@ from model_check.channels.network import Network
 from model_check.core.values import Content, among, numbered, same
 from model_check.scale.checkpoint import Checkpoints
 from spec.persistent_sequence import Entries
-from tests.support.checker import simulate
-from tests.support.reduction_evidence import PLAIN
+from tests.support.checker_imports import simulate
+from tests.support.reached_state_summaries import PLAIN
 
 
 class Commit(NamedTuple):

@@ -16,13 +16,13 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.support.ui import WebDriverWait
 
 from impl.cli.local_cluster import LocalCluster
-from impl.cli.local_page import LocalPage
+from impl.cli.local_cluster_page import LocalPage
 from model_check.cli.explore import begin_run
 from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import play, scenarios
 from model_check.explorer.server import Explorer, Server
 from model_check.runs.stepper import Path
-from tests.diagrams.test_files import Odd
+from tests.diagrams.test_trace_export import Odd
 from tests.support.processes import free_port
 
 CHROMIUM, DRIVER = (shutil.which(name) for name in ("chromium", "chromedriver"))

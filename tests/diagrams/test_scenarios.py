@@ -11,7 +11,7 @@ from model_check.diagrams.svg import svg_of
 from model_check.diagrams.timeline import timeline_of
 from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import BadScenario, find, parse, play, scenarios
-from model_check.explorer.traces import BadTrace, follow, read
+from model_check.explorer.trace_loading import BadTrace, follow, read
 from spec.state import Follower, Leader
 
 PICTURES = File(__file__).parent.parent.parent / "docs" / "pictures"

@@ -10,7 +10,7 @@ import pytest
 from checked_raft import Client, LockLost
 from checked_raft.testing import Simulation
 from impl.testing import Operator, simulate
-from tests.embedding.objects import Shop
+from tests.embedding.sample_objects import Shop
 
 
 class Holders:

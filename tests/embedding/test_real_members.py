@@ -21,7 +21,7 @@ import checked_raft
 from checked_raft import Blocking, LockLost, Replica, Replicated, Stopped, StorageError
 from examples.replicated_counter import Counter
 from impl.__main__ import main as raftctl
-from tests.embedding.objects import OutOfStock, RandomShop, Shop
+from tests.embedding.sample_objects import OutOfStock, RandomShop, Shop
 from tests.support.doc_runner import ROOT, blocks
 from tests.support.processes import PATIENCE_S, eventually, free_port
 
@@ -258,7 +258,7 @@ def test_flask_program_of_the_guide_runs_under_gunicorn(launch, tmp_path):
 
 
 def test_script_that_does_not_close_its_member_exits_cleanly(place, tmp_path):
-    program = "from checked_raft import *; from tests.embedding.objects import Shop; "
+    program = "from checked_raft import *; from tests.embedding.sample_objects import Shop; "
     program += f"Blocking(Shop, **{place | {'data_dir': 'data'}}).call(Shop.add, 'tea')"
     words = [sys.executable, "-c", program]
     done = subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, capture_output=True, text=True)

@@ -18,7 +18,14 @@ from checked_raft import (
     now,
 )
 from checked_raft.testing import Simulation
-from tests.embedding.objects import DoublingShop, NewShop, Order, OutOfStock, RandomShop, Shop
+from tests.embedding.sample_objects import (
+    DoublingShop,
+    NewShop,
+    Order,
+    OutOfStock,
+    RandomShop,
+    Shop,
+)
 
 
 def status(simulation, member):
@@ -162,7 +169,7 @@ def test_an_object_beyond_its_limit_accepts_only_commands_that_shrink_it():
 
 
 def test_commands_wait_while_a_large_state_is_read_in_slices(monkeypatch):
-    monkeypatch.setattr("impl.embedding.application.SLICE_BYTES", 1)
+    monkeypatch.setattr("impl.embedding.base_state_machine.SLICE_BYTES", 1)
     with Simulation(Shop, strict=False) as simulation:
         for number in range(40):
             simulation.call(Shop.add, str(number))

@@ -21,7 +21,7 @@ from msgspec.msgpack import encode
 from checked_raft import ConfigError, Replicated, command
 from checked_raft.testing import Simulation, state_machine
 from impl.embedding.encoding import pieces
-from tests.embedding.objects import Order, OutOfStock, Shop
+from tests.embedding.sample_objects import Order, OutOfStock, Shop
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
 

@@ -7,7 +7,7 @@ import z3
 
 from model_check.proof.symbolic import events
 from model_check.proof.symbolic import server as symbolic_server
-from model_check.proof.symbolic.check import Subject, first_refused, proof_of
+from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
 
 pytestmark = pytest.mark.long
 

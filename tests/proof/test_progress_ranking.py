@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from model_check.proof.symbolic import progress_ranking
-from model_check.proof.symbolic.check import Subject, proof_of
 from model_check.proof.symbolic.executor import Explorer
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.proof.symbolic.prove_refinement import Subject, proof_of
 
 pytestmark = pytest.mark.slow
 

@@ -10,8 +10,7 @@ import pytest
 import z3
 
 from model_check.cli import prove_code
-from model_check.proof.symbolic import check
-from model_check.proof.symbolic.check import Subject, explore, proof_of, prove
+from model_check.proof.symbolic import prove_refinement
 from model_check.proof.symbolic.covered_events import ALL
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.executor import (
@@ -28,6 +27,7 @@ from model_check.proof.symbolic.obligations import (
     PROGRESS_PROPERTIES,
     Obligation,
 )
+from model_check.proof.symbolic.prove_refinement import Subject, explore, proof_of, prove
 from model_check.reporting.result import EXIT_STOPPED
 
 SERVER = Subject("server")
@@ -41,7 +41,7 @@ def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
     """It fails as a guard and as an obligation; an exception does not make a path infeasible."""
     proof = proof_of(SERVER)
     taken = [e for e in islice(proof.explorer(event).paths([()]), 3) if not e.error]
-    real = next(ended for ended in taken if not proof.proves(ended, check.NEVER))
+    real = next(ended for ended in taken if not proof.proves(ended, prove_refinement.NEVER))
     assert proof.failed_obligations(real) == []
     proved_names = {obligation.name for obligation in real.result.obligations}
     assert proved_names
@@ -147,7 +147,7 @@ def test_a_proof_with_missing_paths_is_incomplete(monkeypatch) -> None:
 
 
 def test_several_processes_check_all_paths(monkeypatch) -> None:
-    monkeypatch.setattr(check, "PART_S", 0.1)
+    monkeypatch.setattr(prove_refinement, "PART_S", 0.1)
     (found,) = prove(SERVER, ["PreVoteResponse"], 2)
     assert found.status == "proved"
     assert found.checked == 1

@@ -9,10 +9,10 @@ from types import CodeType
 
 import pytest
 
-from model_check.proof.symbolic.check import PROFILES, Subject, proof_of
 from model_check.proof.symbolic.concretize import evaluating_in, executed, values
 from model_check.proof.symbolic.covered_events import ALL, functions_of
 from model_check.proof.symbolic.lift import production
+from model_check.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
 
 Line = tuple[str, int]
 

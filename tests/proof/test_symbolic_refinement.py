@@ -11,11 +11,11 @@ import z3
 
 from model_check.cli.command_line import main
 from model_check.proof import actions
-from model_check.proof.symbolic.check import Subject, first_refused, proof_of
 from model_check.proof.symbolic.concretize import evaluating_in, values
 from model_check.proof.symbolic.covered_events import must_be_refused
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.obligations import client_requests
+from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
 from model_check.proof.symbolic.server import ME, S
 from model_check.raft.mutants import find
 from tests.proof.test_refinement import REFUSED

@@ -8,7 +8,7 @@ from contextlib import suppress
 import hiredis
 
 from impl.cli.bench import Load, _bench
-from impl.cli.connection import ClusterAccess
+from impl.cli.common import ClusterAccess
 from impl.config.address import Address
 
 

@@ -12,13 +12,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.conditions import Problem
 from impl.config.tls import Validity
 from impl.health.checks import check_certificates, check_clients, check_data, check_links
+from impl.health_conditions import Problem
 from impl.membership.address_book import MemberAddresses, was_removed
 from impl.transport.links import PeerHealth
 from impl.transport.wire import Health
-from spec.cluster import initial_server
+from spec.history_variables import initial_server
 from spec.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Leader, ServerId
 

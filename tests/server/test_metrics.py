@@ -12,7 +12,6 @@ import aiohttp
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from impl.conditions import Problem
 from impl.config.address import Address
 from impl.health.metrics import (
     MAX_CONNECTIONS,
@@ -23,6 +22,7 @@ from impl.health.metrics import (
 )
 from impl.health.readiness import why_not_ready
 from impl.health.status import PeerStatus, Status
+from impl.health_conditions import Problem
 from spec.state import Index, ServerId, Term
 
 ANY_PORT = Address("127.0.0.1", 0)

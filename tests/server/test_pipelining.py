@@ -13,13 +13,13 @@ from hypothesis import strategies as st
 
 from impl.clock.local import LoopClock
 from impl.node.requests import NotDone
-from impl.redis import batching, connection, fairness, memory
+from impl.redis import batching, client_memory_limit, connection, fair_scheduling
 from impl.redis.change_stream import Watchers
+from impl.redis.client_memory_limit import UNCOUNTED
 from impl.redis.connection import Client
-from impl.redis.fairness import LARGE
+from impl.redis.fair_scheduling import LARGE
 from impl.redis.listener import ClientLimits, ClientListener
-from impl.redis.memory import UNCOUNTED
-from impl.testing.checks import state_of
+from impl.testing.final_checks import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 
 ABOUT = {"Server": {"node": 1}}
@@ -355,9 +355,9 @@ def test_reaching_a_limit_never_stalls_clients_permanently(monkeypatch):
     """All limits are hit constantly, while some clients are rejected and others disconnect."""
     for module in (connection, batching):
         monkeypatch.setattr(module, "LARGE", 300)
-    for module in (connection, memory):
+    for module in (connection, client_memory_limit):
         monkeypatch.setattr(module, "UNCOUNTED", 100)
-    monkeypatch.setattr(fairness, "MAX_IN_FLIGHT", 1000)
+    monkeypatch.setattr(fair_scheduling, "MAX_IN_FLIGHT", 1000)
     random = Random(1)
 
     async def scenario():

@@ -18,10 +18,10 @@ from hypothesis import strategies as st
 from impl.machine import Failure
 from impl.redis import parser as resp_parser
 from impl.redis import transactions
+from impl.redis.client_memory_limit import UNCOUNTED, ClientMemory
 from impl.redis.client_registry import ClientRegistry
 from impl.redis.command_actions import Admin, Local, Read, Write
-from impl.redis.fairness import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
-from impl.redis.memory import UNCOUNTED, ClientMemory
+from impl.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
 from impl.redis.scripts import Job

@@ -36,7 +36,7 @@ from impl.server.raft_commands import Administration
 from impl.storage.files import StorageDamaged, StorageError
 from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import open_storage
-from impl.storage.threads import SnapshotThread
+from impl.storage.writer_threads import SnapshotThread
 from impl.store.store import KeyValueStore
 from spec.events import PersistEntries, PersistTermAndVote
 from spec.persistent_sequence import Entries

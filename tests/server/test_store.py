@@ -27,7 +27,7 @@ from impl.store.cow_map import ShardedMap
 from impl.store.glob import matcher, matches
 from impl.store.sessions import EXPIRED
 from impl.store.store import KeyValueStore
-from impl.testing.checks import state_of
+from impl.testing.final_checks import state_of
 from spec.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId
 from tests.support.redis_commands import (

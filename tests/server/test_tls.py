@@ -18,11 +18,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.cli.connection import ClusterAccess
+from impl.cli.common import ClusterAccess
+from impl.client_failover import Unreachable
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files, Validity, names_member
-from impl.failover import Unreachable
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)

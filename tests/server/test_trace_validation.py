@@ -13,20 +13,20 @@ from pathlib import Path
 
 import pytest
 
-from impl.recording import RECORD, RULES, Ended, Happened, Recorder, files_in, records_in
 from impl.storage.files import DirectoryInUse
+from impl.trace_recording import RECORD, RULES, Ended, Happened, Recorder, files_in, records_in
 from model_check.cli.command_line import main
 from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
 from model_check.replay.merge import Cluster as Replaying
-from model_check.replay.model import ALL_PROPERTIES
 from model_check.replay.record_files import find_recordings
+from model_check.replay.recorded_cluster_model import ALL_PROPERTIES
 from model_check.replay.run import last_steps, replay
 from spec.events import Receive, Restart, Send
 from spec.log import last_index
 from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot, StaleTerm
 from spec.raft import SERVER, step
-from tests.support.cluster import S1, S2, S3, Cluster
+from tests.support.spec_cluster import S1, S2, S3, Cluster
 
 
 def lose_a_leader(cluster, commands=3):
@@ -169,7 +169,7 @@ def test_replay_covers_every_recorded_event(tmp_path, capsys, monkeypatch, batch
 
 def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
     """Only the first file after a start is marked as such; any other must have a predecessor."""
-    monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
+    monkeypatch.setattr("impl.trace_recording.BATCH_EVENTS", 8)
     record_run(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
     files = [file for _, file in files_in(tmp_path / "n1")]
     assert len(files) > 2
@@ -238,7 +238,7 @@ def test_replay_names_the_violated_property(tmp_path, monkeypatch, rules, among,
     monkeypatch.setattr("model_check.replay.parallel_checking.BATCH", batch)
     record_run(tmp_path, rules=rules)
     monkeypatch.setattr("model_check.replay.merge.step", rules)
-    monkeypatch.setattr("model_check.replay.model.step", rules)
+    monkeypatch.setattr("model_check.replay.recorded_cluster_model.step", rules)
     monkeypatch.setattr("model_check.replay.checking.ALL_PROPERTIES", among)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation.property.name) == ("", broken)
@@ -254,7 +254,7 @@ def test_late_violation_is_reported_at_the_same_event_with_and_without_deduplica
 
     record_run(tmp_path, partial(lose_a_leader, commands=60), rules=breaks)
     monkeypatch.setattr("model_check.replay.merge.step", breaks)
-    monkeypatch.setattr("model_check.replay.model.step", breaks)
+    monkeypatch.setattr("model_check.replay.recorded_cluster_model.step", breaks)
     found = replay([tmp_path])
     monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 1000)  # disables deduplication
     slowly = replay([tmp_path])
@@ -412,8 +412,8 @@ def test_recorder_buffers_events_while_the_disk_is_full(tmp_path, monkeypatch):
             return super().write(data[:taken])
 
     monkeypatch.setattr(Path, "open", lambda path, mode, **_: Disk(path, mode))
-    monkeypatch.setattr("impl.recording.RETRY_S", 0.01)
-    monkeypatch.setattr("impl.recording.BATCH_EVENTS", 8)
+    monkeypatch.setattr("impl.trace_recording.RETRY_S", 0.01)
+    monkeypatch.setattr("impl.trace_recording.BATCH_EVENTS", 8)
     events = record_run(tmp_path, pause_s=0.5)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events, free_bytes) == ("", None, events, [])

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from impl.storage.files import DiskFull, StorageError
-from impl.storage.threads import DiskThread
+from impl.storage.writer_threads import DiskThread
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from impl.testing import Operator, simulate
-from tests.simulation.scripted import open_cluster
+from tests.simulation.scripted_cluster import open_cluster
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from impl.node.applying import Applier
 from impl.node.limits import Limits
 from spec.log import last_index
 from spec.state import Server, ServerId
-from tests.simulation.scripted import ScriptedCluster
+from tests.simulation.scripted_cluster import ScriptedCluster
 
 LARGE = bytes(4 << 20)
 APPLIED_S = 0.9 * len(LARGE) * grace.APPLY_S_PER_BYTE

@@ -7,9 +7,9 @@ from functools import partial
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
 from impl.redis.batching import FULL_BATCH, Batcher
-from impl.redis.fairness import LARGE
+from impl.redis.fair_scheduling import LARGE
 from spec.log import last_index
-from tests.simulation.scripted import ScriptedCluster, command
+from tests.simulation.scripted_cluster import ScriptedCluster, command
 
 LONG_AGO = float("inf")
 

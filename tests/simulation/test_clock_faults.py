@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from impl.connection import Connection, encode
+from impl.client_connection import Connection, encode
 from impl.testing import agree, check_replicas
 from tests.simulation.test_lost_data import until
 

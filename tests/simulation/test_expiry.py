@@ -6,7 +6,7 @@ import pytest
 
 from impl.machine import machine_time_ms
 from impl.testing.nodes import EPOCH_MS
-from tests.simulation.scripted import ScriptedCluster
+from tests.simulation.scripted_cluster import ScriptedCluster
 
 HOUR_S = 3600
 DECADE_S = 10 * 365 * 24 * HOUR_S

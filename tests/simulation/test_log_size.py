@@ -29,8 +29,8 @@ from spec.state import (
     Snapshot,
     Term,
 )
-from tests.simulation.scripted import ScriptedCluster
-from tests.support.cluster import S1, S2, S3, follower
+from tests.simulation.scripted_cluster import ScriptedCluster
+from tests.support.spec_cluster import S1, S2, S3, follower
 
 FIRST = Configuration(old=frozenset({S1}))
 KB = 1 << 10

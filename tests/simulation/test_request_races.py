@@ -15,8 +15,8 @@ from impl.testing.linearizability import NEVER
 from impl.transport.wire import Impossible
 from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse, TimeoutNow
-from tests.simulation.scripted import TINY_LIMITS, ScriptedCluster, command
-from tests.support.cluster import append_entries
+from tests.simulation.scripted_cluster import TINY_LIMITS, ScriptedCluster, command
+from tests.support.spec_cluster import append_entries
 
 
 def begin(**options):

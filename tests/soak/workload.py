@@ -10,10 +10,10 @@ from random import Random
 from impl.client import Client
 from impl.testing.clients import History, LibraryClient, PlainClient, use
 from impl.testing.linearizability import broken_keys
+from tests.soak.connection_state_workload import Sessions
 from tests.soak.history_files_and_watcher import Watcher
-from tests.soak.locks import Lock
-from tests.soak.pipelines import Pipelines
-from tests.soak.sessions import Sessions
+from tests.soak.lock_workload import Lock
+from tests.soak.pipeline_workload import Pipelines
 from tests.soak.ttl_workload import ExpiringKeys
 
 PREFIX = b"r:"

@@ -6,11 +6,21 @@ from dataclasses import replace
 
 import pytest
 
-from spec.cluster import Committed, Elected
+from spec.history_variables import Committed, Elected
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import Holders
 from spec.state import Index, Server
-from tests.support.cluster import KINDS, S1, S2, S3, SHAPES, Cluster, PropertyViolated, Shape, cases
+from tests.support.spec_cluster import (
+    KINDS,
+    S1,
+    S2,
+    S3,
+    SHAPES,
+    Cluster,
+    PropertyViolated,
+    Shape,
+    cases,
+)
 
 
 def committed_by_two() -> Cluster:

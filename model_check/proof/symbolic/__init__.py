@@ -13,7 +13,7 @@ Reading order:
 9. ``contracts``: helper rules that are proved once, and the contracts that callers assume
 10. ``obligations``: the proof obligations of a step, given the actions from ``refinement_mapping``
 11. ``progress_ranking``: ranking functions: round trips lead to a leader and a committed log
-12. ``check``: proves the obligations of every path with z3, in several processes
+12. ``prove_refinement``: proves the obligations of every path with z3, in several processes
 13. ``concretize``: a small concrete counterexample for an unproved path
 14. ``covered_events``: which events are covered, and which functions they use
 15. ``unsupported``: an expression that the executor cannot run, and what to write instead

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from functools import cache
 from types import CodeType, FunctionType
 
-from model_check.proof.symbolic.check import AGREED
 from model_check.proof.symbolic.contracts import PARTS
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.lift import production
 from model_check.proof.symbolic.obligations import PROVED
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.proof.symbolic.prove_refinement import AGREED
 from model_check.raft.mutants import Mutant, patched
 from spec.progress import GOALS
 

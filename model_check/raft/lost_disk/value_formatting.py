@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from model_check.model import Look
-from model_check.raft.lost_disk.nodes import Backup, Connected, Envelope, LoseDisk, Node
 from model_check.raft.lost_disk.scenarios import STRANGER
+from model_check.raft.lost_disk.state import Backup, Connected, Envelope, LoseDisk, Node
 from model_check.raft.value_formatting import Notation
 from spec.identity import MEMBER_BITS, NONCE_BITS, Identity, Introduction, is_incarnation, member_of
 from spec.state import ServerId

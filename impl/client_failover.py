@@ -1,0 +1,224 @@
+"""Retries with failover between nodes, for ``impl.client`` and for every raftctl command."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import ssl
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import contextmanager
+from math import inf
+from typing import Any, TypeVar
+
+import hiredis
+
+from impl.client_connection import Connection, Word, cause_of, encode, why_unreachable
+from impl.errors import CommandFailed, OutcomeUnknown, Unavailable
+
+T = TypeVar("T")
+
+NOT_DONE = frozenset({"NOLEADER", "SHUTDOWN", "DISKFULL", "LOADING", "TRYAGAIN"})
+"""Errors after which the command was certainly not executed, and another attempt may succeed."""
+FIRST_PAUSE_S = 0.01
+LONGEST_PAUSE_S = 0.25
+"""The backoff bound doubles up to this; each pause is a random time below the bound."""
+AVOID_S = 10.0
+"""How long other nodes are preferred to one that did not answer, or cannot write."""
+OVER = "timed out"
+CLOSED = "this client is closed"
+MAX_HOPS = 3
+"""How many times a request follows a NOTLEADER reply."""
+
+
+class Unreachable(Unavailable):
+    """No node has answered."""
+
+    def __init__(self, causes: dict[str, str]) -> None:
+        listed = "; ".join(f"{address}: {cause}" for address, cause in causes.items())
+        super().__init__(f"no endpoint is reachable ({listed or OVER})")
+        self.causes = causes
+
+
+class Failover:
+    """Keeps a connection to one of several nodes, and moves on when that node fails.
+
+    A request is tried until ``timeout_s`` is over; without one, it is tried once at each address.
+    ``attempt_s`` bounds one attempt. ``greeting`` has the commands that begin every connection, and
+    ``hint`` is the likely cause if a node closes the connection instead of answering them.
+    """
+
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        *,
+        attempt_s: float,
+        timeout_s: float | None = None,
+        greeting: Sequence[Sequence[Word]] = (),
+        tls: ssl.SSLContext | None = None,
+        prefers_leader: bool = False,
+        hint: str = "",
+    ) -> None:
+        self.timeout_s = timeout_s
+        self.is_closed = False
+        self._addresses = list(addresses)
+        self._attempt_s = attempt_s
+        self._greeting, self._tls, self._hint = greeting, tls, hint
+        self._prefers_leader = prefers_leader
+        self._avoided: dict[str, float] = {}
+        """For each avoided address, the time until which other nodes are preferred."""
+        self._connection: Connection | None = None
+        self._connecting = asyncio.Lock()
+
+    def close(self) -> None:
+        """Close the connection; pending requests fail with an exception."""
+        self.is_closed = True
+        if self._connection is not None:
+            self._connection.close()
+
+    async def ask(self, *words: Word, **options: Any) -> Any:
+        """Send one command, and return its reply; see ``run``."""
+        return await self.run(lambda connection: connection.ask(*words), **options)
+
+    async def run(
+        self,
+        attempt: Callable[[Connection], Awaitable[T]],
+        *,
+        is_write: bool = False,
+        is_repeatable: bool = True,
+        extra_s: float = 0.0,
+    ) -> T:
+        """Call ``attempt`` with one connection after the other, until it returns.
+
+        An attempt fails by raising ``OSError`` or an error reply, and may take ``extra_s`` longer
+        than usual. A write that is not repeatable is sent again only if it was certainly not
+        executed. Raises ``CommandFailed``, ``Unavailable``, or for a write ``OutcomeUnknown``.
+        """
+        deadline = _now() + (inf if self.timeout_s is None else self.timeout_s)
+        causes: dict[str, str] = {}  # by address
+        refusals: dict[str, str] = {}
+        leaders: list[str] = []
+        pause_s, hops, uncertainty = FIRST_PAUSE_S, MAX_HOPS, ""
+        while not self.is_closed and (left_s := deadline - _now()) > 0:
+            tried = causes.keys() | refusals.keys() if self.timeout_s is None else ()
+            if not (untried := [a for a in (*leaders, *self._by_preference()) if a not in tried]):
+                break
+            connection, was_sent = None, False
+            try:
+                async with asyncio.timeout(min(left_s, self._attempt_s)) as limit:
+                    connection = await self._connected(untried, causes)
+                    if extra_s:
+                        limit.reschedule(_now() + self._attempt_s + extra_s)
+                    was_sent = connection.is_open
+                    return await attempt(connection)
+            except OSError as error:
+                if connection is not None:
+                    causes[connection.address] = cause = why_unreachable(error)
+                    uncertainty = f"{connection.address}: {cause}" if was_sent else uncertainty
+                    if isinstance(error, TimeoutError):
+                        self._avoid(connection.address)
+            except hiredis.ReplyError as error:
+                text = cause_of(str(error))
+                code, _, rest = text.partition(" ")
+                if connection is None:  # the greeting was refused
+                    raise CommandFailed(text) from None
+                if code == "SESSIONEXPIRED" and is_write and uncertainty:
+                    raise OutcomeUnknown(text) from None
+                if code == "NOTLEADER" and hops:
+                    leaders, hops = [rest], hops - 1
+                    causes.pop(rest, None), refusals.pop(rest, None)
+                    causes[connection.address] = "it is not the leader"
+                elif code in NOT_DONE or code == "UNKNOWN":
+                    refusals[connection.address] = text
+                else:
+                    raise CommandFailed(text) from None
+                uncertainty = text if code == "UNKNOWN" else uncertainty
+                if code == "DISKFULL":  # another node forwards to the leader
+                    self._avoid(connection.address)
+            if connection is not None:
+                connection.close()
+            if uncertainty and not is_repeatable:
+                break
+            if self.timeout_s is not None:
+                await asyncio.sleep(min(random.uniform(0, pause_s), max(0, deadline - _now())))
+                pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+        if uncertainty and is_write:
+            raise OutcomeUnknown(CLOSED if self.is_closed else uncertainty)
+        if self.is_closed or refusals:
+            raise Unavailable(CLOSED if self.is_closed else next(iter(refusals.values())))
+        raise Unreachable(causes)
+
+    def _avoid(self, address: str) -> None:
+        self._avoided[address] = _now() + AVOID_S
+
+    def _is_avoided(self, address: str) -> bool:
+        return address in self._avoided and self._avoided[address] > _now()
+
+    def _by_preference(self) -> list[str]:
+        return sorted(self._addresses, key=self._is_avoided) if self._avoided else self._addresses
+
+    async def _connected(self, addresses: list[str], causes: dict[str, str]) -> Connection:
+        """Return the connection in use, or a new one to the first node that accepts it."""
+        async with self._connecting:
+            if self._connection is None or not self._connection.is_open:
+                self._connection = await self._connect_anywhere(addresses, causes)
+            if self.is_closed:
+                self._connection.close()
+            return self._connection
+
+    async def _connect_anywhere(self, addresses: list[str], causes: dict[str, str]) -> Connection:
+        for address in addresses:
+            if address in self._addresses:  # the next connection begins with another one
+                after = self._addresses.index(address) + 1
+                self._addresses = self._addresses[after:] + self._addresses[:after]
+            try:
+                connection = await self._connect(address)
+                return await self._to_leader(connection) if self._prefers_leader else connection
+            except OSError as error:
+                causes[address] = why_unreachable(error)
+            except asyncio.CancelledError:  # as a rule, the attempt has timed out
+                causes.setdefault(address, why_unreachable(TimeoutError()))
+                raise
+        raise ConnectionRefusedError
+
+    async def _to_leader(self, connection: Connection) -> Connection:
+        """Reconnect to the leader if it is reachable and not avoided; any node can forward."""
+        try:
+            with self._avoided_if_slow(connection.address):
+                answer = await connection.request(encode(("RAFT", "LEADER")))[0]
+            leader = answer.decode() if isinstance(answer, bytes) else connection.address
+            if leader == connection.address or self._is_avoided(leader):
+                return connection
+            try:
+                to_leader = await self._connect(leader)
+            except (OSError, ValueError):
+                return connection
+        except BaseException:
+            connection.close()
+            raise
+        connection.close()
+        return to_leader
+
+    async def _connect(self, address: str) -> Connection:
+        with self._avoided_if_slow(address):
+            connection = await Connection.open(address, self._tls)
+            try:
+                for words in self._greeting:
+                    await connection.ask(*words)
+            except BaseException as error:
+                connection.close()
+                if self._hint and isinstance(error, ConnectionResetError):
+                    raise ConnectionAbortedError(self._hint) from None
+                raise
+        return connection
+
+    @contextmanager
+    def _avoided_if_slow(self, address: str) -> Iterator[None]:
+        try:
+            yield
+        except asyncio.CancelledError:
+            self._avoid(address)
+            raise
+
+
+def _now() -> float:
+    return asyncio.get_running_loop().time()

@@ -1,0 +1,341 @@
+"""The lifecycle of an embedded member: startup, usage errors, failure, status and shutdown."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from itertools import combinations
+from pathlib import Path
+from typing import Self
+
+from impl.clock.local import LoopClock
+from impl.config import tls
+from impl.config.address import ConfigError
+from impl.config.settings import Settings, configure, flags_from_keywords
+from impl.embedding.backups import save_member
+from impl.embedding.base_state_machine import Application
+from impl.embedding.checksums import DivergenceDetector
+from impl.errors import Stopped, Unavailable
+from impl.health.checks import reaches_quorum
+from impl.health_conditions import Problem
+from impl.machine import StateMachine
+from impl.member import TICK_S, Member, open_directory
+from impl.node.node import Observer
+from impl.node.requests import Answer, Done, Outcome, outcome_of
+from impl.server.reconfiguration import wait_until
+from impl.storage.files import StorageError
+from spec.identity import numbers_in
+from spec.log import last_index
+
+log = logging.getLogger(__name__)
+
+MEMBER_SETTINGS = frozenset(
+    {
+        *("member", "members", "data_dir", "cluster", "join", "bootstrap", "listen_peers"),
+        *("election_timeout_min", "election_timeout_max", "heartbeat", "request_timeout"),
+        *("peer_cert", "peer_key", "peer_cacert", "insecure_peers"),
+        *("snapshot_entries", "snapshot_bytes", "record", "record_size", "record_values"),
+    }
+)
+"""The settings that have an effect outside of the server."""
+SHUTDOWN_STEP_S = 2.0
+"""How long each step of a graceful shutdown may take."""
+LINGER_S = 1.0
+"""How long a member that has diverged stays connected, so that its peers get its checksum."""
+
+
+def settings_of(given: Mapping[str, object], *, is_strict: bool) -> Settings:
+    """Parse keyword arguments. Raises ``ConfigError``.
+
+    A setting without effect is an error if ``is_strict``, and is otherwise logged.
+    """
+    try:
+        flags = flags_from_keywords(given, is_strict=is_strict)
+        for name in sorted(flags.keys() - MEMBER_SETTINGS):
+            text = f"{name} is a setting of the server, and has no effect on an embedded member"
+            if is_strict:
+                raise ConfigError(text)
+            log.warning("%s", text)
+        settings = configure({name: flags.get(name) for name in MEMBER_SETTINGS}, {}, None).settings
+        for (one, address), (other, same) in combinations(settings.members, 2):
+            if address == same and address.port:
+                raise ConfigError(f"n{one} and n{other} have the same address {address}")
+        return settings
+    except ConfigError as error:
+        raise ConfigError(with_keyword_names(str(error))) from None
+
+
+def with_keyword_names(text: str) -> str:
+    """Spell the flags in a message of the server as keyword arguments."""
+    text = re.sub(r"--(join|insecure-peers)\b", r"\1=True", text.replace(" (flag)", ""))
+    for name in MEMBER_SETTINGS:
+        text = re.sub(f"(--)?{name.replace('_', '-')}", name, text)
+    return text
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """What one member knows about itself and the cluster."""
+
+    member: int
+    leader: int | None
+    members: tuple[int, ...]
+    unreachable: tuple[int, ...]
+    term: int
+    applied_index: int
+    checked_index: int
+    """The last log entry at which a majority had the same checksum as this copy."""
+    size: int
+    """The encoded size of the object at the last check, in bytes."""
+    problems: tuple[str, ...]
+    stopped: str
+    """Why this member has stopped; empty while it runs."""
+
+
+class Host:
+    """An embedded member. Use it in ``async with``, from the tasks of one event loop."""
+
+    def __init__(self, application: Application, machine: StateMachine, settings: Settings) -> None:
+        """Create the host; ``machine`` is the application, or wraps it."""
+        self._application, self._machine, self._settings = application, machine, settings
+        self._loop: asyncio.AbstractEventLoop | None = None
+        """The loop of the member, while it takes requests."""
+        self._pid: int | None = None
+        self._failure = ""
+        self._cause: BaseException | None = None
+        self._closing: asyncio.Task[None] | None = None
+        self._requests = 0
+        self._opened: Member | None = None
+
+    # --- Start ----------------------------------------------------------------------------------
+
+    def _open(self, clock: LoopClock | None = None, observe: Observer | None = None) -> Member:
+        """Open the data directory. ``impl.testing`` does so first, with its own clock."""
+        settings = self._settings
+        contexts = tls.for_members(settings)
+        storage = open_directory(settings, self._application.KIND)
+        try:
+            self._opened = Member(
+                settings,
+                storage,
+                self._machine,
+                on_failure=self._fail,
+                contexts=contexts,
+                clock=clock,
+                observe=observe,
+            )
+        except BaseException:
+            storage.close()
+            raise
+        return self._opened
+
+    async def __aenter__(self) -> Self:
+        """Start the member from the state in its data directory."""
+        if self._pid is not None:
+            name = type(self).__name__
+            raise RuntimeError(f"this {name} was already started: create a new one for each start")
+        self._member = member = self._opened or self._open()
+        self._opened = None
+        self.node = member.node
+        self._ended = asyncio.Event()
+        self._comparison = DivergenceDetector(member, self._application, self._on_diverged)
+        member.health.sources.append(self._problems)
+        self._application.on_frozen = self._read_frozen
+        self._application.on_failure = self._on_exception
+        try:
+            await member.start()
+            if self._cause is not None:
+                raise self._cause
+        except BaseException:  # the next attempt finds the directory and the port free
+            await self._close()
+            self._failure, self._cause, self._closing = "", None, None
+            raise
+        self._loop, self._pid = asyncio.get_running_loop(), os.getpid()
+        member.run_in_background(self._tick_forever())
+        return self
+
+    async def _tick_forever(self) -> None:
+        while True:
+            await asyncio.sleep(TICK_S)
+            self._tick()
+
+    def _tick(self) -> None:
+        self._comparison.tick()
+
+    def _problems(self) -> Iterator[Problem]:
+        if text := self._application.problem:
+            yield Problem(kind="no-snapshot", text=text)
+
+    def _read_frozen(self) -> None:
+        """Pause applying while a snapshot or checksum reads the state, one slice at a time."""
+        is_frozen = self._application.read_slice()
+        self.node.pause_applying(is_frozen)
+        if is_frozen:
+            self.node.clock.call_soon(self._read_frozen)
+
+    # --- Requests -------------------------------------------------------------------------------
+
+    def _check_usable(self) -> None:
+        """Raise an error that names the mistake, unless the caller may use the member."""
+        if asyncio.get_running_loop() is self._loop:
+            return
+        name = type(self).__name__
+        if self._pid is None:
+            raise RuntimeError(f"this {name} is not started: use it inside `async with`")
+        if self._pid != os.getpid():
+            raise RuntimeError(
+                f"this {name} was started in process {self._pid}, before a fork: start it in the "
+                "process that uses it"
+            )
+        if self._loop is None:
+            raise self._closed(f"this {name} is closed: its `async with` has ended")
+        raise RuntimeError(
+            f"this {name} belongs to another event loop: use asyncio.run_coroutine_threadsafe, or "
+            "checked_raft.Blocking"
+        )
+
+    def _closed(self, text: str) -> Exception:
+        return Stopped(text)
+
+    async def _ask(self, request: Callable[[Answer], object]) -> Outcome:
+        self._requests += 1
+        try:
+            return await outcome_of(request)
+        finally:
+            self._requests -= 1
+
+    def status(self) -> Status:
+        """Return the state of this member, without asking any other."""
+        if self._pid is None:
+            raise RuntimeError(f"this {type(self).__name__} is not started: use `async with`")
+        node, members = self.node, numbers_in(self.node.server.configuration)
+        current = () if self._ended.is_set() else self._member.health.problems()
+        problems = [with_keyword_names(problem.text) for problem in current]
+        return Status(
+            member=self._settings.member,
+            leader=None if self._ended.is_set() else node.leader,
+            members=tuple(members),
+            unreachable=tuple(m for m in members if m in self._member.peers.failures()),
+            term=node.server.current_term,
+            applied_index=node.applied_index,
+            checked_index=self._comparison.agreed_index,
+            size=self._application.size,
+            problems=tuple(filter(None, [*problems, self._comparison.warning])),
+            stopped=self._failure or ("closed" if self._loop is None else ""),
+        )
+
+    async def serve_forever(self) -> None:
+        """Wait until the member is closed. Raises ``Stopped`` if it fails."""
+        self._check_usable()
+        await self._ended.wait()
+        if self._failure:
+            raise Stopped(self._failure)
+
+    async def _catch_up(self) -> None:
+        """Wait until this copy has every write that was acknowledged before the call."""
+        if not isinstance(outcome := await self._ask(partial(self.node.read, ())), Done):
+            raise Unavailable(f"{getattr(outcome, 'code', 'UNKNOWN')} {outcome.reason}")
+
+    async def backup(self, file: Path | str) -> None:
+        """Save the state, with every acknowledged write, to a new file for ``restore``."""
+        self._check_usable()
+        await self._catch_up()
+        await save_member(self._member, self._application.KIND, Path(file))
+
+    async def compact(self) -> None:
+        """Replace this member's log by a snapshot, so that no restart replays its commands."""
+        self._check_usable()
+        await self._catch_up()
+        node, index = self.node, self.node.applied_index
+        node.compact()
+        while self._member.storage.snapshot_index < index:
+            if self._ended.is_set():
+                raise Stopped(self._failure or "this member is closed")
+            if node.snapshot_failure:
+                raise StorageError(node.snapshot_failure)
+            await asyncio.sleep(TICK_S / 10)
+
+    # --- End ------------------------------------------------------------------------------------
+
+    def _on_exception(self, reason: str, error: BaseException) -> None:
+        self._cause = error
+        self._fail(reason)
+
+    def _on_diverged(self, reason: str) -> None:
+        if not self._failure:
+            name = f"diverged-after-{self._comparison.agreed_index}.snapshot"
+            file = self._settings.data_dir / name
+            self._closing = asyncio.create_task(self._keep_copy(file))
+            self._fail(f"{reason}; this copy is saved as {file}")
+
+    async def _keep_copy(self, file: Path) -> None:
+        """Save this member's diverged state to a file for the operator, then close the member.
+
+        An existing file is kept: a restart must not overwrite what clients have seen.
+        """
+        try:
+            if not file.exists():
+                await save_member(self._member, self._application.KIND, file)
+        except (OSError, StorageError) as error:
+            log.error("%s cannot be saved: %s", file, error)
+        await asyncio.sleep(LINGER_S)
+        await self._member.close()
+
+    def _fail(self, reason: str) -> None:
+        """Stop and disconnect, so that the peers see this member as crashed."""
+        if self._failure:
+            return
+        self._failure = reason = f"n{self._settings.member} has stopped: {reason}"
+        log.critical("%s", reason)
+        self.node.stop(reason)
+        self._ended.set()
+        self._closing = self._closing or asyncio.create_task(self._member.close())
+
+    async def __aexit__(self, *_: object) -> None:
+        """Transfer leadership, finish the requests in flight, and stop."""
+        if self._loop is None or self._pid != os.getpid():
+            return
+        self._loop = None
+        try:
+            if not self._failure and reaches_quorum(self._member):
+                await self._leave()
+        finally:
+            await self._close()
+
+    def _is_idle(self) -> bool:
+        return not self._requests
+
+    async def _leave(self) -> None:
+        node, member = self.node, self._member
+
+        async def wait_for(condition: Callable[[], object]) -> None:
+            await wait_until(
+                lambda: condition() or self._failure or not reaches_quorum(member), SHUTDOWN_STEP_S
+            )
+
+        await wait_for(self._is_idle)
+        if not node.leads:
+            return
+        if self._application.unchecked_bytes:
+            self._comparison.request()
+        index = last_index(node.server.log)
+        await wait_for(lambda: node.applied_index >= index and not self._comparison.saving)
+        if (successor := node.choose_successor()) is not None and not node.transfer_leadership(
+            successor
+        ):
+            index = last_index(node.server.log)  # followers wait for the results up to here
+            await wait_for(
+                lambda: node.leader_id == successor or successor in member.admission.failures()
+            )
+            await wait_for(lambda: node.applied_index >= index or node.leader_id != successor)
+
+    async def _close(self) -> None:
+        loop = asyncio.get_running_loop()
+        self._ended.set()
+        self._closing = self._closing or loop.create_task(self._member.close())
+        await asyncio.shield(self._closing)

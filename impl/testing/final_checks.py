@@ -1,0 +1,102 @@
+"""Checks of the nodes that must pass once all faults have healed. Each raises AssertionError."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence, Set
+
+from impl.storage.storage import WAL_BYTES
+from impl.testing.log_capture import Log
+from impl.testing.network import NetworkLoop
+from impl.testing.nodes import Node, ServerNode
+
+RECOVERY_S = 25.0
+"""The longest that recovery may take: two connections may hang one after the other."""
+MAX_JOURNAL_BYTES = 3 * WAL_BYTES
+"""For a log that is compacted often."""
+MAX_SNAPSHOTS = 3
+"""The latest one, one that is being written, and one that is being received."""
+PROTOCOL_ERROR = "an impossible message"
+DATA_LOSS = "has lost entries", "older copy", "leads without"
+LOCAL_ATTRIBUTES = {
+    "on_change": "a node's own listeners",
+    "clock_ms": "the time of this node's last query",
+    "number": "0 before each command; a database's number is also its position",
+    "gone": "memory that is still to be freed",
+    "quota": "a setting of this node",
+    "_sorted_keys": "an index for this node's watchers",
+    "_quiet": "belongs to this node's watchers",
+    "_image": "belongs to the snapshot that this node is writing",
+}
+"""The attributes of the key-value store that are not replicated, each with the reason."""
+
+
+async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Wait until the nodes follow one leader and have applied the same entries."""
+    deadline = loop.time() + RECOVERY_S
+    while True:
+        await asyncio.sleep(0.05)
+        loop.raise_errors()
+        views = [(n.raft.leader, n.raft.applied_index) if n.task else None for n in nodes]
+        if len(set(views)) == 1 and views[0] and views[0][0]:
+            return
+        by_node = dict(zip(map(str, nodes), views, strict=True))
+        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
+
+
+def check_replicas(nodes: Sequence[Node]) -> None:
+    """Check that the nodes' state machines are equal, attribute by attribute."""
+    books = [node.server.machine.book for node in nodes if isinstance(node, ServerNode)]
+    assert all(book == books[0] for book in books), f"the address books differ: {books}"
+    ignored = LOCAL_ATTRIBUTES.keys() if books else frozenset()
+    first, *others = [state_of(node.state_machine, ignored) for node in nodes]
+    for node, other in zip(nodes[1:], others, strict=True):
+        paths = sorted(p for p in first.keys() | other.keys() if first.get(p) != other.get(p))
+        assert not paths, f"the replicas differ: {nodes[0]} and {node} in {paths[:9]}"
+
+
+def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> dict[str, object]:
+    """Return every value in an object by its path, except those that are empty or 0."""
+    seen: set[int] = set()
+
+    def walk(value: object, path: str) -> Iterator[tuple[str, object]]:
+        match value:
+            case bool() | int() | float() | str() | bytes() | None:
+                if value:
+                    yield path, (type(value).__name__, value)
+            case Mapping():
+                items = [(key, item) for key, item in value.items() if not callable(item)]
+                if items:
+                    yield path, [key for key, _ in items]  # the order can decide what is evicted
+                for key, item in items:
+                    yield from walk(item, f"{path}[{key!r}]")
+            case Sequence() | Set():
+                ordered = sorted(value, key=repr) if isinstance(value, Set) else value
+                for position, item in enumerate(ordered):
+                    if item:
+                        yield from walk(item, f"{path}[{position}]")
+            case _ if not callable(value) and id(value) not in seen:
+                seen.add(id(value))
+                for kind in ("__struct_fields__", "__slots__", "__dict__"):
+                    for name in getattr(value, kind, ()):
+                        if name not in ignored:
+                            yield from walk(getattr(value, name, None), f"{path}.{name}")
+
+    return dict(walk(machine, ""))
+
+
+def check_resources(nodes: Sequence[ServerNode]) -> None:
+    """Check that nothing is kept for clients that have gone, and no file that is not needed."""
+    for node in nodes:
+        status = node.server.status()
+        assert not status.clients + status.queued, f"{node} keeps clients that have gone"
+        assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
+        snapshots = [path.name for path in (node.data / "snapshots").iterdir()]
+        assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
+
+
+def check_logs(log: Log, *, allow_data_loss: bool = False) -> None:
+    """Check that no node has logged an impossible message or, unless allowed, lost data."""
+    forbidden = (PROTOCOL_ERROR,) if allow_data_loss else (PROTOCOL_ERROR, *DATA_LOSS)
+    for line in log.lines:
+        assert not any(text in line.text for text in forbidden), f"unexpected log line: {line}"

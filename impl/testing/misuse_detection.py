@@ -1,0 +1,150 @@
+"""A state machine that reports a user's mistakes at the first command that shows them.
+
+Every command runs twice: on the object, and on what its snapshot restores.
+"""
+
+from __future__ import annotations
+
+import random
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import FrameType
+from typing import Any
+
+from msgspec.msgpack import decode
+
+from impl.embedding import result_encoding
+from impl.embedding.dataclass_state_machine import ObjectMachine
+from impl.embedding.schema import Command
+from impl.errors import CommandRaised
+
+IMPURE = frozenset(
+    {
+        *(f"time.{name}{unit}" for name in ("time", "monotonic") for unit in ("", "_ns")),
+        *("time.perf_counter", "time.localtime", "posix.urandom", "posix.getpid", "posix.stat"),
+        *("io.open", "_io.open", "_socket.gethostname"),
+        *("datetime.now", "datetime.utcnow", "datetime.today", "date.today"),
+    }
+)
+"""Built-in functions whose results depend on the process."""
+EXEMPT = "logging", "importlib", "warnings"
+"""Modules whose use of these does not reach the object."""
+
+
+class StrictMachine(ObjectMachine):
+    """A state machine for tests that detects mistakes in a replicated object.
+
+    It passes each to ``report``, and then goes on as a production member would.
+    """
+
+    report: Callable[[str], None]
+
+    def image(self, state: object) -> dict[str, bytes]:
+        """Return the encoding of each field. Raises ``TypeError`` if a snapshot would fail."""
+        self.schema.check_attributes(state)
+        return {name: b"".join(self.schema.pieces(state, name)) for name in self.schema.fields}
+
+    def _restored(self, image: dict[str, bytes]) -> object:
+        state = self.schema.kind()
+        for name, data in image.items():
+            object.__setattr__(state, name, decode(data, type=self.schema.fields[name]))
+        return state
+
+    def invoke(self, command: Command, target: object, count: int, data: bytes) -> bytes:
+        try:
+            before = self.image(target)
+        except TypeError:  # it was reported after the command that caused it
+            return super().invoke(command, target, count, data)
+        twin = self._restored(before)
+        with _impure_calls(command) as calls:
+            twin_reply = super().invoke(command, twin, count, data)
+        reply = super().invoke(command, target, count, data)
+        call = f"{command.title}({', '.join(map(repr, command.decode(count, data)))})"
+        if calls:
+            self.report(
+                f"{call} is not deterministic: it calls {calls[0]}(); pass the value as an "
+                "argument, or use checked_raft.now()"
+            )
+        try:
+            after, twin_after = self.image(target), self.image(twin)
+        except TypeError as error:
+            self.report(f"after {call}, {error}")
+            return reply
+        has_raised = reply.startswith(result_encoding.RAISED)
+        for loss in _losses(target, self._restored(after), self.schema.name, {}):
+            self.report(f"after {call}, a snapshot would lose {loss}")
+        if fields := _changed(after, twin_after):
+            self.report(f"{call} is not deterministic: two runs left different {fields}")
+        if reply != twin_reply and not (
+            has_raised and twin_reply.startswith(result_encoding.RAISED)
+        ):
+            self.report(f"{call} is not deterministic: two runs gave different results")
+        try:
+            result_encoding.unpack(command, reply)
+        except CommandRaised as error:
+            self.report(f"{call}: {error}")
+        except Exception as error:
+            if fields := _changed(before, after):
+                self.report(f"{call} changed {fields}, and then raised {error!r}")
+        return reply
+
+
+def _changed(one: dict[str, bytes], other: dict[str, bytes]) -> str:
+    return " and ".join(name for name in one if one[name] != other[name])
+
+
+def _losses(own: Any, restored: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
+    """Yield what a snapshot loses unseen by ``==``: types, extra attributes, shared references."""
+    if type(own) is not type(restored):
+        if not isinstance(own, int | float | str):
+            yield f"that {path} is a {type(own).__name__}"
+        return
+    parameters = getattr(own, "__dataclass_params__", None)
+    is_mutable = isinstance(own, dict | list) or (parameters and not parameters.frozen)
+    if is_mutable and seen.setdefault(id(own), path) != path:
+        yield f"that {path} and {seen[id(own)]} are one object"
+    elif parameters:
+        for name in getattr(own, "__dict__", own.__dataclass_fields__):
+            if hasattr(restored, name):
+                inner = getattr(own, name), getattr(restored, name)
+                yield from _losses(*inner, f"{path}.{name}", seen)
+            else:
+                yield f"{path}.{name}: declare it as a field"
+    elif isinstance(own, dict):
+        for key, one, other in zip(own, own.values(), restored.values(), strict=True):
+            yield from _losses(one, other, f"{path}[{key!r}]", seen)
+    elif isinstance(own, list | tuple):
+        for at, (one, other) in enumerate(zip(own, restored, strict=True)):
+            yield from _losses(one, other, f"{path}[{at}]", seen)
+
+
+@contextmanager
+def _impure_calls(command: Command) -> Iterator[list[str]]:
+    """Collect the calls of clocks, random numbers and the like, which two runs may not reveal."""
+    calls: list[str] = []
+    generator = getattr(random.random, "__self__", None)
+
+    def note(frame: FrameType, event: str, function: Any) -> None:
+        if event != "c_call":
+            return
+        name = ".".join(filter(None, (function.__module__, function.__qualname__)))
+        is_own = frame.f_code.co_filename == command.function.__code__.co_filename
+        if function.__self__ is generator:
+            name = f"random.{function.__name__}"
+        elif name not in IMPURE and not (is_own and name in ("builtins.id", "builtins.hash")):
+            return
+        caller: FrameType | None = frame
+        while caller is not None and caller.f_code is not command.function.__code__:
+            if caller.f_globals.get("__name__", "").partition(".")[0] in EXEMPT:
+                return
+            caller = caller.f_back
+        if caller is not None:
+            calls.append(name.replace("posix.", "os."))
+
+    previous = sys.getprofile()
+    sys.setprofile(note)
+    try:
+        yield calls
+    finally:
+        sys.setprofile(previous)

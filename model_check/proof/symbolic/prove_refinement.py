@@ -1,0 +1,344 @@
+"""Prove that every symbolic path refines the abstract protocol, using several processes."""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
+from dataclasses import dataclass, field, fields
+from fractions import Fraction
+from functools import lru_cache, partial
+from typing import Any
+
+import z3
+
+from model_check.proof import read_refinement, refinement_mapping
+from model_check.proof.prover import triggered
+from model_check.proof.symbolic import concretize
+from model_check.proof.symbolic.contracts import (
+    CONTRACTS,
+    PARTS,
+    PROPERTY_CONTRACTS,
+    has_agreed,
+    highest_of,
+    holders,
+)
+from model_check.proof.symbolic.events import EVENTS
+from model_check.proof.symbolic.executor import CompletedPath, Decisions, Explorer, path
+from model_check.proof.symbolic.lift import Record, all_rules, lift, production, replace
+from model_check.proof.symbolic.obligations import Obligation, SymbolicStep, execute_step
+from model_check.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.proof.symbolic.sequences import HIGHEST
+from model_check.proof.symbolic.server import CHECK_QUORUM, ME, S, a_server, either, set_axioms
+from model_check.proof.symbolic.unsupported import explain, is_unsupported
+from model_check.proof.symbolic.values import Num, Set, made, z
+from model_check.raft.mutants import find, modules
+from model_check.raft.setup import PROFILES
+from spec import history_variables
+from spec.events import DurableUpTo, ElectionTimeout
+from spec.properties import (
+    base,
+    check_quorum,
+    clients,
+    elections,
+    logs,
+    pre_vote,
+    progress,
+    reads,
+    snapshots,
+    transfer,
+)
+from spec.properties.catalog import PROPERTIES
+from spec.raft import Options
+
+z3.z3.Z3_DEBUG = False  # half of the time would go into checking arguments
+SYMBOLIC_OPTIONS = [
+    f.name for f in fields(Options) if f.name not in ("leases", "single_server_changes")
+]
+HELPER_MODULES = (
+    *(read_refinement, refinement_mapping, history_variables, base, reads, clients, elections),
+    *(check_quorum, pre_vote, transfer, logs, progress, snapshots),
+)
+"""Modules whose checking functions are lifted to run on symbolic steps."""
+AGREED = "agreed_index"
+NEVER = Obligation("never", z3.BoolVal(False), broken="")
+"""An obligation that is provable only on an infeasible path."""
+UNSAT = "unsat"
+"""The only answer that proves anything; other answers and exceptions do not."""
+PART_S = 4.0
+"""Seconds that a worker spends on an event before it returns the remaining paths."""
+GC_THRESHOLD = 50_000
+"""The GC threshold. z3 terms are numerous and acyclic, so collecting more often costs 10%."""
+MAX_OPEN_PATHS = 20
+"""The number of open paths after which the proof of an event stops."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The rules to prove (a profile and an optional mutant), and the solver settings."""
+
+    profile: str
+    mutant: str | None = None
+    seed: int = 0
+    limit_s: float = 60.0
+
+
+@dataclass
+class Found:
+    """The results so far for one event."""
+
+    event: str
+    paths: int = 0
+    queries: int = 0
+    seconds: float = 0.0
+    """CPU time."""
+    open: list[str] = field(default_factory=list)
+    """A multi-line explanation for each unproved path."""
+    refuted: bool = False
+    """Whether a concrete step was found that also fails the bounded refinement check."""
+    unsupported: int = 0
+    """How many of the open paths the executor could not run."""
+    checked: Fraction = Fraction(0)
+    """The total share of the checked paths; 1 means all."""
+
+    happens: bool = False
+    """Whether the assumptions allow any step. If not, the proof is vacuous."""
+
+    @property
+    def doubts(self) -> list[str]:
+        """Return the reasons why the event is unproved; call it after all paths are checked."""
+        missing = [f"only {float(self.checked):.1%} of all paths were checked"] * (
+            self.checked != 1
+        )
+        return self.open or missing or ["vacuous: no such step is feasible"] * (not self.happens)
+
+    @property
+    def status(self) -> str:
+        """Return "proved", "refuted" or "unknown"."""
+        return "refuted" if self.refuted else "unknown" if self.doubts else "proved"
+
+    @property
+    def evidence(self) -> str:
+        """Return what an event that is not proved shows about the rules."""
+        if self.refuted:
+            return "counterexample"
+        return "unsupported" if 0 < self.unsupported == len(self.open) else "unproved"
+
+    def add(self, part: Found) -> None:
+        self.paths += part.paths
+        self.unsupported += part.unsupported
+        self.checked += part.checked
+        self.happens |= part.happens
+        self.queries += part.queries
+        self.seconds += part.seconds
+        self.open = [*part.open, *self.open] if part.refuted else [*self.open, *part.open]
+        self.refuted |= part.refuted
+
+
+class Proof:
+    """The rules of ``spec``, prepared for symbolic execution, with a solver."""
+
+    def __init__(self, subject: Subject) -> None:
+        """Load the rules, applying the subject's mutant if it has one."""
+        found = production() | (modules(find(subject.mutant)) if subject.mutant else {})
+        namespaces = lift(found, CONTRACTS)
+        helpers = {module.__name__: module for module in HELPER_MODULES}
+        self.rules = all_rules(namespaces)
+        self.replicas_of = namespaces["spec.quorum"]["replicas_of"]
+        lifted = lift({**production(), **helpers}, PROPERTY_CONTRACTS)
+        self.lifted = {name: rule for helper in helpers for name, rule in lifted[helper].items()}
+        self.real_step = found["spec.raft"].step
+        self.options = options_of(subject.profile)
+        self.lifted["rules"] = all_rules(lifted)
+        for prop in PROPERTIES:
+            if not prop.in_force(self.options):
+                self.lifted.pop(prop.name, None)
+        self.solver = triggered(subject.seed, subject.limit_s)
+        self.solver.add(*set_axioms())
+        if profile_decides := PROFILES.get(subject.profile):
+            self.solver.add(profile_decides.check_quorum == CHECK_QUORUM)
+        self.explorers: dict[str, Explorer] = {}
+        self.queries = 0
+
+    def explorer(self, name: str) -> Explorer:
+        """Return the cached explorer for an event, a helper rule or a round trip."""
+        if name not in self.explorers:
+            one = self.part if name in PARTS else self.whole
+            one = self.agreed if name == AGREED else one
+            one = self.exchange if name in EXCHANGES else one
+            self.explorers[name] = Explorer(lambda: one(name))
+        return self.explorers[name]
+
+    def whole(self, name: str) -> SymbolicStep:
+        """Execute ``step`` on a symbolic server with the named event."""
+        server, event = a_server(), EVENTS[name]()
+        path().notes["given"] = server, event
+        step = partial(self.rules["step"], self.options, server, event)
+        return execute_step(step, self.lifted, server, event)
+
+    def part(self, name: str) -> SymbolicStep:
+        """Execute a helper rule on a symbolic server that meets its precondition."""
+        server = a_server()
+        part = PARTS[name]
+        path().notes["given"] = server, part.event()
+        path().assume(part.precondition(server))
+        path().check_feasible()
+        path().notes["about"] = path().notes["is about"] = name
+        step = part.step(self.rules[name], self.options, server)
+        return execute_step(step, self.lifted, server, part.taken_as())
+
+    def agreed(self, name: str) -> SymbolicStep:
+        """Execute ``agreed_index``, which must return 0 or an index that a quorum has reached."""
+        path().assume(S.is_leader(ME))
+        server: Any = a_server()
+        written = server.durable_index  # the leader counts on DurableUpTo
+        report = made(DurableUpTo, term=Num(S.entry_term(ME, written.term)), index=written)
+        path().notes["given"] = replace(server, durable_index=0), report
+        reached, configuration = self.rules["match_indices"](server), server.configuration
+        path().notes["about"] = name
+        path().define(highest_of(reached))
+        index = self.rules[name](configuration, reached)
+        at = z(index)  # branch on whether this commits
+        path().decide(z3.And(S.entry_term(ME, at) == S.current_term(ME), at > S.commit_index(ME)))
+        for upto, found in (at, index), (reached.end, Num(HIGHEST(0))):
+            counted = Set.known_as(holders(upto, reached))
+            path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
+        agreed = has_agreed(at, reached, configuration)
+        obligation = Obligation("a quorum has reached the agreed index", agreed, "return index")
+        return SymbolicStep(server, ElectionTimeout(), server, (), [], [], [], [obligation])
+
+    def exchange(self, name: str) -> SymbolicStep:
+        """Build the obligations that a round trip makes progress towards a goal."""
+        return EXCHANGES[name](self.lifted)
+
+    def failed_obligations(self, ended: CompletedPath) -> list[Obligation]:
+        """Return the obligations of a path that cannot be proved."""
+        if self.answer(z3.Not(ended.path.pruning_is_sound())) != UNSAT:
+            return [replace(NEVER, name="a pruned branch may be feasible")]
+        if ended.error is not None:
+            raised = f"{type(ended.error).__name__}: {ended.error}"
+            if not is_unsupported(ended.error) and self.proves(ended, NEVER):
+                return []
+            return [replace(NEVER, name=raised)]
+        step: SymbolicStep = ended.result
+        if not step.lemmas:
+            return self.not_proved(ended, [*step.guards, *step.obligations])
+        return self.not_proved(ended, step.guards) or self.not_proved(
+            ended, step.obligations, *step.lemmas
+        )
+
+    def not_proved(
+        self, ended: CompletedPath, obligations: Sequence[Obligation], *known: Any
+    ) -> list[Obligation]:
+        """Return the obligations that do not follow from the path condition and ``known``."""
+        obligations = [obligation for obligation in obligations if not obligation.is_trivial]
+        if not obligations or self.proves(ended, *obligations, known=known):
+            return []
+        return [
+            obligation
+            for obligation in obligations
+            if not self.proves(ended, obligation, known=known)
+        ]
+
+    def proves(
+        self, ended: CompletedPath, *obligations: Obligation, known: Sequence[Any] = ()
+    ) -> bool:
+        denied = z3.Not(z3.And([obligation.holds for obligation in obligations]))
+        return self.answer(*ended.path.facts, *ended.path.rules, *known, denied) == UNSAT
+
+    def answer(self, *facts: Any) -> str:
+        """Return z3's answer for the conjunction of these facts."""
+        self.queries += 1
+        self.solver.push()
+        self.solver.add(*facts)
+        answer = str(self.solver.check())
+        self.solver.pop()
+        return answer
+
+
+def options_of(profile: str) -> Any:
+    """Return the options of a profile; ``any`` makes those in ``SYMBOLIC_OPTIONS`` symbolic."""
+    if profile != "any":
+        return PROFILES[profile]
+    return Record(Options, {**{name: either(name) for name in SYMBOLIC_OPTIONS}})
+
+
+proof_of = lru_cache(2)(Proof)
+
+
+def explore(
+    subject: Subject, event: str, paths: list[Decisions], seconds: float
+) -> tuple[Found, list[Decisions]]:
+    """Check these paths of an event for some seconds; return the results and remaining paths."""
+    proof, found, begun = proof_of(subject), Found(event), time.process_time()
+    explorer = proof.explorer(event)
+    before = proof.queries
+    for ended in explorer.paths(paths, seconds):
+        found.paths += 1
+        found.checked += ended.path.share
+        found.happens = found.happens or (not ended.error and not proof.proves(ended, NEVER))
+        if obligations := proof.failed_obligations(ended):
+            failure = ended.error if is_unsupported(ended.error) else None
+            if failure:  # concrete values may still refute the path
+                obligations = [replace(NEVER, name="a concrete step is rejected")]
+            example = concretize.find_example(ended, obligations, proof.real_step, proof.options)
+            found.refuted |= example is not None and example.is_refuted
+            why = "\n".join(
+                example.lines if example else [obligation.name for obligation in obligations]
+            )
+            if failure and not found.refuted:
+                why, found.unsupported = "\n".join(explain(failure)), found.unsupported + 1
+            found.open = [why] if found.refuted else [*found.open, why]
+            if found.refuted or len(found.open) >= MAX_OPEN_PATHS:
+                paths = []
+                break
+    found.queries = proof.queries - before
+    found.seconds = time.process_time() - begun
+    return found, paths
+
+
+def first_refused(subject: Subject, events: Sequence[str]) -> Found | None:
+    """Return the first unproved event, or ``None``. The events take turns of one second."""
+    found = {event: Found(event) for event in events}
+    left: dict[str, list[Decisions]] = {event: [()] for event in events}
+    while left:
+        for event, paths in list(left.items()):
+            more, rest = explore(subject, event, paths, seconds=1)
+            left[event] = rest[::-1]  # alternate ends, to try dissimilar paths early
+            found[event].add(more)
+            if found[event].open or not left[event]:
+                del left[event]
+                if found[event].doubts:
+                    found[event].seconds = sum(each.seconds for each in found.values())
+                    return found[event]
+    return None
+
+
+def prove(subject: Subject, events: Sequence[str], processes: int) -> Iterator[Found]:
+    """Prove every step for these events, and yield each event's result when it is complete."""
+    found = {event: Found(event) for event in events}
+    pending: dict[Future[tuple[Found, list[Decisions]]], str] = {}
+    pool = ProcessPoolExecutor(processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,))
+
+    def submit(event: str, paths: list[Decisions]) -> None:
+        pending[pool.submit(explore, subject, event, paths, PART_S)] = event
+
+    try:
+        for event in events:
+            submit(event, [()])
+        while pending:
+            done, _ = wait(pending, return_when=FIRST_COMPLETED)
+            for part in done:
+                event = pending.pop(part)
+                more, left = part.result()
+                found[event].add(more)
+                if found[event].refuted or len(found[event].open) >= MAX_OPEN_PATHS:
+                    left = []
+                for share in range(processes):
+                    if left[share::processes]:
+                        submit(event, left[share::processes])
+                if event not in pending.values():
+                    yield found[event]
+    finally:  # the caller may stop iterating early
+        pool.shutdown(cancel_futures=True)
