@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from examples.two_phase_commit import Manager, State, TwoPhaseCommit
 from model_check import Goal, Limits, Model, Outcome, Reductions, Result, check
 from model_check.cli.command_line import main
+from model_check.core.reductions import NONE
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
 from model_check.raft.setup import Membership, Setup
@@ -270,6 +271,11 @@ def test_two_phase_commit_blocks_when_the_decision_is_lost(reductions: Reduction
     text = str(result.trace)
     assert "all_know" in text
     assert "unreachable from here if all messages are lost" in text
+
+
+def test_the_depth_of_a_dead_end_is_the_length_of_its_run_without_reductions_too() -> None:
+    result = check(WithGoals("all_know"), reductions=NONE)
+    assert (result.result, result.depth) == ("dead end", result.trace.length)
 
 
 def test_a_goal_that_needs_three_processes_is_reached_by_the_complete_search() -> None:
