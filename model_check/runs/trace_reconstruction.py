@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import chain
 
 from model_check.core.errors import CheckerFault
 from model_check.core.properties import AnyFact, AnyStep, Property
@@ -29,20 +30,25 @@ def trace_to(
     """
     tuples, tried, checked = space.path_to(node), set[Content](), [prop] if prop else []
     stack: list[Iterator[Path]] = [(Path(model, s, checked) for s in model.initial_states())]
+    taken: list[list[TraceStep]] = []
+    """The steps at each depth. A path holds only its own, so that a copy of it stays small."""
     while stack:
         path, depth = next(stack[-1], None), len(stack) - 1
         if path is None:
             stack.pop()
-        elif path.violation:
-            return _trimmed(path, prop)
-        elif depth < len(tuples) and space.tuple_of(path.states) == tuples[depth]:
+            continue
+        if not path.violation:
+            if depth == len(tuples) or space.tuple_of(path.states) != tuples[depth]:
+                continue
             _saturate(path, prop)
-            if path.violation or (prop is None and depth == len(tuples) - 1):
-                return _trimmed(path, prop)
-            if (key := Content((depth, path.content()))) not in tried:
-                tried.add(key)
-                moves = [step for step, _ in path.choices() if step.moves]
-                stack.append(map(partial(_extended, path), moves))
+        taken[depth:], path.steps = [path.steps], []
+        if path.violation or (prop is None and depth == len(tuples) - 1):
+            path.steps = [*chain(*taken)]
+            return _trimmed(path, prop)
+        if (key := Content((depth, path.content()))) not in tried:
+            tried.add(key)
+            moves = [step for step, _ in path.choices() if step.moves]
+            stack.append(map(partial(_extended, path), moves))
     return None
 
 

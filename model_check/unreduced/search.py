@@ -26,7 +26,7 @@ from model_check.core.values import Numbering, among
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import Violation
-from model_check.runs.shrinking import minimised, not_arrived, replay_steps
+from model_check.runs.shrinking import not_arrived, replay_steps, without_needless_sends
 from model_check.runs.step_evaluation import violation_in_state
 from model_check.unreduced.graph import LOST, Graph
 from model_check.unreduced.thread_graph import Interleaving
@@ -173,7 +173,7 @@ class UnreducedSearch(Loop):
         if prop.speaks_of(AnyMessage, AllMessages):
             return replace(path, violation=self._violation_in_messages(prop, state, path))
         steps = path.steps + graph.steps_along([(state, cause)])
-        return minimised(replay_steps(self.model, prop, path.initial, steps))
+        return without_needless_sends(replay_steps(self.model, prop, path.initial, steps))
 
     def _violation_in_messages(self, prop: Property, state: int, path: Trace) -> Violation:
         """Describe a violation in a state, with the lost messages, which are not steps."""

@@ -11,6 +11,22 @@ static void forget_nodes(struct search *s)
     s->pool.count = s->heads.count = s->counters.level = s->counters.states = 0;
 }
 
+/* A node without tokens is the start of another search. Give those on the path to `found` its
+   value, if that is what they lack, so that a long path is not searched again from each. */
+static void share_path(struct search *s, const struct goal *goal, const struct candidate *found)
+{
+    for (id number = found->parent; number; number = node_at(s, number)->parent) {
+        const struct node *node = node_at(s, number);
+        id tuple = node->tuple;
+        if (node->count || tuple >= goal->tuples || goal->best[tuple] >= goal->asked[tuple])
+            continue;
+        if (goal->best[found->tuple] >= goal->asked[tuple]) {
+            goal->best[tuple] = goal->best[found->tuple];
+            goal->lengths[tuple] = found->depth - node->depth + goal->lengths[found->tuple];
+        }
+    }
+}
+
 /* Search breadth first from a tuple for one whose `best` value is enough. If there is one, give
    its value to the start, with the length of the whole path, and return true. */
 static bool search_from(struct search *s, const struct goal *goal, id start)
@@ -23,6 +39,7 @@ static bool search_from(struct search *s, const struct goal *goal, id start)
             if (found->tuple < goal->tuples && goal->best[found->tuple] >= goal->asked[start]) {
                 goal->best[start] = goal->best[found->tuple];
                 goal->lengths[start] = found->depth + goal->lengths[found->tuple];
+                share_path(s, goal, found);
                 return true;
             }
         }
