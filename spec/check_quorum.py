@@ -39,7 +39,7 @@ def on_leader_timeout(options: Options, server: Server) -> tuple[Server, Effects
 
 
 def count_heartbeat(options: Options, server: Server) -> tuple[Server, Effects]:
-    """Count a heartbeat interval, as a leader or as a follower.
+    """Count a heartbeat interval towards a leader's check-quorum, or a follower's leader loss.
 
     A leader's election timeout restarts if a quorum has responded, and ends after ``MAX_MISSED``
     intervals without one. With leases, missed heartbeats are not counted, because lease safety
@@ -69,7 +69,7 @@ def step_down_unless_answered(server: Server) -> tuple[Server, Effects]:
 
 
 def reset_answers(server: Server) -> Server:
-    """Return the leader with no responses: a quorum must respond before the next timeout."""
+    """Clear a leader's record of who has responded, which starts a new check-quorum period."""
     assert isinstance(server.role, Leader), "only a leader tracks responses"
     return replace(server, role=replace(server.role, answered=frozenset(), missed=0))
 
@@ -93,7 +93,7 @@ def with_answer(server: Server, follower: ServerId) -> Server:
 
 
 def with_answers_of_new(server: Server, configuration: Configuration) -> Server:
-    """Count newly added members as having responded, since they have had no time to do so."""
+    """Count newly added members as responsive for check-quorum: they had no time to respond."""
     assert isinstance(server.role, Leader), "only a leader tracks responses"
     added = frozenset(members(configuration)) - frozenset(members(server.configuration))
     answered = (server.role.answered or frozenset()) | added
@@ -111,7 +111,10 @@ def is_answered(server: Server) -> bool:
 
 
 def hearing_follower(options: Options) -> Follower:
-    """Return the role of a server that has just heard the leader of its term (§6)."""
+    """Return the follower role after a message from the current leader (§6).
+
+    With pre-vote or check-quorum, it records that a leader was heard.
+    """
     return Follower(leader_heard=options.pre_vote or options.check_quorum)
 
 
@@ -156,8 +159,8 @@ def forget_leader(server: Server) -> Server:
 def miss_heartbeat(server: Server) -> Server:
     """Count a missed heartbeat, and forget a leader that is silent for ``MAX_MISSED`` of them.
 
-    A live leader is heard within the minimum election timeout (§6, D4.2.3). So the server that
-    times out first wins, while the others still wait.
+    A live leader is heard within the minimum election timeout (§6, D4.2.3). After that, followers
+    grant votes again, so the first server to time out can win without waiting for their timeouts.
     """
     match server.role:
         case Follower(leader_heard=True, missed=missed) if missed + 1 < MAX_MISSED:

@@ -48,7 +48,7 @@ class ReadAnswer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Acknowledged:
-    """The entries up to ``index`` are applied, and the clients that wrote them have responses."""
+    """A message to a client: the writes up to ``index`` are applied and were acknowledged."""
 
     index: Index
 
@@ -62,7 +62,7 @@ class InvokeCommand:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandAccepted:
-    """The command is the entry at ``index``, of ``term``, in the log of the sender."""
+    """A leader's notice to a client that its command was appended at ``index``, in ``term``."""
 
     request_id: RequestId
     term: Term
@@ -71,7 +71,7 @@ class CommandAccepted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitCommand:
-    """The client waits at the server that has accepted its command."""
+    """A client's request for the outcome of its command, to the server that has appended it."""
 
     request_id: RequestId
     term: Term
@@ -80,7 +80,7 @@ class AwaitCommand:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandAnswer:
-    """The command has taken effect, with this result; ``index`` is applied."""
+    """The response to a client's command: its result, and the log index that was applied."""
 
     request_id: RequestId
     result: int
@@ -227,7 +227,7 @@ def answer_to_command(server: Server, waiting: AwaitCommand) -> CommandAnswer | 
 
 
 def machine_at(server: Server, index: Index) -> StateMachine:
-    """Return the state machine as of ``index``, which is not before the snapshot."""
+    """Return a server's state machine after the entry at ``index``, at or after its snapshot."""
     snapshot = server.log.snapshot
     base = base_index(server.log)
     machine = restored(snapshot.data.rpartition(b"\n")[2]) if snapshot else StateMachine()
@@ -235,7 +235,10 @@ def machine_at(server: Server, index: Index) -> StateMachine:
 
 
 def state_at(server: Server, index: Index) -> bytes:
-    """Return the snapshot data up to ``index``: each entry, and the machine (§7, §8)."""
+    """Return the data for a snapshot at ``index``: a record of each entry, and the state machine.
+
+    The state machine includes the client sessions (§7, §8).
+    """
     machine = snapshot_data(machine_at(server, index))
     return b"\n".join((remembered(server.log, index), machine))
 

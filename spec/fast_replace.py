@@ -51,7 +51,10 @@ def maker(kind: type) -> Callable[..., Any]:
 
 
 def _compile(kind: type, *lines: str) -> Callable[..., Any]:
-    """Compile the function in these lines, which fills a ``_Draft`` of the class."""
+    """Compile generated source for a function that builds a frozen record of class ``kind``.
+
+    The source sets the fields on ``_Draft``, a mutable subclass.
+    """
     of_object = {name: getattr(object, name) for name in OBJECT_METHODS}
     draft = type(kind)(kind.__name__, (kind,), {"__slots__": (), **of_object})
     names: dict[str, Any] = {"_Draft": draft, "_kind": kind, "_set": setattr}

@@ -37,7 +37,10 @@ HISTORY_LENGTH = 256
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HighWaterMark:
-    """The state that a directory is known to have made durable; it must never regress."""
+    """The term, vote and log position that a data directory is known to have made durable.
+
+    A directory that falls below it has lost data.
+    """
 
     incarnation: ServerId
     term: Term = START[1]
@@ -50,7 +53,7 @@ class HighWaterMark:
 
 
 class Cause(Enum):
-    """Why a node is fenced."""
+    """Why a node is fenced (barred from Raft): it has no cluster yet, or data was lost."""
 
     NO_CLUSTER = "no cluster"
     """Its directory is empty, and it has neither bootstrapped nor joined a cluster yet."""
@@ -62,7 +65,7 @@ class Cause(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fence:
-    """The cause of a node's fencing, and the peer that revealed it."""
+    """Why a node is barred from taking part in Raft, and the peer that revealed the data loss."""
 
     cause: Cause
     witness: ServerId | None = None
@@ -91,7 +94,11 @@ def fence_of(identity: Identity, evidence: Evidence) -> Fence | None:
 
 
 def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evidence:
-    """Fence the node if the evidence of a peer in the same cluster shows a loss (§5.1, §5.4.3)."""
+    """Fence the node (bar it from Raft) if a peer's records show data loss (§5.1, §5.4.3).
+
+    Either the node lacks state that it has acknowledged, or the peer's committed log supersedes its
+    own.
+    """
     evidence = with_history(evidence, server)
     witness = theirs.own.incarnation
     for mark in theirs.witnessed:
@@ -103,7 +110,7 @@ def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evid
 
 
 def check_message(evidence: Evidence, server: Server, message: Message) -> Evidence:
-    """Fence the node if a current leader would overwrite a committed entry (§5.4.3).
+    """Bar the node from Raft if a current leader would overwrite a committed entry (§5.4.3).
 
     Leader Completeness rules that out, unless a stale copy has voted. InstallSnapshot needs no
     check here: the sender's evidence precedes it, and has the history that the snapshot covers.
@@ -138,9 +145,10 @@ def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
 
 
 def _is_superseded(history: History, other: History) -> bool:
-    """Return whether ``other`` has a later term at or before a position of ``history``.
+    """Return whether ``other`` has a later term than ``history`` at the same or a lower index.
 
-    Terms never decrease along a log (§5.3), so the two cannot be the same log.
+    Both list (index, term) pairs of committed entries. Terms never decrease along a log (§5.3), so
+    the two cannot then describe the same log.
     """
     rest, latest = list(reversed(other)), Term(0)
     for index, term in history:
@@ -159,7 +167,10 @@ def _contradict(one: History, other: History) -> bool:
 
 
 def with_history(evidence: Evidence, server: Server) -> Evidence:
-    """Add what the server has committed to the history; call it before compaction too (§7)."""
+    """Record the indices and terms of newly committed entries in the data-loss evidence.
+
+    Call it before compaction too, which discards them (§7).
+    """
     log, positions = server.log, list[Position]()
     index = Index(max(_last(evidence.history)[0], base_index(log), 1))
     if _last(evidence.history)[0] >= server.commit_index:
@@ -174,7 +185,10 @@ def with_history(evidence: Evidence, server: Server) -> Evidence:
 
 
 def with_own_mark(evidence: Evidence, server: Server) -> Evidence:
-    """Raise the node's own mark; its term and its vote must be durable (§5.1)."""
+    """Raise the node's high-water mark to its current term, vote and durable commits (§5.1).
+
+    Peers remember the mark to detect data loss, so the term and the vote must be durable.
+    """
     mark = HighWaterMark(
         incarnation=evidence.own.incarnation,
         term=server.current_term,
@@ -187,9 +201,10 @@ def with_own_mark(evidence: Evidence, server: Server) -> Evidence:
 def with_witnessed(
     evidence: Evidence, server: Server, peer: ServerId, theirs: Evidence
 ) -> Evidence:
-    """Remember what server ``peer`` has acknowledged, by its evidence and its responses (§5.3).
+    """Record what ``peer`` has acknowledged, to detect if it later loses that data (§5.3).
 
-    Its history fills the gaps that an installed snapshot has left in this node's own (§7).
+    The sources are its own report and, on a leader, its match_index. The peer's list of committed
+    terms also fills the gaps that an installed snapshot has left in this node's list (§7).
     """
     mark = theirs.own
     if isinstance(server.role, Leader) and (matched := server.role.match_index.get(peer)):
@@ -244,6 +259,6 @@ def _last(history: History) -> Position:
 
 
 def _condensed(positions: list[Position]) -> History:
-    """Keep the first and the last position of each term."""
+    """Shorten a list of (index, term) pairs to the first and the last pair of each recent term."""
     runs = [list(run) for _, run in groupby(sorted(positions), key=lambda position: position[1])]
     return tuple(sorted({end for run in runs for end in (run[0], run[-1])}))[-HISTORY_LENGTH:]

@@ -45,10 +45,10 @@ def on_replicate(server: Server, event: Replicate) -> tuple[Server, Effects]:
 
 
 def where_to_retry(options: Options, server: Server, request: AppendEntries) -> tuple[Index, Term]:
-    """Return the next_index that a rejecting follower proposes, and its term before that (§5.3).
+    """Return the hint in a follower's rejection: a next_index, and the term before it (§5.3).
 
-    With ``fast_backtracking`` it skips all entries that the follower lacks, and those of newer
-    terms than the leader has there.
+    With ``fast_backtracking`` the hint skips all entries that the follower lacks, and those of
+    newer terms than the request's ``prev_log_term``.
     """
     if not options.fast_backtracking:
         return request.prev_log_index, Term(0)
@@ -60,8 +60,8 @@ def where_to_retry(options: Options, server: Server, request: AppendEntries) -> 
 def backtrack(server: Server, response: AppendEntriesMismatch) -> Index:
     """Return the next_index that a leader tries after a rejection (§5.3).
 
-    If the follower has named its term there, the leader skips its own entries of newer terms: none
-    of them is in both logs.
+    If the rejection names the follower's term before the proposed index, the leader skips its own
+    entries of newer terms: none of them is in both logs.
     """
     if not response.retry_term:
         return response.retry_from

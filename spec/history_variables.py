@@ -41,9 +41,10 @@ class Elected:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Committed:
-    """A leader of ``term`` committed the entry at ``index``, by itself or with a later one.
+    """A history record: the leader of ``term`` committed ``entry`` at ``index``.
 
-    ``term`` is the leader's, not the entry's own (§5.4.2); ``configuration`` was in force there.
+    It may have done so by committing a later entry. ``term`` is the leader's, not the entry's own
+    (§5.4.2); ``configuration`` was in force there.
     """
 
     term: Term
@@ -79,10 +80,10 @@ def initial_server(server_id: ServerId, server_ids: Iterable[ServerId]) -> Serve
 
 
 def remembered(log: Log, upto: Index) -> bytes:
-    """Return the state of the simplest state machine, which remembers each entry up to an index.
+    """Return snapshot data that lists every entry up to ``upto``, for checking snapshots (§7).
 
-    As snapshot data (§7), it exposes any wrong or missing entry. ``upto`` is at or above the base.
-    A machine that remembers more adds lines after this one.
+    It is the state of the simplest state machine, and exposes any wrong or missing entry. ``upto``
+    is at or after the log's snapshot. A machine with more state adds lines after this one.
     """
     known = _tokens(log.snapshot) if log.snapshot else []
     new = entries_from(log, Index(base_index(log) + 1), upto - base_index(log))
@@ -90,7 +91,7 @@ def remembered(log: Log, upto: Index) -> bytes:
 
 
 def remembers(snapshot: Snapshot, index: Index, entry: Entry) -> bool:
-    """Return whether the snapshot's state machine was given ``entry`` at ``index``."""
+    """Return whether a snapshot's list of applied entries has ``entry`` at ``index``."""
     tokens = _tokens(snapshot)
     return len(tokens) == snapshot.last_included_index and tokens[index - 1] == _token(entry)
 
@@ -112,7 +113,7 @@ def _token(entry: Entry) -> bytes:
 
 
 def facts(before: Server, after: Server, effects: Effects) -> tuple[Fact, ...]:
-    """Return the facts that a step from ``before`` to ``after`` adds to the history."""
+    """Return the elections and commits of a step, which invariants read as history variables."""
     elected = tuple(
         Elected(term=effect.term, leader_id=after.server_id, log=after.log)
         for effect in effects

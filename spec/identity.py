@@ -38,9 +38,10 @@ ClusterId = frozenset[ServerId]
 
 
 def incarnation_of(member: ServerId, nonce: int) -> ServerId:
-    """Return the incarnation of a new directory (§5.1); ``nonce`` is ``NONCE_BITS`` random bits.
+    """Return a unique ID for a new data directory: its member number plus a random nonce (§5.1).
 
-    A member number that is too large has no incarnations, like a node of an earlier release.
+    ``nonce`` is ``NONCE_BITS`` random bits. A member number that is too large to combine with it is
+    returned unchanged, as an earlier release would use it.
     """
     if member >> MEMBER_BITS:
         return member
@@ -48,7 +49,7 @@ def incarnation_of(member: ServerId, nonce: int) -> ServerId:
 
 
 def is_incarnation(server_id: ServerId) -> bool:
-    """Return whether this is an incarnation rather than a bare member number (§5.1)."""
+    """Return whether a server ID names one data directory, not just a member number (§5.1)."""
     return server_id >= _INCARNATION
 
 
@@ -95,7 +96,10 @@ class Introduction:
 
 
 def introduce(identity: Identity, server: Server, *, may_bootstrap: bool) -> Introduction:
-    """Return the introduction of a node (§5.1). ``may_bootstrap`` is the operator's setting."""
+    """Return the handshake in which a node describes its identity and state to peers (§5.1).
+
+    ``may_bootstrap`` is the operator's setting.
+    """
     has_entries = last_index(server.log) > 0
     is_candidate = may_bootstrap and not has_entries and not identity.has_seen_cluster
     return Introduction(
@@ -121,7 +125,11 @@ def is_foreign(own: Introduction, peer: Introduction) -> bool:
 
 
 def exchanges_messages(own: Introduction, peer: Introduction) -> bool:
-    """Return ``hears``, which also holds while one of two founders is storing a first ID (§5.1)."""
+    """Return whether two nodes may exchange Raft messages, given their handshakes (§5.1).
+
+    They must be in the same cluster. If both have entries, one may still lack the cluster ID that
+    the other has just stored.
+    """
     are_bound = own.has_entries and peer.has_entries and peer.identity.server_id is not None
     return not is_foreign(own, peer) if are_bound else hears(own.identity, peer.identity)
 
@@ -165,7 +173,7 @@ def next_identity(
     has_waited: bool,
     had_data: bool = False,
 ) -> Identity:
-    """Return the identity that a node takes, given the peers that it is connected to (§5.1).
+    """Return the cluster ID and server ID that a node takes, given its connected peers (§5.1).
 
     ``has_waited`` says that the node has run long enough for the members of an existing cluster to
     connect to it. ``had_data`` says that a peer has seen another directory of this member.
@@ -188,14 +196,18 @@ def _knows_a_cluster(node: Introduction) -> bool:
 
 
 def _in_cluster(identity: Identity, cluster: ClusterId) -> Identity:
-    """Return the identity in this cluster: a founder keeps its number, any other is new."""
+    """Return the node's identity as a server of this cluster.
+
+    A node that bootstrapped the cluster has its member number as server ID. Any other node has the
+    unique ID of its data directory.
+    """
     is_founder = identity.incarnation in cluster
     server_id = member_of(identity.incarnation) if is_founder else identity.incarnation
     return replace(identity, server_id=server_id, cluster=cluster)
 
 
 def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
-    """Join an existing cluster; of several, the one of which most peers have entries."""
+    """Join the cluster of the peers; if they are in several, the one with most non-empty peers."""
 
     def _support(cluster: ClusterId) -> tuple[int, bool, list[ServerId]]:
         count = sum(p.has_entries and p.identity.cluster == cluster for p in existing)
@@ -208,7 +220,7 @@ def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
 
 
 def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:
-    """Found a cluster with a majority of the initial members, all of them empty.
+    """Bootstrap a cluster once a majority of the initial members is connected, all of them empty.
 
     Nodes that see the same peers derive the same ID. Nodes that see different ones may propose
     different IDs, of which one at most gets a majority; if none does, they agree as soon as all
@@ -241,9 +253,10 @@ def _runs_without_id(node: Introduction) -> bool:
 def _join_without_id(
     own: Introduction, others: Collection[Introduction], *, had_data: bool
 ) -> Identity:
-    """Take the bare member number, which earlier releases need, unless it was used before.
+    """Join a cluster of an earlier release, which has no cluster ID, under the member number.
 
-    A node that has lost data stays outside until the cluster has an ID.
+    A node whose number has had other data has lost that data, and stays outside until the cluster
+    has an ID.
     """
     identity = own.identity
     is_waiting = identity.has_seen_cluster and identity.server_id is None
@@ -266,7 +279,7 @@ def propose_cluster_id(
 ) -> Identity:
     """Let the leader of a cluster without an ID create one, once all members support it (§6).
 
-    The founders are the directories that take part at this moment.
+    The ID is the set of the data directories that take part at this moment.
     """
     is_stable = server.configuration.new is None and (
         server.configuration_index <= server.commit_index
@@ -283,7 +296,7 @@ def propose_cluster_id(
 
 
 def _accept_cluster_id(identity: Identity, others: Collection[Introduction]) -> Identity:
-    """Keep the identity of a node with entries, but accept a first ID that names it as founder."""
+    """Let a node with entries but no cluster ID adopt a peer's, if that ID lists its directory."""
     for peer in others:
         cluster = peer.identity.cluster
         is_founder = cluster is not None and identity.incarnation in cluster

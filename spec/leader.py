@@ -77,10 +77,10 @@ def append_entries_to(
 
 
 def is_in_progress(reads: Reads) -> bool:
-    """Return whether a read or a lease depends on the responses to the last round (D6.4)."""
+    """Return whether a read or a lease depends on responses to the last heartbeat round (D6.4)."""
     return bool(reads.confirming or reads.lease_runs)
 
 
 def round_in_progress(role: Leader) -> Round:
-    """Return the round to which heartbeats belong now, if their responses count (D6.4)."""
+    """Return the round number for heartbeats; ``NO_ROUND`` if no read or lease needs one (D6.4)."""
     return role.reads.round if is_in_progress(role.reads) else NO_ROUND

@@ -23,7 +23,10 @@ def initial_reads(options: Options) -> Reads:
 
 
 def after_restart(options: Options, server: Server) -> Server:
-    """Make a restarted server assume a leader, whose lease may rely on its last response."""
+    """With leases, make a restarted server act as if it had just heard from a leader.
+
+    It then grants no vote until its election timeout: a lease may rely on its last response.
+    """
     if options.leases:
         server = replace(server, role=Follower(leader_heard=True))
     return server
@@ -42,7 +45,7 @@ def holds_lease(server: Server) -> bool:
 
 
 def needs_renewal(role: Leader) -> bool:
-    """Return whether the next heartbeats must start a round, because the lease has ended."""
+    """Return whether the leader's lease has ended, so that its next heartbeats must renew it."""
     return role.reads.lease_runs is False and not role.reads.confirming
 
 
@@ -58,7 +61,7 @@ def on_lease_timeout(server: Server) -> tuple[Server, Effects]:
 
 
 def without_lease(reads: Reads) -> Reads:
-    """End the lease; a round in progress still serves the reads that wait for it."""
+    """End a leader's lease; a heartbeat round in progress still serves the reads that await it."""
     return replace(
         reads,
         lease_runs=False,

@@ -17,7 +17,7 @@ from spec.state import Candidate, Follower, Index, Leader, Server
 
 
 def with_durable_index(options: Options, server: Server, first_index: Index) -> Server:
-    """Return the server whose log is being written from ``first_index`` on.
+    """Update ``durable_index`` for a log write that starts at ``first_index``.
 
     Without ``parallel_write`` the write is durable before the next event.
     """
@@ -36,8 +36,7 @@ def on_durable_up_to(
 ) -> tuple[Server, Effects]:
     """Record that the log is durable up to an entry, unless that was replaced meanwhile.
 
-    A leader never replaces entries of its own term, so the event is true of them however late it
-    comes.
+    A leader never replaces entries of its own term, so for those even a late report is valid.
     """
     if written.index <= server.durable_index or term_at(server.log, written.index) != written.term:
         return server, ()

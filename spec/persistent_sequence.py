@@ -33,7 +33,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
         chunks: tuple[tuple[T_co, ...], ...] = (),
         skipped: int = 0,
     ) -> None:
-        """Hold these items, after those of some ``chunks`` from ``skipped`` on."""
+        """Join the items in ``chunks``, without the first ``skipped``, and then ``items``."""
         tail = tuple(items)
         if len(tail) >= CHUNK:
             chunks += tuple(zip(*[iter(tail)] * CHUNK, strict=False))
@@ -97,7 +97,7 @@ class Entries(Sequence[T_co], Generic[T_co]):
         return f"Entries({tuple(self)!r})"
 
     def shared(self, other: Entries[Any]) -> int:
-        """Return the length of the common prefix, as far as identical chunks show it."""
+        """Return a quick lower bound on the common prefix's length, by comparing whole chunks."""
         count = min(len(self._chunks), len(other._chunks))
         is_same = self._skipped == other._skipped and self._chunks[:count] == other._chunks[:count]
         return max(0, count * CHUNK - self._skipped) if is_same else 0

@@ -100,6 +100,6 @@ def has_pre_vote_quorum(server: Server) -> bool:
 
 
 def with_pre_votes(server: Server, pre_votes: frozenset[ServerId]) -> Server:
-    """Return the server with other pre-votes; it must not be a leader."""
+    """Replace the set of pre-votes that a follower or a candidate has collected."""
     assert not isinstance(server.role, Leader), "a leader counts no pre-votes"
     return replace(server, role=replace(server.role, pre_votes=pre_votes))

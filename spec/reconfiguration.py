@@ -74,7 +74,7 @@ def why_refused(server: Server, wanted: frozenset[ServerId], *, one_server: bool
 
 
 def with_target(server: Server, wanted: frozenset[ServerId]) -> Server:
-    """Return the leader that replicates to the new servers, for their last round (D4.2.1).
+    """Record the requested members, and start a catch-up round for the new servers (D4.2.1).
 
     The round ends when they have all entries that are in the log now. If it takes too long, the
     driver starts another one by asking again.
@@ -128,7 +128,10 @@ def continue_change(
     committed: Effects,
     advance_commit_index: Callable[[Server], tuple[Server, Effects]],
 ) -> tuple[Server, Effects]:
-    """Take the next steps of a change after the leader has ``committed`` what it can (§6)."""
+    """Advance a membership change: append the next configuration, or step down if removed (§6).
+
+    ``committed`` holds the effects of the commit that the leader has just made.
+    """
     appended: Effects = ()
     one_server = options.single_server_changes
     for _ in range(2):  # C_old,new and then C_new, if the leader alone is a quorum of both
@@ -164,9 +167,10 @@ def next_configuration(server: Server, *, one_server: bool) -> Configuration | N
 
 
 def have_caught_up(server: Server, leader: Leader, new: frozenset[ServerId]) -> bool:
-    """Return whether these servers have completed their last round (D4.2.1).
+    """Return whether the new servers have the log as of the start of their catch-up round (D4.2.1).
 
-    While clients write, a distant server always lags behind the commit index.
+    The commit index would not do as a target: while clients write, a distant server always lags
+    behind it.
     """
     others = new - {server.server_id}
     return all(leader.match_index[i] >= leader.round_end for i in others)

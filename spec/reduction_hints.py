@@ -65,7 +65,7 @@ def _is_obsolete_answer(
     answer: RequestVoteResponse | AppendEntriesSuccess | AppendEntriesMismatch,
     streaming: bool,
 ) -> bool:
-    """Return ``is_obsolete`` for a response of the server's own term."""
+    """Return whether a response of the server's own term can never affect the server again."""
     match answer, server.role:
         case RequestVoteResponse(vote_granted=granted), Candidate(votes_granted=votes):
             return not granted or source in votes
@@ -87,8 +87,8 @@ def _is_redundant(
 ) -> bool:
     """Return whether the response will never change match_index, next_index or reads.
 
-    With ``streaming`` next_index advances with the entries sent, and may still pass the rejected
-    one.
+    With ``streaming`` (pipelining), next_index advances as entries are sent, so a rejection at or
+    above it may matter later.
     """
     if follower not in leader.match_index or any(
         can_confirm(each, follower, answer.round) for each in (leader.reads, *leader.earlier)
@@ -107,7 +107,7 @@ def _is_redundant(
 def representative(
     server: Server, source: ServerId, message: Message, *, streaming: bool = False
 ) -> Message:
-    """Return the representative of all messages from ``source`` that ``server`` treats as equal.
+    """Return one canonical message for all from ``source`` that have the same effect on ``server``.
 
     The server rejects all requests of older terms (§5.1), and all requests for a vote that it has
     given to another candidate (§5.2). Redundant responses count only for check-quorum (D6.2).
@@ -135,7 +135,7 @@ def representative(
 
 
 def is_past(server: Server, fact: Fact) -> bool:
-    """Return whether ``server`` can no longer do anything that contradicts ``fact``.
+    """Return whether ``server`` can no longer contradict a recorded election or commit.
 
     Only a leader of the same term can contradict an election (§5.2). A server in a later term, or
     in this one without being a candidate, will not become one.
@@ -154,11 +154,12 @@ def is_past(server: Server, fact: Fact) -> bool:
 
 
 def after_timeout(server: Server) -> Server:
-    """Return the server after its election timeout, which may come at any moment (D9.6, D6.2).
+    """Return the server as if its election timer had just expired, to reduce the state space.
 
-    A follower hears no leader then, and a leader has no responses; pre-votes are asked for later. A
-    follower that would be elected by the timeout alone is left as it is. So is a leader that is
-    transferring leadership, since the timeout would end that too.
+    The timeout may come at any moment (D9.6, D6.2). A follower forgets that it heard a leader, and
+    a leader forgets who has responded; pre-votes are requested later. A follower that the timeout
+    alone would elect is unchanged. So is a leader that is transferring leadership, since the
+    timeout would abort the transfer.
     """
     match server.role:
         case Follower(leader_heard=True) if is_outside(server) or not has_pre_vote_quorum(
@@ -172,7 +173,10 @@ def after_timeout(server: Server) -> Server:
 
 
 def possible_before_timeout(server: Server) -> tuple[Server, ...]:
-    """Return the states that had heard from peers and that ``after_timeout`` maps to this one."""
+    """Return the states that ``after_timeout`` reduces to this one, by forgetting who was heard.
+
+    They are a follower that has heard a leader, or a leader to which some peers have responded.
+    """
     match server.role:
         case Follower(leader_heard=False):
             former = [replace(server, role=Follower(leader_heard=True))]
@@ -189,7 +193,10 @@ def possible_before_timeout(server: Server) -> tuple[Server, ...]:
 
 
 def is_hindered(event: Event) -> bool:
-    """Return whether a server that hears a leader or a quorum ignores or refuses this event."""
+    """Return whether recent contact with a leader or a quorum may make a server ignore this event.
+
+    That holds for election timeouts, vote and pre-vote requests, and pre-vote responses.
+    """
     match event:
         case ElectionTimeout() | Receive(message=RequestVote() | PreVote() | PreVoteResponse()):
             return True

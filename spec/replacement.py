@@ -38,8 +38,9 @@ def newcomers(
 ) -> frozenset[ServerId]:
     """Return the connected servers that are to become members without an operator's command (§6).
 
-    These are the successors of members, and the servers whose member number is ``expected``. A
-    server that was replaced is no successor of the one that replaced it: it may be a stale copy.
+    These are new data directories of existing members, as after a lost disk, and the servers whose
+    member number is ``expected``. A directory that was itself replaced is excluded: it may be a
+    stale copy.
     """
     numbers = member_numbers(members(server.configuration))
     return frozenset(
@@ -56,7 +57,7 @@ def newcomers(
 
 
 def next_learners(server: Server, wanted: Set[ServerId]) -> ChangeLearners | None:
-    """Return the event that makes a leader replicate to these servers, unless it does (§6)."""
+    """Return the event that makes these servers a leader's learners; ``None`` if they are (§6)."""
     learners = frozenset(i for i in wanted if not is_member(server.configuration, i))
     if isinstance(server.role, Leader) and server.role.learners != learners:
         return ChangeLearners(learners=learners)
@@ -64,7 +65,7 @@ def next_learners(server: Server, wanted: Set[ServerId]) -> ChangeLearners | Non
 
 
 def next_members(server: Server, arrived: Set[ServerId]) -> ChangeMembership | None:
-    """Return the event that makes the most advanced of the ``newcomers`` a member (§6).
+    """Return the membership change that admits the joining server with the most entries (§6).
 
     Repeating it starts another round of catching up (D4.2.1), perhaps with another newcomer, so one
     that is stuck delays no other. A change that an operator has asked for comes first.
@@ -88,11 +89,12 @@ def next_members(server: Server, arrived: Set[ServerId]) -> ChangeMembership | N
 def response_for_lost_partner(
     server: Server, arrived: Set[ServerId], to: ServerId, request: Message
 ) -> Message | None:
-    """Return the response that the survivor of a pair assumes from server ``to``, if any (§6).
+    """Return a response on behalf of a peer that lost its disk, in a cluster of two; or ``None``.
 
-    It assumes one only while a successor of ``to`` is among the ``newcomers``, and only if it is in
-    every quorum of C_old and of C_new. The joint configuration alone is not enough: C_new may
-    already be committed elsewhere, or C_old may still decide.
+    The survivor needs it for a quorum (§6). It assumes the response only while a new directory of
+    ``to`` is among the ``newcomers``, and only if it is itself in every quorum of C_old and of
+    C_new. The joint configuration alone is not enough: C_new may already be committed elsewhere, or
+    C_old may still decide.
     """
     old, new = server.configuration.old, server.configuration.new
     is_in_every_quorum = all(
@@ -118,7 +120,7 @@ def response_for_lost_partner(
 def is_voter(server: Server) -> bool:
     """Return whether the server knows that the change which made it a member is complete (§6).
 
-    Until C_new is committed the cluster still depends on a quorum of C_old, in which the lost
-    predecessor counts. Only after that may an operator stop the next member.
+    Until C_new is committed the cluster still depends on a quorum of C_old, which includes the lost
+    server that this one replaces. Only after that may an operator stop the next member.
     """
     return server.server_id in configuration_as_of(server, server.commit_index).old

@@ -83,7 +83,7 @@ def abort_transfer(server: Server) -> tuple[Server, Effects]:
 
 
 def with_transfer(server: Server, to: ServerId | None) -> Server:
-    """Return the leader with this target, or with none.
+    """Set the server to which a leader is transferring leadership, or clear it with ``None``.
 
     It has no leases for the rest of its term, since a late TimeoutNow starts an election that all
     servers accept (D6.4.1).
