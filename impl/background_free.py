@@ -18,10 +18,11 @@ _malloc_trim: Callable[[int], int] = getattr(ctypes.CDLL(None), "malloc_trim", l
 
 
 def free(objects: list[object], steps: int = 1) -> None:
-    """Empty ``objects`` in a background thread; it must hold the only references to its items.
+    """Free the items of ``objects`` in a background thread, to avoid pausing the event loop.
 
-    The heap is trimmed in ``steps`` steps. Several steps suit large blocks. With small blocks among
-    live ones, each step would take as long as the last and release little.
+    The list must hold the only references to them. The heap is trimmed in ``steps`` steps. Several
+    steps suit large blocks. With small blocks among live ones, each step would take as long as the
+    last and release little.
     """
     Thread(target=_free, args=(objects, steps), name="freeing", daemon=True).start()
 

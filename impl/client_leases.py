@@ -28,7 +28,7 @@ class Store(Protocol):
 
 
 class ClientLeases:
-    """A ``LeaseStore`` for one lock request at a time."""
+    """Acquires, renews and releases one lock at a time, as keys of the key-value store."""
 
     def __init__(self, client: Store) -> None:
         self._client = client

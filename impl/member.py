@@ -152,8 +152,8 @@ class Member:
     def _usable(self, book: AddressBook) -> dict[ServerId, Address]:
         """Return the peer addresses in the replicated address book that override the settings.
 
-        A node that is not where the book says has moved, or is a copy whose book leads to the
-        original cluster. It trusts its settings for all the members that they list.
+        If this node's own address differs from the book's, it has moved, or is a copy whose book
+        points at the original cluster. Its settings then win for all the members that they list.
         """
         given, own = dict(self.settings.members), book.get(self.settings.member)
         self._has_moved |= own is not None and own.peers != given.get(
@@ -170,7 +170,7 @@ class Member:
         self.files.write_in_background(partial(save, self.settings.data_dir, dict(book)), done)
 
     def _on_committed(self, took_s: float) -> None:
-        """Save the membership records after a commit, which may be the last before a crash."""
+        """Save the records that detect data loss after a commit, since a crash may follow."""
         self._committed(took_s)
         if (now := self.node.clock.now()) >= self._saves_from:
             self._saves_from = now + TICK_S
@@ -189,7 +189,10 @@ class Member:
                 self._replace_snapshot()
 
     def _replace_snapshot(self) -> None:
-        """Replace a lost snapshot from memory. The new one must cover at least one more entry."""
+        """Replace a lost snapshot file by taking a new snapshot of the state in memory.
+
+        The new one must cover at least one more entry, so an empty write may be needed first.
+        """
         if self.node.applied_index > base_index(self.node.server.log):
             if not self.node.snapshot_failure:
                 self.node.compact(is_damaged=True)

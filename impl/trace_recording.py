@@ -193,7 +193,7 @@ class Recorder:
                 file.unlink()
 
     def _write(self, file: FileIO) -> None:
-        """Fill a file. Events leave the queue when they are written."""
+        """Write queued Raft events to one file until it is full, dequeuing each once written."""
         began, expected = self._queue[0][:2]
         began -= began % 1_000_000  # the file stores milliseconds
         _append(file, [self._beginning(began, expected)])

@@ -50,7 +50,7 @@ FORMS = {
 
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add ``--config``, and one flag for each row of ``impl.config.settings.Settings``."""
+    """Add ``--config``, and one flag for each field of ``impl.config.settings.Settings``."""
     for setting in reversed(fields(Settings)):
         flag = "--" + setting.name.replace("_", "-")
         kind = str(setting.type).partition(" ")[0]

@@ -118,7 +118,7 @@ class Server:
 
 @dataclass(slots=True)
 class Copy:
-    """The transfer of one database to the one with the same number."""
+    """The import of one Redis database into the cluster's database with the same number."""
 
     number: int
     redis: Server

@@ -120,14 +120,20 @@ class ClusterClock:
         return walls[(len(walls) - 1) // 2]
 
     def median_wall_ms(self, configuration: Configuration) -> int:
-        """Return the median of the wall clocks; without a quorum, at least the cluster time."""
+        """Return the median of the members' wall clocks, in milliseconds.
+
+        If no quorum has reported its clock, the result is at least the cluster time.
+        """
         walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
         known = {i for i, wall in self._walls.items() if wall is not None}
         knows_most = is_quorum(configuration, {self.me, *known})
         return walls_ms if knows_most else max(walls_ms, self.now_ms())
 
     def can_stamp(self, configuration: Configuration) -> bool:
-        """Return whether a leader may stamp an entry; restart the clock if no member knows it."""
+        """Return whether the cluster time is reliable enough for a leader to timestamp entries.
+
+        If no member knows it, as after a restart of all, start it from the median wall clock.
+        """
         self._configuration = configuration
         if (is_checked := self.is_checked()) or self.is_known:
             return is_checked
@@ -160,12 +166,15 @@ class ClusterClock:
         return self._checked_at >= oldest
 
     def discard_comparisons(self) -> None:
-        """Discard all earlier comparisons: the monotonic clock may have been suspended since."""
+        """Forget all clock comparisons with peers: this host may have been suspended since."""
         self._checked_at = self._began_at = -inf
         self._samples = None
 
     def tick(self, configuration: Configuration, leader: ServerId | None = None) -> None:
-        """Compare clocks when it is due, and approach the wall clocks; call it often."""
+        """Compare clocks with peers if due, and slew the cluster time towards wall time.
+
+        Call it often.
+        """
         self._configuration, self._leader = configuration, leader
         self._walls = {i: self._walls[i] for i in members(configuration) if i in self._walls}
         now = self._clock.now()
@@ -193,7 +202,7 @@ class ClusterClock:
         self._conclude()
 
     def _conclude(self) -> None:
-        """Move the clock to the median once enough members have responded."""
+        """Move this node's cluster time to the members' median, once enough have responded."""
         if self._samples is None:
             return
         now, own, configuration = self._clock.now(), self._offset, self._configuration
@@ -288,11 +297,11 @@ class ClusterClock:
 
 
 def _median(bounds: list[tuple[float, float]]) -> tuple[float, float]:
-    """Return bounds on the median of clocks, given bounds on each.
+    """Return a lower and an upper bound on the median of clocks, given such bounds on each.
 
-    Between two middle clocks no majority decides. A small gap is drift, and the earlier clock wins,
-    so that no lock ends early. Drift never adds up to a large gap: there the earlier one has stood
-    still, and the later one wins.
+    An even number of clocks has two middle ones. A small gap between them is drift, and the earlier
+    is chosen, so that no lock expires early. A large gap means that the earlier one has stood
+    still, so the later is chosen.
     """
     lows, highs = (sorted(each) for each in zip(*bounds, strict=True))
     earlier, later = (len(bounds) - 1) // 2, len(bounds) // 2

@@ -76,7 +76,10 @@ class Validity:
 
     @property
     def replace_by(self) -> datetime:
-        """The time when a tenth of the lifetime is left; automatic renewal happens earlier."""
+        """The time from which to warn of the expiry: when a tenth of the lifetime is left.
+
+        Automatic renewal happens earlier.
+        """
         return self.not_after - (self.not_after - self.not_before) / 10
 
 

@@ -90,18 +90,18 @@ class Application(ABC):
         """Yield the encoded state in pieces, each with the name of the checksum that covers it."""
 
     def query(self, time_ms: int, query: object) -> Result:
-        """Return nothing: hosts read the user's object themselves."""
+        """Return ``None``: an embedded member reads the user's object directly, not by query."""
         return None
 
     def next_due(self) -> int | None:
         return None
 
     def suspects(self, after: int) -> str:
-        """Return the names of the commands that ran after a log index, if they are known."""
+        """Name the commands that ran after a log index, as possible causes of a divergence."""
         return ""
 
     def checked(self, index: int) -> None:
-        """Reset the checksum of results and the count of applied bytes, at a divergence check."""
+        """Reset the running checksum and byte count, at a log entry that compares the replicas."""
         self.results, self.unchecked_bytes = 0, 0
 
     def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
@@ -125,7 +125,10 @@ class Application(ABC):
             self.on_failure(f"a snapshot cannot be restored ({describe(error)})", error)
 
     def snapshot(self) -> Iterator[bytes]:
-        """Copy the state while it is frozen. Iterating may raise ``StorageError``."""
+        """Return the state's chunks; no command is applied until they have been copied.
+
+        Iterating may raise ``StorageError``.
+        """
         ready: deque[bytes | Exception | None] = deque()
 
         def copy() -> Iterator[int]:
@@ -149,7 +152,10 @@ class Application(ABC):
         return iter(take, None)
 
     def freeze_for(self, reader: Iterator[int]) -> None:
-        """Keep the state unchanged until ``reader`` ends. It yields how many bytes it has read."""
+        """Pause applying commands until ``reader``, a snapshot or a checksum, has read the state.
+
+        ``reader`` yields how many bytes it has read.
+        """
         self._readers.append(reader)
         if len(self._readers) == 1 and self.read_slice():
             self.on_frozen()

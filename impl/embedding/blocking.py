@@ -32,7 +32,7 @@ POLL_S = 0.1
 
 
 class BlockingLease(Lease):
-    """A lease of a thread, which cannot be cancelled: it must call ``check`` or ``sleep``."""
+    """A lock lease held by a thread, which must call ``check`` or ``sleep`` to notice its loss."""
 
     def __init__(self, lease: Lease) -> None:
         self.name, self.token, self._lease = lease.name, lease.token, lease
@@ -133,7 +133,7 @@ class _Threaded:
     def election(
         self, name: str, candidate: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
-        """Hold a ``lock``, and let ``leader(name)`` return ``candidate`` meanwhile."""
+        """Hold the lock ``name`` as an election: ``leader(name)`` then returns ``candidate``."""
         return self._hold(make_lock_request(name, 1, ttl_s, candidate), timeout_s)
 
     def leader(self, name: str) -> str | None:

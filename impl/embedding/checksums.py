@@ -82,7 +82,7 @@ class DivergenceDetector:
             self._asked_index = last_index(node.server.log)
 
     def _offered(self) -> dict[ServerId, tuple[Checksum, ...]]:
-        """Return the checksums of the connected members that compute any."""
+        """Return the state checksums that each connected member has sent in its handshake."""
         members, admission = numbers_in(self._node.server.configuration), self._member.admission
         return {
             peer: offer.checksums
@@ -99,7 +99,10 @@ class DivergenceDetector:
         )
 
     def _on_check(self) -> None:
-        """Checksum the state at a check entry, unless those come in a burst, as in a replay."""
+        """Checksum the state when the log entry that asks all members to do so is applied.
+
+        This is skipped if such entries come in a burst, as when the log is replayed.
+        """
         application, index = self._application, self._node.applied_index + 1
         parts = {}
         if application.results is not None:
@@ -202,7 +205,10 @@ def _list(parts: list[str]) -> str:
 
 
 def _save(path: Path, checksum: Checksum) -> None:
-    """Store the last agreed checksum, without fsync: losing it only skips one comparison."""
+    """Store the last state checksum on which the members agreed, to compare after a restart.
+
+    It is not fsynced: losing it only skips one comparison.
+    """
     with suppress(OSError):
         path.with_suffix(".new").write_bytes(msgspec.json.encode(checksum))
         path.with_suffix(".new").rename(path)

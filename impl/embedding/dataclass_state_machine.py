@@ -82,7 +82,10 @@ class ObjectMachine(Application):
         return replies
 
     def _run(self, calls: list[Call]) -> Result:
-        """Run calls until their results fill a reply. The caller sends the others again."""
+        """Run a batch of command calls until their results reach the size limit of a reply.
+
+        The caller submits the remaining calls again.
+        """
         replies: list[Result] = []
         commands, size, checksum = self.schema.commands, 0, self.results or 0
         for name, count, data in calls:

@@ -65,7 +65,10 @@ def _header(kind: type, length: int) -> bytes:
 
 
 def _verified(value: Any, hint: Any) -> bytes:
-    """Encode the value as it is after a restore, where 0 in a float field has become 0.0."""
+    """Encode a value, and raise ``TypeError`` if it would not decode to an equal one.
+
+    The result encodes the value as it is after a restore, where 0 in a float field is 0.0.
+    """
     restored = _decoder(hint).decode(encode(value))
     if isinstance(value, dict | list) and type(restored) is not type(value):
         raise TypeError(f"a {type(value).__name__} would come back as {type(restored).__name__}")

@@ -62,7 +62,7 @@ class Caller:
         return future
 
     async def retry(self, request: Request, deadline: float | None = None) -> tuple[Done, bool]:
-        """Repeat a request until it is done; also return whether an earlier try is in doubt."""
+        """Retry a request until it succeeds; also return whether an earlier try may have run."""
         deadline, is_in_doubt = deadline or self._loop.time() + self._timeout_s, False
         while not isinstance(outcome := await self._ask(request), Done):
             is_in_doubt |= isinstance(outcome, Unknown)

@@ -71,7 +71,7 @@ def settings_of(given: Mapping[str, object], *, is_strict: bool) -> Settings:
 
 
 def with_keyword_names(text: str) -> str:
-    """Spell the flags in a message of the server as keyword arguments."""
+    """Rewrite the flags in an error message as keyword arguments: ``--join`` as ``join=True``."""
     text = re.sub(r"--(join|insecure-peers)\b", r"\1=True", text.replace(" (flag)", ""))
     for name in MEMBER_SETTINGS:
         text = re.sub(f"(--)?{name.replace('_', '-')}", name, text)
@@ -101,7 +101,7 @@ class Host:
     """An embedded member. Use it in ``async with``, from the tasks of one event loop."""
 
     def __init__(self, application: Application, machine: StateMachine, settings: Settings) -> None:
-        """Create the host; ``machine`` is the application, or wraps it."""
+        """Create an embedded member; ``machine`` is ``application``, or a wrapper around it."""
         self._application, self._machine, self._settings = application, machine, settings
         self._loop: asyncio.AbstractEventLoop | None = None
         """The loop of the member, while it takes requests."""
@@ -115,7 +115,7 @@ class Host:
     # --- Start ----------------------------------------------------------------------------------
 
     def _open(self, clock: LoopClock | None = None, observe: Observer | None = None) -> Member:
-        """Open the data directory. ``impl.testing`` does so first, with its own clock."""
+        """Open the data directory, and assemble the member. Simulations pass their own clock."""
         settings = self._settings
         contexts = tls.for_members(settings)
         storage = open_directory(settings, self._application.KIND)

@@ -66,7 +66,10 @@ def command(method: F | None = None, /, *, shrinks: bool = False) -> F | Callabl
 
 
 class Command:
-    """A ``@command`` method and the codec of its arguments: an array without trailing defaults."""
+    """A ``@command`` method, with the encoding of its arguments for the log.
+
+    They are encoded as an array, without trailing default values.
+    """
 
     def __init__(self, name: str, marked: Callable[..., Any]) -> None:
         self.name = name

@@ -318,7 +318,7 @@ def check_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator
 
 
 def check_clients(usage: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
-    """Report that new clients are refused; see ``ClientListener.usage``."""
+    """Report a health problem if the node is at its limit of client connections."""
     if usage is not None:
         count, host, theirs = usage
         is_limited = count < max_clients

@@ -32,7 +32,7 @@ PROBE_S = 1.0
 
 
 class Monitor:
-    """Collects the conditions of one member. Call ``tick`` several times a second."""
+    """Collects the health problems of one member. Call ``tick`` several times a second."""
 
     def __init__(self, member: Monitored) -> None:
         self._member, self._node = member, member.node
@@ -51,7 +51,7 @@ class Monitor:
         """The commit index, and when it last advanced or nothing was waiting for it."""
 
     def problems(self) -> tuple[Problem, ...]:
-        """Return all present conditions; causes come before their effects."""
+        """Return all current health problems; causes come before their effects."""
         return tuple(chain(self._member_problems(), *(source() for source in self.sources)))
 
     def refusal(self) -> NotDone:
@@ -62,7 +62,7 @@ class Monitor:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether the node is fenced until an operator acts."""
+        """Whether the node is barred from Raft because of lost data, until an operator acts."""
         return self._node.fence is not None and self._node.fence.cause is not Cause.NO_CLUSTER
 
     @property
@@ -184,12 +184,12 @@ class Monitor:
         )
 
     def reports(self) -> dict[ServerId, str]:
-        """Return the conditions that each peer has reported about itself."""
+        """Return the health problems that each peer has reported about itself."""
         heard = self._member.peers.heard.items()
         return {peer: text for peer, each in heard if (text := "; ".join(each.health.problems))}
 
     def _log_changes(self, errors: Iterable[Problem], warnings: Iterable[Problem]) -> None:
-        """Log each condition once when it has lasted for a while, and once when it ends."""
+        """Log each health problem once when it has lasted for a while, and once when it ends."""
         now = self._now()
         current = {_key(problem): (logging.WARNING, problem) for problem in warnings}
         current |= {_key(problem): (logging.ERROR, problem) for problem in errors}

@@ -44,7 +44,7 @@ class MemberAddresses:
 
     @property
     def is_joining(self) -> bool:
-        """Whether it is a learner or is rejoining, and so belongs to the cluster without a vote."""
+        """Whether the member is a learner or is rejoining, and so has no vote yet."""
         return self.learner or self.returns
 
 
@@ -79,7 +79,7 @@ class WithAddresses:
 
     @property
     def room(self) -> float:
-        """The size in bytes above which a batch must go through the machine's ``decide``."""
+        """How many bytes of commands the leader may log without checking the memory quota."""
         return room_of(self.machine)
 
     @property
@@ -196,7 +196,10 @@ def load(directory: Path) -> dict[ServerId, MemberAddresses]:
 
 
 def was_removed(server: Server, book: AddressBook, peer: ServerId) -> bool:
-    """Return whether a peer was removed. If it is not in the book, only a leader knows."""
+    """Return whether a peer was removed from the cluster, as far as this server knows.
+
+    Only a leader can know that of a peer that is not in the address book.
+    """
     everyone = numbers_in(server.configuration)
     place, role = book.get(peer), server.role
     if peer in everyone or (place is not None and place.is_joining):

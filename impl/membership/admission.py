@@ -137,7 +137,7 @@ class Admission:
         return self._records.error
 
     def server_at(self, member: ServerId) -> ServerId | None:
-        """Return the ID of the server with which messages are exchanged at a member number."""
+        """Return the Raft server ID of the admitted peer with this member number, if any."""
         return next((server for server, at in self._routes.items() if at == member), None)
 
     def participants(self) -> list[Introduction]:
@@ -196,7 +196,7 @@ class Admission:
 
     @property
     def spoken(self) -> Mapping[ServerId, int]:
-        """The newest wire version of each server, when its member last connected."""
+        """The newest wire protocol version that each server supported when it last connected."""
         spoken, servers = self._peers.spoken, peers_of(self._node.server)
         known = [i for i in (*servers, *self._routes) if member_of(i) in spoken]
         return {**spoken, **{i: spoken[member_of(i)] for i in known}}
@@ -225,7 +225,7 @@ class Admission:
         self.on_offer_received()
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
-        """Return whether the sender of an offer is bound to another cluster."""
+        """Return whether a peer's handshake shows that it belongs to another cluster."""
         return is_foreign(self.introduction, introduction_in(peer, offer))
 
     def is_admitted(self, peer: ServerId) -> bool:
@@ -331,7 +331,7 @@ class Admission:
         )
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
-        """Find the server behind each connection, and notify the node of changes."""
+        """Map each peer connection to its Raft server ID, and notify the node of changes."""
         node, routes, sources = self._node, self._routes, self._sources
         exclusions = {member: self._why_excluded(member, offers[member]) for member in offers}
         self.exclusions = {member: reason for member, reason in exclusions.items() if reason}

@@ -81,7 +81,10 @@ class IdentityStore:
         self._files.write_in_background(write, finish)
 
     def write_evidence(self, evidence: Evidence) -> None:
-        """Store the data-loss evidence if it has changed; fsync it for a new fence or peer."""
+        """Store the records that detect data loss, if they have changed.
+
+        They are fsynced only if they name a new peer, or bar this node from Raft.
+        """
         before = self._marks
         content = self._encode(evidence)
         self._must_sync |= _outline(before) != _outline(self._marks)
@@ -121,7 +124,10 @@ def _outline(marks: _Marks) -> object:
 def _load_identity(
     storage: SqliteStorage, member: ServerId, random: Random, *, has_entries: bool
 ) -> Identity:
-    """Read the identity, or create one. Entries without one are those of an earlier release."""
+    """Read the data directory's identity, or create one.
+
+    A directory with entries but no server ID is from an earlier release: it gets its member number.
+    """
     content = storage.read_identity()
     if content is None:
         identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
@@ -134,7 +140,10 @@ def _load_identity(
 
 
 def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:
-    """Return the stored data-loss evidence; of the older format, keep which peers have had data."""
+    """Return the stored records that detect data loss, converting those of the older format.
+
+    The conversion keeps only which peers have had data, and whether this node was found stale.
+    """
     blank = HighWaterMark(incarnation=identity.incarnation)
     witnessed = tuple(HighWaterMark(incarnation=member) for member in sorted(marks.marks))
     evidence = marks.evidence or Evidence(own=blank, witnessed=witnessed)

@@ -27,7 +27,7 @@ def evidence_in(member: ServerId, offer: Offer) -> Evidence:
 
 
 def says_data_was_lost(identity: Identity, offer: Offer) -> bool:
-    """Return whether a peer knows that this node's member number has had other data."""
+    """Return whether a peer's handshake shows that this member had an earlier data directory."""
     if offer.evidence is not None:
         return has_met_predecessor(identity, offer.evidence)
     return offer.had_data or offer.yours is not None or offer.removed_at > 0
@@ -36,6 +36,6 @@ def says_data_was_lost(identity: Identity, offer: Offer) -> bool:
 def has_had_data(evidence: Evidence, member: ServerId) -> bool:
     """Return whether this node has seen a member with data, for the handshake's ``had_data``.
 
-    If so, a peer of wire version 5 whose directory is empty fences itself.
+    If so, and that member runs wire version 5 with an empty directory, it stays out of Raft.
     """
     return any(member_of(mark.incarnation) == member for mark in evidence.witnessed)

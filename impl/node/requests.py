@@ -74,7 +74,7 @@ class PendingRead(msgspec.Struct, eq=False):
 
 @dataclass(slots=True, eq=False)
 class Batch:
-    """Writes that share one log entry, which is theirs if the entry at ``index`` has ``term``."""
+    """Client writes that were appended together, as the log entry at ``index``, in ``term``."""
 
     term: Term
     index: Index

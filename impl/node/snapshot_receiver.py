@@ -59,7 +59,7 @@ class Fetch:
 
 @dataclass(eq=False, kw_only=True)
 class SnapshotFetcher:
-    """Fetches one file at a time."""
+    """Downloads the snapshot file that an InstallSnapshot names, one file at a time."""
 
     receive: Callable[[bytes], SnapshotFileReceiver]
     finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
@@ -170,7 +170,10 @@ class SnapshotFetcher:
         self._request_more(fetch)
 
     def _on_finished(self, fetch: Fetch, is_intact: bool) -> None:
-        """Install the snapshot as if the latest leader had sent it: its log has the same prefix."""
+        """Install a downloaded snapshot if it is intact; otherwise record the failure.
+
+        It counts as sent by the latest leader, whose log has the same committed prefix.
+        """
         if self._fetch is not fetch:
             return
         self._fetch = None

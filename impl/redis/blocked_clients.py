@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(eq=False)
 class StreamRead:
-    """One XREAD, until it finds a change, times out, or fails."""
+    """An XREAD in progress, which lasts until it finds a change, times out, or fails."""
 
     listener: ClientListener
     action: ReadChanges

@@ -96,7 +96,7 @@ class Write(_Request):
 
 
 class Grow(Write):
-    """A write that builds a value which is longer than the command."""
+    """A write, such as APPEND, whose resulting value can be longer than the command."""
 
 
 class Read(_Request):
@@ -172,7 +172,7 @@ class Execute(Write):
 
     @property
     def command(self) -> bytes:
-        """The command for the log. The revisions of the watched keys are known by now."""
+        """The transaction as one log command, conditional on the watched keys' revisions."""
         watched = self.watched.items()
         condition = [unchanged(*key, revision) for key, (revision, _) in watched]
         operations = [step for step in self.steps if isinstance(step, tuple)]

@@ -66,7 +66,7 @@ class LargeWriteQueue:
         self._start_waiting()
 
     def end(self, cost: int) -> None:
-        """Note that a large request was answered."""
+        """Release the capacity of a large write that was answered, and start waiting ones."""
         self._in_flight -= cost
         self._start_waiting()
 

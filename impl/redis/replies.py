@@ -43,7 +43,7 @@ def error(code: str, text: str = "") -> bytes:
 
 
 def code_of(reply: bytes) -> str:
-    """Return the entry of ``CODES`` under which an error reply is counted."""
+    """Return the code of an error reply for the metrics, or "other" if it is not in ``CODES``."""
     args = reply[1:40].decode("latin-1").removeprefix(f"{RETRIED} ").split()
     return args[0] if args and args[0] in CODES else "other"
 

@@ -46,7 +46,7 @@ class Members:
     has_quorum: bool = True
 
     def flags(self, address: Address, role: str) -> str:
-        """Return the flags by which clients choose an instance."""
+        """Return a member's Sentinel flags: its role, with ``s_down`` if it is down."""
         return f"s_down,{role},disconnected" if address in self.down else role
 
 

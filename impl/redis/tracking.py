@@ -94,7 +94,7 @@ class Tracker:
         self._send(None if holds_all else [key for _, key in held])
 
     def enclose(self, commands: Sequence[bytes]) -> list[bytes]:
-        """Buffer cache invalidations; return the commands between two reads of the store revision.
+        """Hold back cache invalidations, and put a read of the revision around the commands.
 
         Their outcome goes to ``answer`` or ``fail``. The revisions show which changes came before
         the commands, and which are their own.
@@ -103,7 +103,10 @@ class Tracker:
         return [REVISION, *commands, REVISION]
 
     def answer(self, results: Sequence[Result]) -> None:
-        """Reply once this node has applied the commands, which a follower may not have yet."""
+        """Reply to a client with CLIENT TRACKING, after the invalidations that precede its writes.
+
+        A follower first waits until it has applied those writes itself.
+        """
         before, after = cast(int, results[0]), cast(int, results[-1])
 
         def reply(_: object = None) -> None:

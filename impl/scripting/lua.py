@@ -358,7 +358,7 @@ class _Reply:
         return Rendered(b"%b%d\r\n" % (mark, size) + b"".join(encode(x, 3) for x in content))
 
     def _typed(self, value: Any, depth: int) -> tuple[bytes, bytes | list[Any]] | None:
-        """Return the RESP3 marker and the RESP2 form of a type that only RESP3 has."""
+        """Convert a Lua table of a RESP3-only type, such as a map, to a marker and RESP2 form."""
         double = value[b"double"]
         if isinstance(double, int | float) and not isinstance(double, bool):
             return b",", text_of(double)

@@ -345,7 +345,10 @@ class Server:
         )
 
     def _client_addresses(self) -> Members:
-        """Return the members' client addresses. During an election this node names itself."""
+        """Return the members' client addresses and the leader's, for SENTINEL and ROLE.
+
+        During an election this node names itself as the leader.
+        """
         book, leader = self.machine.book, self.node.leader
         own = self._own_place().clients or self._settings.client_address
         addresses = {

@@ -130,7 +130,7 @@ def sign(descriptor: int) -> None:
 
 
 def is_signed(descriptor: int) -> bool:
-    """Return whether a process has used the directory before."""
+    """Return whether the lock file holds a process ID, which shows that the directory was used."""
     return os.fstat(descriptor).st_size > 0
 
 

@@ -29,7 +29,7 @@ _decode = msgspec.msgpack.Decoder().decode
 
 
 def parts_of(operation: object, kind: type[T]) -> Iterator[T]:
-    """Yield the values of one type in an operation: names are ``str``, and keys ``bytes``."""
+    """Yield all values of a type in a nested operation: ``str`` for names, ``bytes`` for keys."""
     values = [operation]
     while values:
         if isinstance(value := values.pop(), kind):
@@ -73,7 +73,7 @@ class DryRun:
         return command
 
     def _run(self, operation: list[Any], max_value: int, number: int) -> list[Any]:
-        """Run an operation on a database; return it, with a failure where a value gets too long."""
+        """Try an operation; return it with each step that exceeds ``max_value`` made a failure."""
         match operation:
             case ["in", int(other), inner]:
                 return ["in", other, self._run(inner, max_value, other)]

@@ -69,7 +69,7 @@ def matches(pattern: bytes, text: bytes) -> bool:
 
 
 def _matches_one(pattern: bytes, position: int, byte: int) -> tuple[bool, int]:
-    """Return whether the element at ``position`` matches ``byte``, and where it ends."""
+    """Match one element of a glob pattern against a byte; also return where the element ends."""
     if position >= len(pattern):
         return False, position
     match pattern[position]:
@@ -83,7 +83,10 @@ def _matches_one(pattern: bytes, position: int, byte: int) -> tuple[bool, int]:
 
 
 def _matches_class(pattern: bytes, position: int, byte: int) -> tuple[bool, int]:
-    """Match a class that begins after its bracket, and ends at the next one or with the pattern."""
+    """Match a byte against a glob class such as ``[a-z]``; also return where the class ends.
+
+    ``position`` is just after the opening bracket. An unclosed class ends with the pattern.
+    """
     is_negated = pattern[position : position + 1] == b"^"
     position += is_negated
     is_match = False

@@ -63,9 +63,10 @@ def conditional(
     missing: Sequence[Missing] = (),
     otherwise: bytes = b"",
 ) -> bytes:
-    """Attach to a command the preconditions that its ``operation`` needs, if any.
+    """Attach to a command the preconditions that the leader must check before logging it.
 
-    ``otherwise`` takes its place if a missing key was set.
+    They are a minimum version, a limit on value size, and that the watched keys in ``missing`` were
+    not set meanwhile. If one was, ``otherwise`` is logged instead.
     """
     names = set(parts_of(operation, str))
     since = max((WRITES.get(name) or READS.get(name, FIRST) for name in names), default=FIRST)
@@ -77,7 +78,7 @@ def conditional(
 
 
 def _parsed(command: bytes, version: int, member: int) -> _Conditional:
-    """Split a command from its preconditions; one too new for ``member`` becomes a failure."""
+    """Split a command from its preconditions; if ``member`` is too old for it, make it an error."""
     if command.startswith(CONDITIONAL):
         given = _decode(command.removeprefix(CONDITIONAL))
         if given.since <= version:
@@ -90,7 +91,7 @@ def _parsed(command: bytes, version: int, member: int) -> _Conditional:
 def for_leader(
     store: KeyValueStore, commands: Sequence[bytes], version: int, leader: int
 ) -> list[bytes]:
-    """Return what a follower forwards to a leader of ``version``."""
+    """Return the commands to forward, with the preconditions that the leader's version supports."""
     is_near_quota = sum(map(len, commands)) > store.room
     forwarded = []
     for command in commands:
@@ -108,7 +109,7 @@ def for_log(
 ) -> list[bytes]:
     """Check preconditions and limits on the leader, and return the commands for its next entry.
 
-    ``member`` is the one with the oldest ``version``.
+    ``version`` is the oldest wire version in the cluster, and ``member`` is a member that runs it.
     """
     timeline = store.timeline
     entry = [_parsed(command, max(version, timeline.version), member) for command in commands]

@@ -97,7 +97,7 @@ class Timeline:
         return int(max(self.clock_ms, self.time_ms))
 
     def forget(self, position: Position) -> None:
-        """Drop all events; ``position`` is that of the last one."""
+        """Drop the whole history of changes that watchers read, up to the last at ``position``."""
         self.dropped = position
         """The position of the last event that was dropped."""
         self._events: deque[_Piece] = deque()
@@ -188,7 +188,7 @@ class Timeline:
         """Remember that no key with a prefix changed after ``since`` up to revision ``until``.
 
         A watcher that resumes from there misses nothing, however many other keys have changed. This
-        is not replicated state: it only spares clients the failure TRIMMED.
+        is not replicated state: it only spares clients the error TRIMMED, for dropped changes.
         """
         if len(prefix) <= MAX_QUIET_BYTES:
             self._quiet.pop((database, prefix, since), None)

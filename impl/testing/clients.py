@@ -228,7 +228,7 @@ async def use(
 
 
 def command(name: bytes, key: bytes, value: bytes, last: bytes | None) -> Words:
-    """Return one command. Its condition, if any, is on the value that was read last."""
+    """Build a test command. A conditional one compares with ``last``, the value last read."""
     match name:
         case b"GET" | b"INCR":
             return name, key

@@ -42,7 +42,7 @@ class Cluster(ABC, Generic[N]):
 
     @abstractmethod
     def _create(self, member: int, port: int) -> N:
-        """Return a node. ``port`` is unique, and its port for clients if it has one."""
+        """Create a simulated node. ``port`` is unique, and is its client port if it has one."""
 
     def _node(self, member: int, *, port: int = 0, joins: bool = False) -> N:
         node = self._create(member, port or 7000 + member)
@@ -103,7 +103,7 @@ class Cluster(ABC, Generic[N]):
         return node
 
     async def recover(self, node: N) -> None:
-        """Wait until a node that has lost data is a voter again. Wipe it if it asks for that."""
+        """Wait until a node that lost data is a voter again; wipe it if its status says to."""
         deadline = self.loop.time() + PROCEDURE_S
         while not self._has_recovered(node):
             assert self.loop.time() < deadline, f"{node} does not rejoin after losing its data"

@@ -53,7 +53,7 @@ class Disk:
         return not self.is_full or self.free_pages >= 0
 
     def fails(self, stored: DurableFile) -> bool:
-        """Return whether an fsync fails. It fails once at most: then the sector is remapped."""
+        """Return whether to fail this fsync. Like a remapped sector, a file fails only once."""
         if self.on_failure is None or stored in self.tested:
             return False
         self.tested.add(stored)

@@ -239,7 +239,7 @@ async def bad_disk(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterato
 
 @fault("disk")
 async def bad_return(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    """Fail fsyncs while a node catches up, when it writes other files than usual."""
+    """Kill a node, and restart it on a disk that fails some fsyncs while it catches up."""
     if node not in nemesis.idle("process"):
         yield f"{node} has another fault"
         return

@@ -95,7 +95,7 @@ class FileSystem(apsw.VFS):
         setattr(owner, name, replacement)
 
     def step(self) -> None:
-        """Count an operation that needs space, and raise ``OSError`` if there is none."""
+        """Count a file operation, and raise ENOSPC if it is the one that was chosen to fail."""
         self.steps += 1
         if self.steps == self.fails_at:
             raise OSError(errno.ENOSPC, "No space left on device")
@@ -156,7 +156,7 @@ class FileSystem(apsw.VFS):
     def cut(
         self, target: Path, source: Path | None = None, *, are_names_durable: bool = False
     ) -> None:
-        """Create in ``target`` what a power loss would leave now of ``source``, or of the root.
+        """Simulate a power loss: copy to ``target`` what is durable of ``source``, or of the root.
 
         With ``are_names_durable`` all names survive: many systems write them long before the data.
         """

@@ -111,7 +111,10 @@ def is_linearizable(operations: Sequence[Operation]) -> bool:
 
 
 def candidates(answered: Sequence[Operation], done: int) -> tuple[list[int], float]:
-    """Return the operations invoked before the earliest remaining reply, and its time."""
+    """Return the operations that may be linearized next, and the earliest remaining reply time.
+
+    They are those that were invoked before that reply.
+    """
     i = (~done & (done + 1)).bit_length() - 1  # the first that is left
     left, horizon = [], NEVER
     while i < len(answered) and answered[i].invoked < horizon:
@@ -123,9 +126,9 @@ def candidates(answered: Sequence[Operation], done: int) -> tuple[list[int], flo
 
 
 def first_of_each(unanswered: Sequence[Operation], used: int, horizon: float) -> Iterator[int]:
-    """Yield the indexes of unanswered operations to try next, only the first of equal ones.
+    """Yield the indexes of the operations without a reply that may be linearized next.
 
-    The others can wait longer.
+    Of identical commands only the first is yielded, since the others can take effect later.
     """
     equal = set()
     for i, operation in enumerate(unanswered):
@@ -140,7 +143,7 @@ def is_unanswered_read(operation: Operation) -> bool:
 
 
 def is_no_op(operation: Operation, value: Value) -> bool:
-    """Return whether an operation would have its result now, and that result shows no change."""
+    """Return whether an operation's recorded result fits ``value`` and shows no write."""
     name, result = operation.words[0], operation.result
     is_refused = result is None or (name == b"DELEX" and result == 0)
     return (name == b"GET" or is_refused) and expected(value, operation.words)[1] == result
@@ -158,10 +161,11 @@ def broken_keys(operations: Sequence[Operation]) -> list[bytes]:
 
 
 def simplified(operations: Sequence[Operation]) -> list[Operation]:
-    """Return an equivalent history with fewer orders to try, if each value's one comma ends it.
+    """Return an equivalent history that has fewer orders to try.
 
-    A write without a reply whose value was read has happened, before the reply that shows it. Of a
-    value that nobody has read only the length matters, so such writes become equal.
+    This needs each written value to end in its only comma. A write without a reply, whose value was
+    read, took effect before that read returned. If nobody read a value, only its length matters, so
+    such writes become equal.
     """
     values = Counter(value for o in operations if (value := written(o)) is not None)
     if any(value.find(b",") != len(value) - 1 for value in values):

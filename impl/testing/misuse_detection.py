@@ -95,7 +95,7 @@ def _changed(one: dict[str, bytes], other: dict[str, bytes]) -> str:
 
 
 def _losses(own: Any, restored: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
-    """Yield what a snapshot loses unseen by ``==``: types, extra attributes, shared references."""
+    """Yield what a snapshot round trip loses that ``==`` misses: types, attributes, aliasing."""
     if type(own) is not type(restored):
         if not isinstance(own, int | float | str):
             yield f"that {path} is a {type(own).__name__}"

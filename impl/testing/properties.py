@@ -58,10 +58,10 @@ SHAPES = {prop.name: shape_of(prop) for prop in PROPERTIES + WITNESSES}
 def cases(
     kinds: tuple[Any, ...], servers: Collection[Server], history: Collection[Fact]
 ) -> Iterator[tuple[Any, ...]]:
-    """Yield all ways to choose the arguments. Two parameters never get the same value.
+    """Yield each combination of servers, logs and past events to pass to a property.
 
-    A log is that of a server. A relation takes a server, preceded by as many of the previous
-    arguments as it has further parameters.
+    Two parameters never get the same value. A relation takes a server, preceded by as many of the
+    previous arguments as it has further parameters.
     """
     if Log not in kinds:
         yield from choices(kinds, servers, history)
@@ -139,7 +139,7 @@ class Monitor:
                 self._mirror_lost_partner(cluster, step.after, step.event.source)
 
     def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
-        """Model a server that lost its disk as a copy of ``survivor``, which answers for it."""
+        """Model a lost server of a two-node cluster as a copy of the peer that responds for it."""
         is_lost = not any(
             node.process.admission.identity.server_id == source for node in self._last_steps
         )

@@ -103,7 +103,7 @@ class System:
                     )
 
     def node(self, selector: NodeSelector) -> ServerNode:
-        """Return a node of the cluster, which may be down or not be a voter yet."""
+        """Return the leader or the n-th node, as ``selector`` says; it may be down."""
         nodes = self.operator.nodes
         return (
             self.operator.by_role()[0]

@@ -64,7 +64,7 @@ class Machine:
         self.postponed = []
 
     def resume(self) -> None:
-        """Run what has become due."""
+        """Resume a paused machine, and run the callbacks that became due meanwhile."""
         held, self.postponed = self.postponed or [], None
         self.loop.ready(held)
 

@@ -47,7 +47,7 @@ class HandshakeError(Exception):
 
 
 def check(hello: Hello, own: Hello) -> None:
-    """Raise ``HandshakeError`` unless ``hello`` is addressed to the sender of ``own``."""
+    """Raise ``HandshakeError`` unless a peer's first frame names this cluster and this member."""
     if hello.cluster_id != own.cluster_id:
         text = f"belongs to cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
         raise HandshakeError(RejectReason.CLUSTER, text)
@@ -64,7 +64,10 @@ class Checksum(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A member's self-description, sent before any message. Version 4 sends only ``newest``."""
+    """The handshake in which a member describes itself, before it sends any message.
+
+    Wire version 4 sends only ``newest``.
+    """
 
     newest: int = VERSION
     """The version of the newest messages that the sender understands."""
@@ -100,19 +103,22 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.run if self.own is None else self.own[2]
 
     def is_from(self, member: ServerId) -> bool:
-        """Return whether all server IDs in the offer's identity belong to ``member``."""
+        """Return whether all server IDs in this handshake belong to this member number."""
         identity = self.introduction and self.introduction.identity
         named = (identity.incarnation, identity.server_id or member) if identity else ()
         return all(member_of(server) == member for server in named)
 
     def frame(self) -> bytes:
-        """Encode this handshake as a ``ForwardFailed`` of request 0, which version 3 ignores."""
+        """Encode this handshake inside a ``ForwardFailed`` message, which old peers ignore.
+
+        It names request 0, so a peer of wire version 3 finds no such request.
+        """
         reason = f"speaks {self.newest} {msgspec.json.encode(self).decode()}"
         return PEER.frame(ForwardFailed(request_id=0, unknown=False, reason=reason))
 
 
 def offer_in(message: PeerMessage | Health) -> Offer | None:
-    """Decode an offer; return ``None`` for any other message. Raises ``Malformed``."""
+    """Decode the handshake in a message; ``None`` if it has none. Raises ``Malformed``."""
     if type(message) is not ForwardFailed or message.request_id != 0:
         return None
     matched = re.match(r"speaks (\d{1,9})\b( \{.*)?", message.reason)

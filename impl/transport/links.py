@@ -100,20 +100,20 @@ class PeerHealth:
 
 
 class Gate(Protocol):
-    """Decides from their offers which peers are admitted; see ``impl.membership.admission``."""
+    """Decides from their handshakes which peers are admitted; see ``membership.admission``."""
 
     @property
     def exclusions(self) -> Mapping[ServerId, str]:
         """The connected peers that are excluded, each with the reason."""
 
     def offer(self, peer: ServerId) -> Offer:
-        """Return the offer to send to a peer."""
+        """Return the handshake to send to a peer."""
 
     def on_offer(self) -> None:
-        """Handle the arrival of an offer."""
+        """Handle the arrival of a peer's handshake."""
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
-        """Return whether the sender of an offer is bound to another cluster."""
+        """Return whether a peer's handshake shows that it belongs to another cluster."""
 
     def is_admitted(self, peer: ServerId) -> bool:
         """Return whether the messages of a peer are accepted."""
@@ -520,7 +520,7 @@ class Peers:
         connection.transport.write(self.greeting(hello.sender))
 
     def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
-        """Return the offer to send to a peer."""
+        """Return the handshake to send to a peer, with this process's version, ID and address."""
         return msgspec.structs.replace(
             self.gate.offer(peer) if self.gate else Offer(),
             newest=self.newest,
@@ -569,7 +569,7 @@ class Peers:
         return connection.offer if connection else None
 
     def offers(self) -> Mapping[ServerId, Offer]:
-        """Return each connected peer's latest offer, preferring those from this cluster."""
+        """Return each connected peer's latest handshake, preferring those from this cluster."""
         latest = {}
         for peer, link in self.links.items() if not self.is_cut_off else ():
             offers = [offer for offer in (self.incoming_offer(peer), link.answer) if offer]
@@ -581,9 +581,10 @@ class Peers:
         return self.gate is not None and self.gate.is_foreign(peer, offer)
 
     def is_confirmed_duplicate(self, connection: Incoming) -> bool:
-        """Return whether two processes claim one member: the first has responded since this came.
+        """Return whether a connection comes from a second live process with a peer's member number.
 
-        Until then, the peer may merely have restarted.
+        That is certain once the first process has responded after this connection arrived. Until
+        then, the peer may merely have restarted.
         """
         if not connection.is_twin or connection.peer is None:
             return False
@@ -632,7 +633,10 @@ class Peers:
                 )
 
     def _is_wrong_process(self, peer: ServerId, answer: Offer) -> bool:
-        """Return whether the process reached is excluded, foreign, or linked to our duplicate."""
+        """Return whether the process that answered at a peer's address must not be used.
+
+        It is not admitted, is in another cluster, or is connected to a duplicate of this node.
+        """
         is_excluded = self.gate is not None and peer in self.gate.exclusions
         return is_excluded or answer.is_twin or self._is_foreign(peer, answer)
 

@@ -176,7 +176,10 @@ def codec(kind: Any) -> Codec:
 
 
 def _of_dataclass(kind: Any) -> Codec:
-    """Derive the codec of a dataclass: a tuple of its fields, without an unused later field."""
+    """Derive the codec of a dataclass, which is encoded as a tuple of its fields.
+
+    A last field that a later version added is left out while it is unset.
+    """
     hints = get_type_hints(kind)
     parts = {f"value.{field.name}": codec(hints[field.name]) for field in fields(kind)}
     whole = _of_tuple(parts, maker(kind))
@@ -197,9 +200,10 @@ def _tuple(*values: Any) -> tuple[Any, ...]:
 
 
 def _of_tuple(parts: Mapping[str, Codec], make: Callable[..., Any]) -> Codec:
-    """Generate a codec that packs these expressions of ``value``, and unpacks with ``make``.
+    """Generate a codec that encodes the given fields as a tuple, and decodes with ``make``.
 
-    The functions are generated: loops would take longer.
+    Each key of ``parts`` is an expression such as ``value.term``. Generated code is faster than
+    loops.
     """
     dumps = {f"dump{i}": part.dump for i, part in enumerate(parts.values())}
     loads = {f"load{i}": part.load for i, part in enumerate(parts.values())}

@@ -76,7 +76,7 @@ class Command(Generic[T]):
         self.writes = "write" in self.flags
 
     def given(self, args: list[bytes]) -> syntax.Options:
-        """Parse the options among the arguments. Raise ``Refused``."""
+        """Parse the command's options, such as NX or EX. Raise ``Refused`` on a syntax error."""
         options = self.options.read(args)
         if options is None:
             raise Refused(SYNTAX)
@@ -110,7 +110,7 @@ def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
 
 
 def within(database: int, operation: T) -> T | Operation:
-    """Address an operation to a database."""
+    """Wrap a store operation so that it runs in the Redis database with this number."""
     return ("in", database, operation) if database else operation
 
 

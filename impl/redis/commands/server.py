@@ -64,7 +64,7 @@ def _refuse(text: str, code: str = "ERR") -> Handler:
 
 
 def _accept(session: Session, args: list[bytes]) -> Action:
-    """Reply OK if the options are valid."""
+    """Reply OK to a command that has no effect here, if its options are valid."""
     session.latest.given(args)
     return Local(OK)
 
@@ -157,7 +157,10 @@ def _cache(session: Session, args: list[bytes]) -> Action:
 
 
 def _redirection(session: Session) -> int:
-    """Return the ID that invalidations go to: -1 for nobody, 0 for the client itself."""
+    """Handle CLIENT GETREDIR: return the client ID that gets this client's cache invalidations.
+
+    It is -1 if tracking is off, and 0 for the client itself.
+    """
     return -1 if session.tracking is None else session.tracking.redirect
 
 

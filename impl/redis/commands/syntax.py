@@ -70,7 +70,7 @@ class Part:
         return bool(self.name) and not (self.token or self.is_optional or self.repeats)
 
     def options(self, alternatives: Part) -> Iterator[tuple[bytes, tuple[Part, Part]]]:
-        """Yield each option keyword in this syntax element, with its element and its choice."""
+        """Yield each option keyword, such as NX, with its element and its group of alternatives."""
         if self.token:
             yield self.token.encode(), (self, alternatives)
         else:
@@ -162,7 +162,10 @@ class OptionReader:
 
 
 def key_positions(parts: Sequence[Part], at: int) -> tuple[int, int, int]:
-    """Return the first and last key position and the step. ``at`` is the first part's position."""
+    """Return a command's first key position, last key position and step, for COMMAND INFO.
+
+    ``at`` is the position of the first of ``parts``.
+    """
     firsts = [(part.parts or (part,))[0] for part in parts]
     positions = [
         position
