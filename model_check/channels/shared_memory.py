@@ -55,7 +55,7 @@ class Threads(Model[Shared, Any, Turn, Any]):
         """Return the state of a thread and the memory after a step."""
 
     def initial_states(self) -> list[tuple[Shared]]:
-        """Return the initial states of the one process."""
+        """Return the initial states of the single process that stands for all threads."""
         return [(state,) for state in self.begin()]
 
     def actions(self, process: int, state: Shared) -> list[Turn]:
@@ -76,7 +76,7 @@ class Threads(Model[Shared, Any, Turn, Any]):
         return Outcome(state=Shared(threads, memory))
 
     def kind_of_action(self, action: Turn) -> str:
-        """Count actions by their thread."""
+        """Return the name under which statistics count an action: that of its thread."""
         return f"thread {action.thread}"
 
     def name_of(self, process: int) -> str:
@@ -84,7 +84,7 @@ class Threads(Model[Shared, Any, Turn, Any]):
         return "threads"
 
     def show(self, value: object) -> str:
-        """Format a turn by its thread."""
+        """Format a value for traces; a thread's step shows as its thread and its choice."""
         if not isinstance(value, Turn):
             return super().show(value)
         choice = "" if value.choice is None else f", {super().show(value.choice)}"

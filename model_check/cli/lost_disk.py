@@ -80,7 +80,7 @@ def _explore(
 
 
 def _to_json(models: Sequence[LostDiskModel], results: Sequence[Result]) -> dict[str, object]:
-    """Return the totals, and under ``scenarios`` the usual result of each."""
+    """Return the JSON result: the totals, and under ``scenarios`` each scenario's own result."""
     return {
         "schema_version": SCHEMA_VERSION,
         "result": results[-1].result,

@@ -41,7 +41,7 @@ class Row:
 
 
 def run(mutant: Mutant, workers: int) -> Row:
-    """Explore one mutant, unless it has no rule of ``spec`` to patch."""
+    """Model-check one mutant, and return its table row; skip one that ``spec`` cannot express."""
     if mutant.not_in_spec:
         ends = f"not expressible in spec: {mutant.not_in_spec}"
         return Row(mutant=mutant, as_expected=True, ends=ends)

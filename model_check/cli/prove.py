@@ -206,7 +206,7 @@ def run(options: argparse.Namespace, chosen: Chosen) -> int:
 
 
 def summary_line(theory: str, found: Answered) -> str:
-    """Summarise a theory: how many obligations are proved, and its title."""
+    """Format a line for one inductive proof: its name, its proved obligations, and its title."""
     proved = sum(answer.status == "proved" for _, answer in found)
     return f"{theory:<12} {proved:>4} of {len(found):<4} {title(theory)}"
 
@@ -223,7 +223,7 @@ def answer(obligation: Obligation, solve: Solver, limit_s: float) -> Answer:
 
 
 def title(theory: str) -> str:
-    """Return the title of a theory."""
+    """Return the title of the inductive proof with this name."""
     return GENERIC_PROOFS[theory][0] if theory in GENERIC_PROOFS else THEORIES[theory].title
 
 

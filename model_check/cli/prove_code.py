@@ -85,7 +85,10 @@ def run_mutants(subject: Subject) -> int:
 
 
 def first_failure(subject: Subject, events: list[str]) -> Found | None:
-    """Return the event at which a mutant's proof fails, under its own or the paper's rules."""
+    """Return the first event at which a mutant's proof fails, or ``None``.
+
+    The mutant's own options are tried first, then those of the Raft paper.
+    """
     paper = replace(subject, profile="paper")
     return first_refused(subject, events) or first_refused(paper, events)
 

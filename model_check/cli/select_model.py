@@ -102,7 +102,7 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
 
 
 def selected(options: argparse.Namespace, model: Model[Any, Any, Any, Any]) -> list[str]:
-    """Return the names that ``--property`` selects; for Raft, a tier stands for its members."""
+    """Return the property names that ``--property`` selects; ``safety`` etc. are expanded."""
     if not options.property or not isinstance(model, RaftModel):
         return list(options.property)
     available = [p.name for p in model.properties()] + [g.name for g in model.goals()]

@@ -21,7 +21,10 @@ _NOT_A_GUARANTEE = {
 
 
 def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
-    """Group the property results by tier, omitting those that hold for a disabled extension."""
+    """Group the property results by category, such as safety or progress.
+
+    Those that hold for a disabled extension are omitted.
+    """
     found: dict[Tier, list[Tally]] = {tier: [] for tier in Tier}
     for tally in result.properties:
         name = tally.property.name
@@ -50,7 +53,10 @@ def overview(result: Result, model: RaftModel) -> list[str]:
 
 
 def advice(result: Result, subject: Sequence[str]) -> str:
-    """Suggest a command, with the flags ``subject``, to check only safety if another tier fails."""
+    """Suggest a command that checks only safety, if the violated property is of another category.
+
+    ``subject`` holds the flags that describe the model.
+    """
     violation = result.trace and result.trace.violation
     tier = TIERS.get(violation.property.name, Tier.SAFETY) if violation else Tier.SAFETY
     if not isinstance(result.model, RaftModel) or tier is Tier.SAFETY:

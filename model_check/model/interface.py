@@ -107,7 +107,7 @@ class Model(CoreModel[State, Message, Action, Fact]):
     def without_shortcuts(self) -> Model[State, Message, Action, Fact] | None:
         """Return the model without its model-specific reductions, or ``None`` if it has none.
 
-        A violation that was found with shortcuts is confirmed by a search without them.
+        A violation that was found with those reductions is confirmed by a search without them.
         """
         return None
 
@@ -147,7 +147,7 @@ class Model(CoreModel[State, Message, Action, Fact]):
         return False
 
     def parts(self, value: object) -> Sequence[str]:
-        """Return the fields that traces show when a value changes; none for the whole value."""
+        """Return the fields of a value that traces compare one by one; none to show it whole."""
         return names_in(value) or ()
 
 

@@ -26,10 +26,10 @@ def always(*_: object) -> bool:
 class Goal:
     """A possibility property, AG EF: see ``model_check.liveness.goals``.
 
-    Wherever ``asked`` is true, a state must be reachable in which ``reached`` is true, even if all
-    messages are lost that can be. Both functions get the views of all processes, ``None`` for one
-    that is down. Instead of truth values, both may return *progress values* of one ordered type, or
-    ``None``: then at least the value that is asked for must be reached.
+    Wherever ``asked`` is true, a state must be reachable in which ``reached`` is true, even if the
+    network loses every message that it can. Both functions get the views of all processes, ``None``
+    for one that is down. Instead of truth values, both may return ordered values, such as terms, or
+    ``None``: then ``reached`` must be able to rise to the value of ``asked``.
     """
 
     name: str
@@ -94,7 +94,7 @@ Fair = Callable[[Any], bool] | StepGroup
 
 
 def as_groups(given: Fair | Sequence[Fair], per: str) -> list[StepGroup]:
-    """Return the groups that a fairness argument stands for; ``per`` splits a bare function."""
+    """Normalise a fairness argument to a list of ``StepGroup``; ``per`` splits a bare predicate."""
     return [
         one if isinstance(one, StepGroup) else StepGroup(actions=one, per=per)
         for one in (given if isinstance(given, Sequence) else [given])
@@ -134,12 +134,12 @@ class Eventually(Goal):
             raise ModelError(f"over of {self.name} must be {expected}")
 
     def is_fair(self, action: object) -> bool:
-        """Return whether ``fair`` selects an action, in some process."""
+        """Return whether the weak fairness assumption covers an action, in some process."""
         groups = as_groups(self.fair, "action")
         return any(self.selects(group, action, is_delivery=False) for group in groups)
 
     def selects(self, group: StepGroup, what: object, *, is_delivery: bool) -> bool:
-        """Return whether a group has an action or a delivery, in some process."""
+        """Return whether a fairness group includes this action or delivery, in some process."""
         selector = group.messages if is_delivery else group.actions
         if selector is None:
             return group.actions is None and group.messages is None

@@ -34,7 +34,7 @@ class NotLocal(Exception):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Covered:
-    """An unknown field of a compacted entry. It equals itself; other equalities are unclear."""
+    """A placeholder for a field of a compacted entry: equal to itself, and otherwise unknown."""
 
     field: str
     snapshot: Snapshot
@@ -73,7 +73,7 @@ class Value:
 
 @dataclass(frozen=True, slots=True)
 class Abstraction:
-    """The mapping from servers to one type of abstract state."""
+    """The refinement mapping from concrete servers to the state of one abstract protocol."""
 
     state: type[State] = State
     first: Configuration | None = None
@@ -81,7 +81,7 @@ class Abstraction:
 
     @property
     def joint(self) -> bool:
-        """Return whether values record configurations, as in ``membership``."""
+        """Return whether the abstract protocol has joint consensus."""
         return issubclass(self.state, JointState)
 
     @property
@@ -99,7 +99,7 @@ class Abstraction:
         return server.first_configuration if self.first is None else self.first
 
     def values(self, server: Server) -> list[Any]:
-        """Return the values of a server's log, with placeholders for history."""
+        """Return the abstract value of each log entry, with placeholders for proof-only fields."""
         covered = self.covered_values(server.log.snapshot)
         return covered + self.following(server, covered, server.log.entries)
 
@@ -115,7 +115,7 @@ class Abstraction:
         return values
 
     def following(self, server: Server, before: list[Any], entries: Iterable[Entry]) -> list[Any]:
-        """Return the values of entries that follow ``before`` in the server's log."""
+        """Return the abstract values of entries that follow those with the values ``before``."""
         found = list(before)
         for entry in entries:
             index = Index(len(found) + 1)
@@ -126,10 +126,10 @@ class Abstraction:
     def value(
         self, server: Server, last: Any, entry: Entry, index: int, history: tuple[Any, Any]
     ) -> Any:
-        """Return the value of an entry whose predecessor has the value ``last`` (or ``None``).
+        """Return an entry's abstract value: its payload, and any configuration in force there.
 
-        For a configuration entry, ``history`` is the count that committed the previous
-        configuration.
+        ``last`` is the value of the previous entry, or ``None``. For a configuration entry,
+        ``history`` is the term and index at which the previous configuration was committed.
         """
         if not self.joint:
             return entry.payload

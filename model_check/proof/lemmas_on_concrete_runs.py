@@ -49,7 +49,7 @@ DEFAULTS: dict[str, Any] = {"Truth": False, "ServerSet": frozenset()}
 
 
 def _payload(value: Any) -> Any:
-    """Return the payload of an entry with this value."""
+    """Return the payload in a log entry's abstract value, without its configuration."""
     return value.payload if isinstance(value, Value) else value
 
 
@@ -59,7 +59,7 @@ class LemmaBroken(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """An unreduced state: the servers, the sent messages, and a table per mutable function.
+    """An unreduced state: the servers, the sent messages, and the abstract state as look-up tables.
 
     Tables are interned and stored by number, to keep states small.
     """
@@ -189,7 +189,7 @@ class Runs:
     def _tables(
         self, before: Any, after: Any, tables: tuple[int, ...], requests: Iterable[Request]
     ) -> tuple[int, ...]:
-        """Return the number of a look-up table for each function of the state ``after``.
+        """Tabulate each function of the abstract state ``after``, and return the tables' numbers.
 
         A function that is the same as in ``before`` keeps its table.
         """

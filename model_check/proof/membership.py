@@ -85,7 +85,7 @@ class JointState(State):
         return self.is_near(c, d)
 
     def governing_of(self, v: Value) -> Governing:
-        """Return the configuration fields of a value."""
+        """Return the configuration in force at an entry, and its origin, from the entry's value."""
         return Governing(
             *(self.configuration_index(v), self.entry_configuration(v), self.previous_index(v)),
             self.previous_configuration(v),
@@ -125,13 +125,13 @@ span = partial(register, SPANS)
 
 @axiom("§6", lambda s, c: [(s.is_near(c, c),)])
 def equal_is_near(s: JointState, c: Configuration) -> Formula:
-    """A configuration is near itself."""
+    """A configuration is *near* itself: any two of its quorums intersect."""
     return s.is_near(c, c)
 
 
 @axiom("§6", lambda s, c, d: [(s.follows(c, d),)])
 def next_is_near(s: JointState, c: Configuration, d: Configuration) -> Formula:
-    """A configuration and the next one are near."""
+    """A configuration and the next one are *near*: their quorums intersect."""
     return implies(s.follows(c, d), lambda: all_of(s.is_near(c, d), s.is_near(d, c)))
 
 
@@ -139,7 +139,7 @@ def next_is_near(s: JointState, c: Configuration, d: Configuration) -> Formula:
 def siblings_are_near(
     s: JointState, b: Configuration, c: Configuration, d: Configuration
 ) -> Formula:
-    """Two configurations that follow the same one are near."""
+    """Two configurations that follow the same one are *near*: their quorums intersect."""
     return implies(all_of(s.follows(b, c), s.follows(b, d)), lambda: s.is_near(c, d))
 
 
@@ -292,7 +292,7 @@ NEAR = Lemma(configurations_are_near, "§6", None)
 
 
 def by_two_logs(logs: Callable[..., tuple[Any, ...]], *before: Fact) -> dict[str, Any]:
-    """Return proof steps for a lemma that show the configurations of two logs to be near.
+    """Return proof steps which show that the quorums of two logs' configurations intersect.
 
     ``logs`` gives the terms t and u and their lengths a and b. The steps show that if the lemma
     were false, each log would contain the other's previous configuration.
@@ -380,7 +380,7 @@ def server_keeps_a_configuration(s: JointState, n: Server, i: Index, j: Index) -
 
 
 def with_steps(consequences: Sequence[Lemma]) -> tuple[Lemma, ...]:
-    """Return the consequences, with the extra proof steps that joint consensus needs."""
+    """Return the safety theorems, with the extra proof steps that joint consensus needs."""
     completeness, *others = consequences
     assert completeness.holds is lemmas.leader_completeness
     return (

@@ -103,7 +103,7 @@ def answers(effects: Effects) -> list[Answer]:
 def served_and_begun(
     before: Server, after: Server, effects: Effects, confirmed: Callable[[Reads], Any]
 ) -> Iterator[tuple[Action, tuple[Any, ...]]]:
-    """Yield a leader's read actions, which come last: serve rounds, then begin the next.
+    """Yield the abstract read actions of a leader's step: serve heartbeat rounds, begin the next.
 
     A pending round is served if one of its requests is answered. The new round is served at once if
     the leader alone is a quorum. ``confirmed`` returns the servers that confirmed a round.

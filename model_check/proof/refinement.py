@@ -62,7 +62,7 @@ Carrier: TypeAlias = AppendEntries | InstallSnapshot
 class Request:
     """An abstract request: an AppendEntries or InstallSnapshot, with the entries that it covers.
 
-    It also carries history: the count that justifies its ``leader_commit``.
+    It also carries history variables: the commit that justifies its ``leader_commit``.
     """
 
     message: Carrier

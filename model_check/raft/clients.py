@@ -72,7 +72,7 @@ class Clients(Part[Client]):
         return new_client(ClientId(process))
 
     def actions(self, process: int, state: Client) -> Sequence[ClientAction]:
-        """Offer one read and one command at a time, and no read before an entry is known."""
+        """Offer a client one read and one command at a time; reads only once it saw a write."""
         offered: list[ClientAction] = []
         if state.known > 0 and self._may_read(state):
             offered.append(BeginRead())
@@ -145,7 +145,7 @@ class Clients(Part[Client]):
         return state.reads + state.commands
 
     def is_past(self, process: int, state: Client, fact: Facts) -> bool:
-        """Let the search forget any fact but a commit, which properties compare with servers."""
+        """Return whether a client lets the search drop a history record: any but a commit."""
         return not isinstance(fact, Committed)
 
     def within_bounds(self, state: Client) -> bool:

@@ -133,7 +133,7 @@ class ServersOnDisks(Part[ServerOnDisk]):
         return all(self.servers.is_obsolete(process, s, source, message) for s in possible)
 
     def representative(self, process: int, state: ServerOnDisk, source: int, message: Any) -> Any:
-        """Return the representative for the lowest term that the server may be in after a crash."""
+        """Return the canonical equivalent of a message, valid even if a crash lowers the term."""
         lowest = min(self._crash_variants(state), key=lambda server: server.current_term)
         return self.servers.representative(process, lowest, source, message)
 

@@ -33,16 +33,20 @@ CACHE_SIZE = 1 << 11
 
 
 class PreTimeoutSteps:
-    """The pre-timeout variants of a step: the same event, in each state before the timeout."""
+    """Recovers the steps that the search skips by letting election timers expire at once.
+
+    A step's *variants* are the same event in each state that the server may have had before its
+    timeout.
+    """
 
     def __init__(self, servers: Servers) -> None:
-        """Compute the variants with the rules of ``servers``."""
+        """Use the rules of ``servers`` to repeat steps in the states before an election timeout."""
         self._servers = servers
         self._found: dict[tuple[int, ...], tuple[tuple[Any, ...], list[ServerStep]]] = {}
         self._batch: tuple[Sequence[Any], list[Any], list[tuple[int, int]]] = ((), [], [])
 
     def of(self, step: tuple[Any, ...]) -> list[ServerStep]:
-        """Return the variants of a step, cached because every property asks for them in turn."""
+        """Return the same event's steps from each state before the election timeout, cached."""
         identity = tuple(map(id, step))
         if identity not in self._found:
             if len(self._found) >= CACHE_SIZE:
@@ -73,7 +77,10 @@ class PreTimeoutSteps:
 
 
 def with_pre_timeout_checks(servers: Servers, properties: list[Property]) -> list[Property]:
-    """Extend the action properties to pre-timeout variants, and add ``hearing_only_hinders``."""
+    """Also check action properties in the skipped states, those before an election timeout.
+
+    Add ``hearing_only_hinders``, the assumption under which the search may skip them.
+    """
     variants = PreTimeoutSteps(servers)
     hinders = Property(
         name="hearing_only_hinders",

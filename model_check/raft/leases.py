@@ -104,7 +104,7 @@ class ServersWithClocks(Part[Server]):
                 return server
 
     def is_obsolete(self, process: int, state: Server, source: int, message: Any) -> bool:
-        """Keep ``TimeHasPassed`` as long as the server may still receive that round."""
+        """Return whether a message can be dropped; a lease expiry is kept while it can matter."""
         if not isinstance(message, TimeHasPassed):
             return self.servers.is_obsolete(process, state, source, message)
         since = _runs_since(state)
@@ -129,7 +129,7 @@ def _runs_since(server: Server) -> TimeHasPassed | None:
 
 
 def _expiry_message(before: Server, event: Event, after: Server) -> TimeHasPassed | None:
-    """Return the message to send if this step ended the lease of further rounds."""
+    """Return the ``TimeHasPassed`` message that models a lease expiry in this step, if any."""
     if not isinstance(before.role, Leader):
         return None
     last = before.role.reads.round

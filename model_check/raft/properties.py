@@ -84,7 +84,7 @@ VIEWS: dict[type, Callable[[object], object]] = {
 def snapshots_remember(commit: Committed, state: object) -> bool | None:
     """Check that a snapshot was made of the committed entries, each at its index (§7).
 
-    It applies where the state machine is ``spec.history_variables.remembered``.
+    It applies where snapshots list the applied entries (``spec.history_variables.remembered``).
     """
     server = server_in(state)
     snapshot = server and server.log.snapshot
@@ -206,7 +206,10 @@ def _server_step(step: Sequence[Any]) -> Any:
 
 
 def _with_views(predicate: Predicate, views: list[Callable[[object], object] | None]) -> Predicate:
-    """Wrap a predicate to apply a view to each argument. Facts and sets pass unchanged."""
+    """Wrap a predicate so that each process state is first projected, for example to its log.
+
+    Facts and sets pass unchanged.
+    """
 
     @wraps(predicate)  # a trace labels the values with the parameter names
     def apply(*values: object) -> bool | None:

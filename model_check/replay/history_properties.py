@@ -108,7 +108,10 @@ class History:
             yield from self._commits.get(Index(index), ())
 
     def _violations_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
-        """Check a committed entry against changed servers, and the set of those holding it."""
+        """Yield the violations of properties that compare a committed entry with the servers.
+
+        They concern one of the ``changed`` servers, or the set of servers that hold the entry.
+        """
         for server in changed:
             yield from self._check_shape((Committed, AnyState), commit, server)
             if has_committed_entry(commit, server):
@@ -121,7 +124,8 @@ class History:
     def _violations_of_candidate(self, server: Server) -> Iterator[Violation]:
         """Check the properties that relate a server to the set of those that would vote for it.
 
-        They require it to have every commit, so one commit that it lacks represents all.
+        They require an electable server to have every committed entry, so checking one that it
+        lacks is enough.
         """
         for commit in self._lacking[server.server_id].values():
             for prop in self._shapes[Committed, AnyState, AllWhere]:

@@ -233,7 +233,7 @@ class Cluster:
         return None
 
     def _receiver_from_gap(self, member: Member) -> Member:
-        """Return a node whose next message was sent unrecorded, when all nodes wait for a message.
+        """Choose a node to continue when all wait for a message whose sending was not recorded.
 
         A node that waits for another waiting node may still get its message, unless they wait in a
         cycle. Terms only grow, so in a cycle the message that leads to the lowest term was sent

@@ -85,7 +85,7 @@ def since_upgrade(recordings: Sequence[Recording]) -> list[Recording]:
 
 
 def name_of(server_id: int) -> str:
-    """Return n2 for a founder, and n2.3f9a for a later incarnation of the same member."""
+    """Name a server: n2 for an original member, and n2.3f9a for a later data directory of it."""
     suffix = f".{server_id >> MEMBER_BITS & 0xFFFF:04x}" * is_incarnation(ServerId(server_id))
     return f"n{member_of(ServerId(server_id))}{suffix}"
 

@@ -25,7 +25,7 @@ EXIT_INTERRUPTED = 130
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refuted:
-    """A reduction that this model does not allow, and how to reach the state that shows it."""
+    """Evidence that a reduction is unsound for a model: the failed condition, and a run to it."""
 
     failure: SideConditionFailure
     text: str
@@ -183,12 +183,12 @@ class Result:
 
     @property
     def properties(self) -> tuple[Tally, ...]:
-        """The tallies of properties."""
+        """The verdict and the statistics of each checked property, without the witnesses."""
         return tuple(t for t in self.tallies if not isinstance(t.property, Witness))
 
     @property
     def witnesses(self) -> tuple[Tally, ...]:
-        """The tallies of witnesses; ``holds`` is false for one that was reached."""
+        """The results of the reachability checks; ``holds`` is false for one that was reached."""
         return tuple(t for t in self.tallies if isinstance(t.property, Witness))
 
     @property

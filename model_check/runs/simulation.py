@@ -119,14 +119,14 @@ def simulate(
 
 
 def _warning(properties: Sequence[Property], moves: int) -> str:
-    """Return why clean walks show little or nothing, if so."""
+    """Return a warning if the random walks passed vacuously, or else the empty string."""
     if not moves:
         return "no step changed any process"
     return "" if properties else "no property was checked, only that no step raises an exception"
 
 
 def _reached(witnesses: Sequence[Witness], walk: Path, step: TraceStep, seen: set[str]) -> set[str]:
-    """Return the witnesses not seen before that this step or state shows."""
+    """Return the reachability checks (witnesses) that this step or state newly satisfies."""
     found = set()
     for witness in witnesses:
         if witness.name in seen or step.outcome is None:

@@ -121,7 +121,7 @@ class Path:
         return steps_of(self.model, process, self.state_of(process), source, event)
 
     def again(self, step: TraceStep) -> TraceStep | None:
-        """Return the step that repeats the choice of a step of another run, if it is enabled."""
+        """Return this run's version of a step of another run, or ``None`` if it is disabled."""
         if step.source is None:
             offered = actions_of(self.model, step.process, self.state_of(step.process))
             is_possible = among(step.action, offered)
@@ -142,7 +142,7 @@ class Path:
         return step.moves or any(self.network.is_new(step.process, *send) for send in sends)
 
     def records(self, step: TraceStep) -> bool:
-        """Return whether a step records a new fact."""
+        """Return whether a step adds a new fact (a history record, such as an election)."""
         return any(
             Content(f) not in self.facts for f in (step.outcome.facts if step.outcome else ())
         )

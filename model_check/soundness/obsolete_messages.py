@@ -70,7 +70,7 @@ class RelevanceCheck:
         """The number of (state, message) and (step, message) pairs that were verified."""
 
     def _all_steps(self) -> Words:
-        """Return each step under each renaming: the states before and after, and a set of facts."""
+        """Return each step under each process permutation, as (before, after, recorded facts)."""
         transitions, facts = self.transitions, {*self.transitions.facts()}
         steps = {
             (state, step.after, self._sets.of(frozenset(facts.intersection(step.added))))
@@ -295,7 +295,7 @@ class RelevanceCheck:
         yield from failures("no state violates a property with a past fact", violated)
 
     def _past(self, facts: list[int], column: dict[int, int]) -> Words:
-        """Return [state, fact] -> whether the model says that the state can forget the fact.
+        """Return a table of whether the model lets each state forget each history record (fact).
 
         The model is called for only one renaming of each state.
         """
@@ -330,7 +330,7 @@ class RelevanceCheck:
         return violations | violations.T
 
     def _state_conflicts(self, facts: list[int], past: Words) -> Words:
-        """Return [state, fact] -> whether the fact is past, yet the pair may violate a property."""
+        """Return a table of whether a state may forget a fact needed to detect a violation."""
         violated, values = np.zeros_like(past), self.transitions.values_of(facts)
         for prop in self.properties:
             kinds = tuple(q.kind for q in prop.over if isinstance(q, AnyFact))

@@ -164,7 +164,7 @@ def symbolic_all(items: Any) -> bool:
 
 
 def as_server_set(choose: Callable[..., Any]) -> Callable[..., Set]:
-    """Wrap a function that selects each server independently, to return a symbolic set."""
+    """Wrap a function that filters servers one by one, so that it returns a symbolic set."""
 
     def chosen(*arguments: Any) -> Set:
         each = z3.Const("each_server", SERVER)

@@ -137,7 +137,7 @@ class Values(Path):
         return 1 + [str(self.of(k)) for k in CLUSTER].index(str(self.of(server)))
 
     def payload(self, term: Term) -> NoOp | Command:
-        """Return the no-op or the command that a content term denotes."""
+        """Return the concrete no-op or command that the z3 model gives a symbolic entry payload."""
         if z3.eq(self.of(term), self.of(BLANK)):
             return NoOp()
         return Command(data=self.data(term))
@@ -263,7 +263,10 @@ class Example:
 def find_example(
     ended: CompletedPath, obligations: Sequence[Obligation], step: Any, options: Any
 ) -> Example | None:
-    """Return a step that violates an obligation, preferably a refuting one, or ``None``."""
+    """Return a small concrete step that violates a proof obligation, or ``None``.
+
+    A step that the model checker's own checks also reject is preferred.
+    """
     broken = None
     for obligation in obligations if "given" in ended.path.notes else ():
         found = values(ended, z3.Not(obligation.holds))

@@ -77,7 +77,7 @@ def holders(index: Term, reached: Any) -> Term:
 
 
 def highest_of(reached: Any) -> Term:
-    """Return the facts about sorted indices: the first is the maximum, and some server has it.
+    """Return z3 facts about sorted match indices: the first is the maximum, and a server has it.
 
     They include the lemmas that bound that server's match_index by the leader's log.
     """
@@ -143,7 +143,7 @@ class SkippedCall:
 
 
 def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a helper rule so that it runs in its own proof, and is skipped elsewhere.
+    """Wrap a helper function of ``spec`` so that it is proved once, and skipped in its callers.
 
     The rule is proved for every server that meets its precondition. It must be the caller's last
     change to the server; ``obligations.execute_step`` rejects a caller that changes more.
@@ -164,7 +164,7 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def hiding_changes(rule: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a rule so that it runs in its own proof, and elsewhere hides what it changes."""
+    """Wrap a separately proved function of ``spec``: callers may not read what it changes."""
 
     def called(server: Any, *more: Any) -> Any:
         if path().notes.pop("about", None) == rule.__name__:
@@ -247,7 +247,7 @@ CONTRACTS: dict[str, Any] = {
 
 @dataclass(frozen=True)
 class HelperRule:
-    """A helper rule that ends other rules, and is proved for all servers that may call it."""
+    """A function of ``spec`` that others call last, and that is proved once for all callers."""
 
     precondition: Callable[..., Term]
     """The precondition on the server and other arguments, which default to those of ``step``."""

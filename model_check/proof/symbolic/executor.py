@@ -135,10 +135,10 @@ class Path:
         return z3.Implies(z3.And(self.facts[:end]), does)
 
     def follows(self, kind: object, is_there: Any) -> bool:
-        """Return whether the one arbitrary message or read that stands for its kind is present.
+        """Branch on whether the one arbitrary message or read that the proof tracks is present.
 
-        Each obligation is about one message or one read. So a path that already tracks another kind
-        may assume that this representative is absent.
+        Each obligation is about one message or one read. So a path that already tracks one of
+        another ``kind`` may assume that this one is absent.
         """
         if self.followed not in (None, kind):
             self.assume(z3.Not(is_there))
@@ -210,7 +210,7 @@ class Path:
         return found
 
     def _once(self, ask: Callable[[], Any]) -> Any:
-        """Call ``ask`` once per position in the path, and reuse its result on replays."""
+        """Cache a solver query by its position in the path, so that replaying a prefix skips it."""
         self.asked += 1
         key = (tuple(self.taken), self.asked)
         if key not in self.answers:

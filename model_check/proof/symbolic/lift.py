@@ -148,7 +148,7 @@ class Namespace:
 
 
 def all_rules(namespaces: Namespaces) -> dict[str, Any]:
-    """Return the lifted functions of all modules with rules by name, which is unique among them."""
+    """Return the symbolically executable copies of all functions of the Raft rules, by name."""
     last = PATCHED.index("spec.raft")
     return {
         name: value for module in PATCHED[: last + 1] for name, value in namespaces[module].items()
@@ -161,7 +161,7 @@ def production() -> dict[str, ModuleType]:
 
 
 def lift(modules: Mapping[str, ModuleType], contracts: Mapping[str, Any]) -> Namespaces:
-    """Return lifted copies of these modules' functions, with the given contracts applied."""
+    """Copy these modules' functions to run on symbolic values; replace some by contracts."""
     namespaces: Namespaces = {
         name: {**vars(module), "__builtins__": BUILTINS if name in PATCHED else ALL}
         for name, module in modules.items()

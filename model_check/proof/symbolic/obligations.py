@@ -222,9 +222,9 @@ def append_configuration(s: Any, n: Term, configuration: Term) -> act.Effect:
 
 
 def governed(value: Term, by: joint.Governing) -> list[Term]:
-    """Return the facts that an entry's value records the configuration and origin ``by``.
+    """Return z3 facts that say that the configuration in force at an entry is ``by``.
 
-    Such a value exists for every ``by``.
+    An entry value that satisfies them exists for every ``by``.
     """
     return [fact == wanted for fact, wanted in zip(S.governing_of(value), by, strict=True)]
 
@@ -307,7 +307,7 @@ def argument(value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """A view of the abstract state for ``same_reads``, which branches on each boolean query."""
+    """A view of the abstract state of reads, whose symbolic booleans branch into Python ones."""
 
     state: Any
 

@@ -87,7 +87,7 @@ def assume_step(lifted: Any, step: Step, other: Any, *properties: Callable[..., 
 
 
 def finish(server: Any, name: str, holds: Term) -> SymbolicStep:
-    """Return a step with the proof obligations of a completed round trip, including ``holds``."""
+    """Return the obligations of one request and its response, including ``holds``, as a step."""
     obligations = [*path().notes["applies"], Obligation(name, holds)]
     return SymbolicStep(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
 

@@ -120,7 +120,7 @@ class Found:
 
     @property
     def evidence(self) -> str:
-        """Return what an event that is not proved shows about the rules."""
+        """Classify an event whose proof failed: "counterexample", "unsupported" or "unproved"."""
         if self.refuted:
             return "counterexample"
         return "unsupported" if 0 < self.unsupported == len(self.open) else "unproved"
@@ -209,7 +209,7 @@ class Proof:
         return SymbolicStep(server, ElectionTimeout(), server, (), [], [], [], [obligation])
 
     def exchange(self, name: str) -> SymbolicStep:
-        """Build the obligations that a round trip makes progress towards a goal."""
+        """Build the obligations that an RPC round trip advances an election or replication."""
         return EXCHANGES[name](self.lifted)
 
     def failed_obligations(self, ended: CompletedPath) -> list[Obligation]:

@@ -147,7 +147,10 @@ def for_all(variable: Term, low: Term, high: Term, body: Term) -> Term:
 
 
 def _asked(variable: Term, body: Term) -> Iterator[tuple[Term, Term]]:
-    """Yield each integer argument in ``body`` that depends on ``variable``, with its call."""
+    """Yield each integer argument of an uninterpreted function in ``body`` that uses ``variable``.
+
+    Each comes with the function application that contains it.
+    """
     for term in subterms(body):
         if z3.is_app(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
             yield from ((p, term) for p in term.children() if z3.is_int(p) and occurs(variable, p))

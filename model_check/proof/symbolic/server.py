@@ -282,7 +282,7 @@ def an_entry(term: Any, value: Any, of: Term, index: Term) -> Any:
 
 
 def in_force(s: Any, server: Any) -> list[tuple[str, Term]]:
-    """Return the facts that the server uses its log's latest configuration, or its first."""
+    """Return z3 facts: the server uses its log's latest configuration, or else the initial one."""
     base, now = base_of(server.log), s.governing(lambda i: s.entry_value(ME, i), s.last_index(ME))
     found = [
         ("first_configuration", term_of(server.first_configuration) == FIRST),
@@ -457,7 +457,7 @@ def round_assumptions(server: Any) -> list[Term]:
 
 
 def part_of(record: Any, name: str) -> Any:
-    """Return a field of a record, or its function if the field is lazy."""
+    """Return a field of a symbolic record without evaluating it: a lazy field is a function."""
     return record.parts[name] if type(record) is Record else getattr(record, name)
 
 

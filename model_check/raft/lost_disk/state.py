@@ -18,7 +18,7 @@ from spec.state import Log, Server, ServerId
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Progress:
-    """History variable: the progress of a directory, according to the messages that it sent."""
+    """History variable: what a data directory has acknowledged and committed, by its messages."""
 
     incarnation: ServerId
     acknowledged: tuple[int, int] = (0, 0)
@@ -48,7 +48,7 @@ class Node:
 
     @property
     def has_entries(self) -> bool:
-        """Return whether the log binds the node to its cluster."""
+        """Return whether the node has log entries, after which it cannot change its cluster."""
         return last_index(self.server.log) > 0
 
 
@@ -97,7 +97,7 @@ class Report:
     observed: frozenset[Progress] = frozenset()
 
     def is_current(self, receiver: Node) -> bool:
-        """Return whether its connection still exists: restoring a backup closes all of them.
+        """Return whether the report can still arrive: restoring a backup closes all connections.
 
         A new connection to a restored copy starts when the peer has heard from that copy.
         """
@@ -116,8 +116,8 @@ class Report:
 class Connected:
     """The receiver is connected to exactly these peers, for one step.
 
-    Connections are not part of the state. An introduction that was ever sent can arrive at any
-    time, alone or together with another one, which includes every order of connecting.
+    Connections are not part of the state. A handshake that was ever sent can arrive at any time,
+    alone or together with another one, which includes every order of connecting.
     """
 
     peers: tuple[Introduction, ...]
@@ -136,7 +136,7 @@ class Envelope:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backup:
-    """A copy of a directory. Another machine sends it back, and that delivery restores it."""
+    """A backup of a data directory, modelled as a message whose delivery restores it."""
 
     node: Node
 
