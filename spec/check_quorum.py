@@ -94,9 +94,10 @@ def with_answer(server: Server, follower: ServerId) -> Server:
 
 def with_answers_of_new(server: Server, configuration: Configuration) -> Server:
     """Count newly added members as responsive for check-quorum: they had no time to respond."""
-    assert isinstance(server.role, Leader), "only a leader tracks responses"
+    if not isinstance(server.role, Leader) or server.role.answered is None:
+        return server
     added = frozenset(members(configuration)) - frozenset(members(server.configuration))
-    answered = (server.role.answered or frozenset()) | added
+    answered = server.role.answered | added
     return replace(server, role=replace(server.role, answered=answered))
 
 

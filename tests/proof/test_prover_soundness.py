@@ -45,9 +45,7 @@ def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
     assert proof.failed_obligations(real) == []
     proved_names = {obligation.name for obligation in real.result.obligations}
     assert proved_names
-    in_force = {prop.__name__ for prop in (*EFFECT_PROPERTIES, *PROGRESS_PROPERTIES)} & set(
-        proof.lifted
-    )
+    in_force = {prop.__name__ for prop in (*EFFECT_PROPERTIES, *PROGRESS_PROPERTIES)}
     assert proved_names >= in_force or event not in EVENTS
     false = Obligation("false", z3.Int("nobody knows it") == 0)
     for part, lemmas in product(("guards", "obligations"), ([], [z3.BoolVal(True)])):

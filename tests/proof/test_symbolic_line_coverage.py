@@ -13,6 +13,7 @@ from model_check.proof.symbolic.concretize import evaluating_in, executed, value
 from model_check.proof.symbolic.covered_events import ALL, functions_of
 from model_check.proof.symbolic.lift import production
 from model_check.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
+from tests.proof.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]
 
@@ -67,7 +68,7 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
             assert "match_indices" in functions_of(event), "only agreed_index may return another"
             continue
         is_whole = set(map(type, predicted)) == set(map(type, effects))
-        if is_whole and "ends with" not in ended.path.notes:  # no helper rule was skipped
+        if is_whole and not skips_a_rule(ended):
             with evaluating_in(real):
                 assert real.real(ended.result.after) == after
         found |= {(line.file, line.number) for line in lines} & missing

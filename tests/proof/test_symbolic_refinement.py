@@ -11,13 +11,15 @@ import z3
 
 from model_check.cli.command_line import main
 from model_check.proof import actions
+from model_check.proof.symbolic import prove_refinement
 from model_check.proof.symbolic.concretize import evaluating_in, values
-from model_check.proof.symbolic.covered_events import must_be_refused
+from model_check.proof.symbolic.covered_events import events_touched_by, must_be_refused
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.obligations import client_requests
 from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
-from model_check.proof.symbolic.server import ME, S
-from model_check.raft.mutants import find
+from model_check.proof.symbolic.server import ME, S, part_of
+from model_check.raft.mutants import Mutant, Patch, find
+from spec.state import Leader
 from tests.proof.test_refinement import REFUSED
 
 
@@ -35,6 +37,12 @@ def test_a_rule_is_proved_for_every_server(capsys, tmp_path) -> None:
     assert event["event"] == "RequestVote"
     assert event["status"] == "proved"
     assert event["paths"] > 50
+    assert "1 of 1 events proved" in output
+
+
+def test_a_rule_is_proved_for_every_combination_of_options(capsys) -> None:
+    code, output = run_proof(capsys, "--profile", "any", "--only", "StaleTerm")
+    assert code == 0
     assert "1 of 1 events proved" in output
 
 
@@ -93,10 +101,37 @@ def test_a_server_with_an_extra_role_is_not_proved(capsys) -> None:
     assert "role=FormerLeader(" in output
 
 
+@pytest.mark.parametrize(
+    ("rule", "old"),
+    [
+        ("with_answer", "return replace(server, role=role)"),
+        (
+            "with_answers_of_new",
+            "replace(server, role=replace(server.role, answered=answered))",
+        ),
+    ],
+)
+def test_a_rule_that_its_callers_skip_is_proved_to_keep_its_contract(monkeypatch, rule, old):
+    """Callers assume that these rules change only ``Leader.answered``."""
+    new = old.replace("replace(server, ", "replace(server, commit_index=0, ", 1)
+    patch = Patch(module="spec.check_quorum", old=old, new=new)
+    mutant = Mutant(name=rule, title="", seen_in="", noticed_by="-", patches=(patch,))
+    monkeypatch.setattr(prove_refinement, "find", lambda _: mutant)
+    assert events_touched_by(mutant) == [rule]
+    assert first_refused(Subject("server", mutant.name), [rule]).open
+
+
 def test_a_mutant_that_changes_no_rule_is_a_usage_error(capsys) -> None:
     for mutant in ("B39", "B36", "B999"):
         assert main(["prove", "--code", "--mutant", mutant]) == 2
         assert mutant in capsys.readouterr().err
+
+
+def skips_a_rule(ended) -> bool:
+    """Return whether a path skipped a helper rule, and so predicts only a part of the server."""
+    role = ended.result.after.role
+    is_hidden = isinstance(role, Leader) and hasattr(part_of(role, "answered"), "__wrapped__")
+    return is_hidden or "ends with" in ended.path.notes
 
 
 QUICK = "RequestVote", "AppendEntries", "InstallSnapshot"
@@ -121,11 +156,8 @@ def test_symbolic_execution_agrees_with_concrete_execution(event) -> None:
         rest = iter(effects)  # the path tracks one peer, which represents all
         assert all(effect in rest for effect in predicted)
         same += 1
-        if (
-            set(map(type, predicted)) == set(map(type, effects))
-            and "ends with" not in ended.path.notes
-        ):
-            with evaluating_in(found):  # no helper rule was skipped
+        if set(map(type, predicted)) == set(map(type, effects)) and not skips_a_rule(ended):
+            with evaluating_in(found):
                 assert found.real(ended.result.after) == after
     assert same >= 3
 

@@ -15,7 +15,7 @@ import z3
 
 from model_check.proof import lemmas
 from model_check.proof.logic import member
-from model_check.proof.symbolic.events import receive, round_invariant
+from model_check.proof.symbolic.events import EVENTS, receive, round_invariant
 from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.lift import replace, unless_idle
 from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
@@ -31,9 +31,11 @@ from model_check.proof.symbolic.server import (
 )
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
+    CONFIGURATION,
     FOR_ALL,
     INT,
     Id,
+    Members,
     Num,
     Set,
     Term,
@@ -164,7 +166,10 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def hiding_changes(rule: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a separately proved function of ``spec``: callers may not read what it changes."""
+    """Wrap a separately proved function of ``spec``: callers may not read what it changes.
+
+    They prove no precondition, so the function must accept every server.
+    """
 
     def called(server: Any, *more: Any) -> Any:
         if path().notes.pop("about", None) == rule.__name__:
@@ -295,6 +300,7 @@ def another_answer() -> Any:
 
 ANSWER = Id(SOURCE), Num(MESSAGE_ROUND)
 """An arbitrary server and the arbitrary round that it confirms."""
+ANY_CONFIGURATION = Members(z3.Const("any_configuration", CONFIGURATION))
 
 
 def is_answered(server: Any, *reply: Any) -> Term:
@@ -340,6 +346,11 @@ PARTS = {
         lambda server: z3.BoolVal(True),
         another_answer,
         lambda rule, _, server: lambda: (rule(server, Id(SOURCE)), ()),
+    ),
+    "with_answers_of_new": HelperRule(
+        lambda server: z3.BoolVal(True),
+        EVENTS["ChangeMembership"],
+        lambda rule, _, server: lambda: (rule(server, ANY_CONFIGURATION), ()),
     ),
     "on_heartbeat_answered": HelperRule(
         is_answered,

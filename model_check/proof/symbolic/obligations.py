@@ -457,10 +457,8 @@ def postcondition_obligation(lifted: Any, about: str, step: Step) -> Obligation:
 def property_obligations(
     lifted: Any, step: Step, properties: dict[Any, str]
 ) -> Iterator[Obligation]:
-    """Yield an obligation for each of these properties that the options enable."""
+    """Yield an obligation for each of these properties."""
     for prop, line in properties.items():
-        if prop.__name__ not in lifted:
-            continue
         try:
             holds = z3.Not(truth(partial(is_violated, lifted[prop.__name__], step)))
         except Unmerged:  # the property may raise an exception

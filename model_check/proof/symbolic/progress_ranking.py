@@ -245,7 +245,7 @@ def sending_event(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..
     """
     if path().decide(first > end):
         return events.HeartbeatTimeout(), progress.heartbeats_reach_all
-    if progress.entries_are_sent_again.__name__ in lifted and either("the retry timeout elapses"):
+    if not lifted["options"].streaming and either("the retry timeout elapses"):
         return events.RetryTimeout(), progress.entries_are_sent_again
     event = made(events.Replicate, to=RESPONDER, first_index=Num(first), count=number("room"))
     path().assume(event.count.term >= 1)

@@ -49,6 +49,7 @@ from spec.properties import (
     snapshots,
     transfer,
 )
+from spec.properties.base import SpecProperty
 from spec.properties.catalog import PROPERTIES
 from spec.raft import Options
 
@@ -151,15 +152,20 @@ class Proof:
         self.real_step = found["spec.raft"].step
         self.options = options_of(subject.profile)
         self.lifted["rules"] = all_rules(lifted)
+        self.lifted["options"] = self.options
         for prop in PROPERTIES:
-            if not prop.in_force(self.options):
-                self.lifted.pop(prop.name, None)
+            if prop.rule and prop.name in self.lifted:
+                self.lifted[prop.name] = partial(self.if_in_force, prop, self.lifted[prop.name])
         self.solver = triggered(subject.seed, subject.limit_s)
         self.solver.add(*set_axioms())
         if profile_decides := PROFILES.get(subject.profile):
             self.solver.add(profile_decides.check_quorum == CHECK_QUORUM)
         self.explorers: dict[str, Explorer] = {}
         self.queries = 0
+
+    def if_in_force(self, prop: SpecProperty, predicate: Any, step: Any) -> Any:
+        """Evaluate a property if the options enable it. Symbolic options differ by path."""
+        return predicate(step) if prop.in_force(self.options) else None
 
     def explorer(self, name: str) -> Explorer:
         """Return the cached explorer for an event, a helper rule or a round trip."""
@@ -261,7 +267,7 @@ def options_of(profile: str) -> Any:
     """Return the options of a profile; ``any`` makes those in ``SYMBOLIC_OPTIONS`` symbolic."""
     if profile != "any":
         return PROFILES[profile]
-    return Record(Options, {**{name: either(name) for name in SYMBOLIC_OPTIONS}})
+    return Record(Options, {name: either(name) for name in SYMBOLIC_OPTIONS})
 
 
 proof_of = lru_cache(2)(Proof)
