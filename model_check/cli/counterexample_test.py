@@ -54,7 +54,7 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     ``flags`` describe the model as on the command line. The run is tried from each initial state,
     and ends before the first step that is no longer enabled.
     """
-    parser = Parser(prog="rerun", allow_abbrev=False, add_help=False)
+    parser = Parser(add_help=False)
     add_bounds(parser)
     add_model_flags(parser)
     add_refinement(parser)

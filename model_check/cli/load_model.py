@@ -12,11 +12,11 @@ from model_check.cli.model_imports import read
 from model_check.cli.model_parameters import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.validation import validate_model
-from model_check.model import Model
+from model_check.model import AnyModel, Model
 from model_check.raft.flags import RAFT_FLAGS, UsageError
 
 
-def user_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
+def user_model(options: argparse.Namespace) -> AnyModel:
     """Load NAME from FILE.py: a model, or a class or function that returns one.
 
     The name may be left out if the file has one model.
@@ -31,7 +31,7 @@ def user_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
     return load_model(options.model, options.set)
 
 
-def load_model(location: str, settings: Sequence[str]) -> Model[Any, Any, Any, Any]:
+def load_model(location: str, settings: Sequence[str]) -> AnyModel:
     """Load the model at ``FILE.py`` or ``FILE.py:NAME``, with these settings."""
     path, colon, name = location.rpartition(":")
     if location.endswith(".py"):

@@ -45,6 +45,7 @@ GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "reductions": ("dropping and merging messages is sound", reductions.obligations),
 }
 """Proofs that are independent of any protocol. They are selected like theories."""
+THEORY_NAMES = (*THEORIES, *GENERIC_PROOFS)
 
 SOLVERS: dict[str, Callable[[int, float], Solver]] = {"z3": with_z3, "cvc5": with_cvc5}
 
@@ -65,7 +66,6 @@ def flags() -> argparse.ArgumentParser:
         "lemma and an action is one SMT query. --code proves that spec refines that protocol.",
         epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 an obligation is "
         "undecided, 2 invalid usage",
-        allow_abbrev=False,
     )
     repeatable(parser, "--theory", "NAME", "prove only this theory (repeatable)")
     repeatable(
@@ -122,7 +122,7 @@ def flags() -> argparse.ArgumentParser:
     return parser
 
 
-def main(options: argparse.Namespace) -> int:
+def run(options: argparse.Namespace) -> int:
     """Run what the flags request, and return the exit code."""
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
         raise UsageError("--solver cvc5: cvc5 is not installed; run: pip install cvc5")
@@ -133,8 +133,8 @@ def main(options: argparse.Namespace) -> int:
         if getattr(options, flag):
             raise UsageError(f"--{flag} needs --code")
     for name in options.theory:
-        if name not in theory_names():
-            raise UsageError(f"unknown theory {name!r}: choose from {', '.join(theory_names())}")
+        if name not in THEORY_NAMES:
+            raise UsageError(f"unknown theory {name!r}: choose from {', '.join(THEORY_NAMES)}")
     if options.list:
         print(list_lemmas())
         return EXIT_OK
@@ -142,7 +142,7 @@ def main(options: argparse.Namespace) -> int:
         return run_states(options.seed)
     if options.mutants:
         return run_mutants(options)
-    chosen = {name: selected(name, options.only) for name in options.theory or theory_names()}
+    chosen = {name: selected(name, options.only) for name in options.theory or THEORY_NAMES}
     if not any(chosen.values()):
         raise UsageError(f"--only {' --only '.join(options.only)}: no obligation has such a name")
     if options.export:
@@ -152,7 +152,7 @@ def main(options: argparse.Namespace) -> int:
             raise UsageError(f"--export {options.export}: {error.strerror}") from None
         print(f"{count} queries written to {options.export}; every answer must be unsat")
         return EXIT_OK
-    return run(options, chosen)
+    return prove_theories(options, chosen)
 
 
 def prove_code(options: argparse.Namespace) -> int:
@@ -176,7 +176,7 @@ Chosen = dict[str, list[Obligation]]
 Answered = list[tuple[Obligation, Answer]]
 
 
-def run(options: argparse.Namespace, chosen: Chosen) -> int:
+def prove_theories(options: argparse.Namespace, chosen: Chosen) -> int:
     """Prove everything, print a line for each theory and the verdict, return the exit code."""
     started = time.process_time()
     line = StatusLine()
@@ -208,7 +208,8 @@ def run(options: argparse.Namespace, chosen: Chosen) -> int:
 def summary_line(theory: str, found: Answered) -> str:
     """Format a line for one inductive proof: its name, its proved obligations, and its title."""
     proved = sum(answer.status == "proved" for _, answer in found)
-    return f"{theory:<12} {proved:>4} of {len(found):<4} {title(theory)}"
+    title = GENERIC_PROOFS[theory][0] if theory in GENERIC_PROOFS else THEORIES[theory].title
+    return f"{theory:<12} {proved:>4} of {len(found):<4} {title}"
 
 
 def answer(obligation: Obligation, solve: Solver, limit_s: float) -> Answer:
@@ -220,11 +221,6 @@ def answer(obligation: Obligation, solve: Solver, limit_s: float) -> Answer:
     return (
         result if found is None else replace(result, status="refuted", counterexample=tuple(found))
     )
-
-
-def title(theory: str) -> str:
-    """Return the title of the inductive proof with this name."""
-    return GENERIC_PROOFS[theory][0] if theory in GENERIC_PROOFS else THEORIES[theory].title
 
 
 def exit_code(answered: Answered) -> int:
@@ -323,12 +319,8 @@ def list_lemmas() -> str:
 
 def first_unproved(theory: Theory, action: str | None, solve: Solver) -> str | None:
     """Return the first obligation that is not proved, of one action or of all."""
-    lost = (f"{o.lemma}, {o.action}" for o in obligations(theory, action) if not proved(o, solve))
-    return next(lost, None)
-
-
-def proved(obligation: Obligation, solve: Solver) -> bool:
-    return solve(obligation).status == "proved"
+    lost = (o for o in obligations(theory, action) if solve(o).status != "proved")
+    return next((f"{o.lemma}, {o.action}" for o in lost), None)
 
 
 def run_mutants(options: argparse.Namespace) -> int:
@@ -358,7 +350,3 @@ def run_mutants(options: argparse.Namespace) -> int:
             )
     print(f"\n{survived} could be deleted without breaking the proof")
     return EXIT_VIOLATED if survived else EXIT_OK
-
-
-def theory_names() -> tuple[str, ...]:
-    return (*THEORIES, *GENERIC_PROOFS)

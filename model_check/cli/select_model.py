@@ -7,11 +7,11 @@ import re
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import spec
 from model_check.cli.load_model import user_model
-from model_check.model import AnyStep, Model, Property
+from model_check.model import AnyModel, AnyStep, Property
 from model_check.raft.flags import (
     Parser,
     UsageError,
@@ -31,12 +31,18 @@ if TYPE_CHECKING:
     from model_check.raft.mutants import Mutant
 
 
-def model_arguments(given: Sequence[str]) -> list[str]:
-    """Return the arguments that describe the model: bounds, features and a mutant."""
-    parser = Parser(allow_abbrev=False, add_help=False)
+def raft_parser() -> Parser:
+    """Return a parser of the flags that describe Raft: bounds, features and a mutant."""
+    parser = Parser(add_help=False)
     add_bounds(parser)
     parser.add_argument("--mutant")
-    flags = {name: action for action in parser._actions for name in action.option_strings}
+    parser.set_defaults(refinement=False, set=[], model=None)
+    return parser
+
+
+def model_arguments(given: Sequence[str]) -> list[str]:
+    """Return the arguments that ``raft_parser`` accepts, with their values."""
+    flags = {name: action for action in raft_parser()._actions for name in action.option_strings}
     found, rest = list[str](), iter(given)
     for argument in rest:
         name, equals, _ = argument.partition("=")
@@ -51,12 +57,9 @@ def mutant_of(options: argparse.Namespace) -> Mutant | None:
     """Return the mutant that ``--mutant`` names, if any."""
     if options.mutant is None:
         return None
-    from model_check.raft.mutants import UnknownMutant, find  # loaded only when needed
+    from model_check.raft.mutants import find  # loaded only when needed
 
-    try:
-        mutant = find(options.mutant)
-    except UnknownMutant as error:
-        raise UsageError(str(error.args[0])) from None
+    mutant = find(options.mutant)
     if mutant.not_in_spec:
         raise UsageError(f"mutant {mutant.name} cannot be run: {mutant.not_in_spec}")
     return mutant
@@ -101,7 +104,7 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
     return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
 
 
-def selected(options: argparse.Namespace, model: Model[Any, Any, Any, Any]) -> list[str]:
+def selected(options: argparse.Namespace, model: AnyModel) -> list[str]:
     """Return the property names that ``--property`` selects; ``safety`` etc. are expanded."""
     if not options.property or not isinstance(model, RaftModel):
         return list(options.property)
@@ -122,7 +125,7 @@ def changed_rules() -> str:
     return f" with uncommitted changes in {', '.join(dict.fromkeys(names))}" if names else ""
 
 
-def unreduced_model(options: argparse.Namespace) -> Model[Any, Any, Any, Any]:
+def unreduced_model(options: argparse.Namespace) -> AnyModel:
     """Build the model without reductions, for runs that are taken step by step."""
     if options.model:
         return user_model(options)

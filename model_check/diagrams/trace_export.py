@@ -17,8 +17,8 @@ from typing import Any
 from model_check.core.values import Content, names_in
 from model_check.diagrams.page import page_of
 from model_check.diagrams.svg import svg_of
-from model_check.diagrams.timeline import Fate, Timeline, timeline_of, verdict_of
-from model_check.reporting.trace import Trace, as_json, as_text
+from model_check.diagrams.timeline import Fate, Timeline, timeline_of
+from model_check.reporting.trace import Trace, as_json, as_text, verdict_of
 from model_check.reporting.trace_step import title_of
 
 
@@ -118,8 +118,7 @@ def mermaid_of(timeline: Timeline) -> str:
             lines.append(f"    {route}: {escape_mermaid(row.label + REMARKS.get(arrow.fate, ''))}")
         else:
             lines.append(f"    Note over P{row.lane}: {escape_mermaid(row.label)}")
-        details = (f"fails: {row.error}",) if row.error else row.changes
-        if details:
+        if details := row.changes:
             lines.append(f"    Note over P{row.lane}: {'<br/>'.join(map(escape_mermaid, details))}")
     lines += ["    end"] * bool(timeline.loop)
     if timeline.verdict:

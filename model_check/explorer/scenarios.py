@@ -24,10 +24,9 @@ from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
 from types import MappingProxyType
-from typing import Any
 
 from model_check.core.errors import ModelError
-from model_check.model import Model
+from model_check.model import AnyModel
 from model_check.reporting.trace_step import which
 from model_check.runs.stepper import Choice, Path
 
@@ -102,7 +101,7 @@ def play(scenario: Scenario, begin: Callable[[str], Path]) -> tuple[Path, list[i
     return path, taken
 
 
-def find(model: Model[Any, Any, Any, Any], choices: list[Choice], event: str) -> int:
+def find(model: AnyModel, choices: list[Choice], event: str) -> int:
     """Return the index of the step that an event names. Raises ``BadScenario``."""
     parsed = EVENT.fullmatch(event)
     if parsed is None:

@@ -10,13 +10,13 @@ from typing import Any
 from model_check.checker import check
 from model_check.core.errors import ModelError
 from model_check.explorer.scenarios import BadScenario, parse, play
-from model_check.model import Model, Property, Witness
+from model_check.model import AnyModel, Property, Witness
 from model_check.reporting.result import Result
 from model_check.reporting.trace import Trace
 from model_check.runs.stepper import Path, properties_to_check
 
 
-def check_after(model: Model[Any, Any, Any, Any], scenario: str, **options: Any) -> Result:
+def check_after(model: AnyModel, scenario: str, **options: Any) -> Result:
     """Run ``check``, from the end of the scenario if there is one, with all its messages lost.
 
     This reaches states that are too deep for a search from the initial state. A counterexample
@@ -46,7 +46,7 @@ def check_after(model: Model[Any, Any, Any, Any], scenario: str, **options: Any)
     return replace(found, trace=combined, depth=combined.length)
 
 
-def shortest_to(model: Model[Any, Any, Any, Any], name: str) -> Trace | None:
+def shortest_to(model: AnyModel, name: str) -> Trace | None:
     """Return a shortest run that reaches a witness, or ``None`` if the bounds exclude it."""
     known = {witness.name: witness for witness in model.witnesses()}
     if name not in known:

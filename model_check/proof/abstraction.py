@@ -141,7 +141,6 @@ class Abstraction:
 
 
 STATIC = Abstraction()
-JOINT = Abstraction(JointState)
 
 
 def covered_terms(snapshot: Snapshot | None) -> list[Any]:

@@ -6,7 +6,6 @@ import re
 from typing import Any
 
 from model_check.model import Cell, Look
-from spec.disk import Crash
 from spec.events import ChangeMembership, ClientRequest, Restart, TakeSnapshot
 from spec.log import base_index
 from spec.messages import (
@@ -125,8 +124,3 @@ def label(value: Any, show: Any) -> str:
         case _:
             text, name = show(value), type(value).__name__
             return re.sub("(?<=[a-z])(?=[A-Z])", " ", name).lower() if text == name else text
-
-
-def is_crash(action: Any) -> bool:
-    """Return whether an action makes the server lose its volatile state."""
-    return isinstance(action, Restart | Crash)

@@ -32,6 +32,9 @@ class UsageError(ModelError):
 class Parser(argparse.ArgumentParser):
     """An argument parser that raises ``UsageError`` instead of exiting."""
 
+    def __init__(self, **options: Any) -> None:
+        super().__init__(allow_abbrev=False, **options)
+
     def error(self, message: str) -> NoReturn:
         """Raise ``UsageError``; the caller prints the message and exits."""
         raise UsageError(message)
@@ -178,7 +181,7 @@ def parse_setup(flags: str) -> Setup:
 
 @cache
 def _parser() -> Parser:
-    parser = Parser(allow_abbrev=False, add_help=False)
+    parser = Parser(add_help=False)
     add_bounds(parser)
     return parser
 

@@ -67,10 +67,6 @@ class BadMutant(ModelError):
         )
 
 
-class UnknownMutant(KeyError):
-    """No mutant has this name."""
-
-
 class Patch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A replacement of ``old``, which occurs exactly once in ``module``, by ``new``."""
 
@@ -140,7 +136,7 @@ def every() -> tuple[Mutant, ...]:
 @cache
 def find(name: str) -> Mutant:
     if name not in names():
-        raise UnknownMutant(f"no mutant {name}; choose from {', '.join(names())}")
+        raise UsageError(f"no mutant {name}; choose from {', '.join(names())}")
     try:
         content = msgspec.toml.decode((FILES / f"{name}.toml").read_bytes())
         mutant = msgspec.convert({**content, "file name": name}, Mutant)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import typing
 from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass
+from functools import cache
 from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
@@ -23,17 +24,9 @@ def rename(renaming: Mapping[int, int], kind: Any, value: Any) -> Any:
     return value if renamer is None else renamer(renaming, value)
 
 
-_RENAMERS: dict[Any, Renamer | None] = {}
-
-
+@cache
 def _renamer(kind: Any) -> Renamer | None:
     """Return the function that renames values of a type; ``None`` if they hold no process ID."""
-    if kind not in _RENAMERS:
-        _RENAMERS[kind] = _make_renamer(kind)
-    return _RENAMERS[kind]
-
-
-def _make_renamer(kind: Any) -> Renamer | None:
     if kind in PROCESS_IDS:
         return lambda renaming, value: renaming[value]
     if kind is IndexOf:
@@ -68,13 +61,10 @@ def _make_renamer(kind: Any) -> Renamer | None:
             renaming, options.get(type(value), type(value)), value
         )
     renamed = _renamer(arguments[0]) if arguments else None
-    if renamed is not None and get_origin(kind) is frozenset:
+    collection = get_origin(kind)
+    if renamed is not None and collection in (frozenset, tuple):
         return lambda renaming, value: _reuse_if_equal(
-            value, frozenset(renamed(renaming, v) for v in value)
-        )
-    if renamed is not None and get_origin(kind) is tuple:
-        return lambda renaming, value: _reuse_if_equal(
-            value, tuple(renamed(renaming, v) for v in value)
+            value, collection(renamed(renaming, v) for v in value)
         )
     return None
 

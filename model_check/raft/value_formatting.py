@@ -10,6 +10,8 @@ from model_check.core.values import show
 from model_check.model import Look, Model
 from model_check.raft import diagram_style
 from model_check.raft.properties import server_in
+from spec.disk import Crash
+from spec.events import Restart
 from spec.log import last_index, latest_configuration
 from spec.sessions import ClientCommand
 from spec.state import (
@@ -50,7 +52,7 @@ class Notation(Model[State, Any, Any, Any]):
         return diagram_style.label(value, self.show)
 
     def is_crash(self, action: Any) -> bool:
-        return diagram_style.is_crash(action)
+        return isinstance(action, Restart | Crash)
 
     def show(self, value: object) -> str:
         """Format a value, with logs and tables compact: ``[t1:1.1 t2:no-op]``, ``{2: 1, 3: 0}``."""

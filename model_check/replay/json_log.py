@@ -24,12 +24,10 @@ from typing import Any
 from model_check.channels.shared_memory import Threads, Turn
 from model_check.core.errors import ModelError
 from model_check.core.values import Content, names_in
-from model_check.model import Model
+from model_check.model import AnyModel
 from model_check.replay.json_values import matches, to_json
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.stepper import Path
-
-AnyModel = Model[Any, Any, Any, Any]
 
 PROCESS_KEYS = "node", "process", "thread"
 STEP_KEYS = "step", "event", "action", "msg", "message"
@@ -98,8 +96,7 @@ class Validation:
         found: dict[Content, Path] = {}
         for (path, step), expected in zip(candidates, compared, strict=True):
             if _first_mismatch(self.model, line, expected) is None:
-                longer = path.copy()
-                longer.take(step)
+                longer = path.after(step)
                 found.setdefault(Content((longer.content(), bool(longer.violations))), longer)
         if len(found) > MAX_RUNS:
             raise ModelError(f"line {line.number}: over {MAX_RUNS} runs match; log more values")

@@ -10,7 +10,6 @@ from collections import deque
 from collections.abc import Sequence
 from multiprocessing import get_context
 from multiprocessing.process import BaseProcess
-from types import TracebackType
 
 from model_check.replay.checking import RunChecker
 from model_check.replay.merge import ReplayedStep
@@ -46,12 +45,7 @@ class Batches:
         gc.disable()  # steps form no cycles, and a collection would copy the shared pages
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *error: object) -> None:
         gc.enable()
         for _, process in self._running:
             process.kill()

@@ -79,6 +79,15 @@ def repeated(trace: Trace) -> set[int]:
     return found
 
 
+def verdict_of(trace: Trace) -> tuple[str, ...]:
+    """Describe how a trace ends: a violated property and its values, or a dead end."""
+    if trace.violation is None:
+        return trace.ending
+    prop, model = trace.violation.property, trace.model
+    values = [f"{name} = {model.show(value)}" for name, value in trace.violation.values.items()]
+    return (f"{prop.full_name} is violated", *filter(None, [prop.sentence]), *values)
+
+
 def as_text(trace: Trace) -> str:
     """Format a trace as text."""
     model = trace.model
@@ -112,14 +121,8 @@ def as_text(trace: Trace) -> str:
                     f"       sends to {show(model.name_of(target))}: {model.show(message)}"
                 )
     lines += [OBLIGATION_BEGINS] * (len(trace.steps) == trace.asked_after)
-    if trace.violation:
-        prop = trace.violation.property
-        lines += ["", f"{prop.full_name} is violated."]
-        if prop.sentence:
-            lines.append(f"  {prop.sentence}")
-        lines += [f"  {name} = {model.show(v)}" for name, v in trace.violation.values.items()]
-    if trace.ending:
-        lines += ["", f"{trace.ending[0]}.", *(f"  {line}" for line in trace.ending[1:])]
+    if verdict := verdict_of(trace):
+        lines += ["", f"{verdict[0]}.", *(f"  {line}" for line in verdict[1:])]
     return "\n".join(lines)
 
 

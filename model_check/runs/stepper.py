@@ -174,6 +174,12 @@ class Path:
             self.facts |= {Content(fact): fact for fact in step.outcome.facts}
         self._check(step)
 
+    def after(self, step: TraceStep) -> Self:
+        """Return a copy that has also taken this step."""
+        longer = self.copy()
+        longer.take(step)
+        return longer
+
     def trace(self) -> Trace:
         """Return the run so far, with the property that was violated last, if one was."""
         last = max(self.violations.values(), key=lambda found: found[0], default=None)

@@ -7,7 +7,6 @@ model follows them. So every step of a counterexample is one that the model has 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
 from itertools import chain
 
 from model_check.core.errors import CheckerFault
@@ -48,14 +47,8 @@ def trace_to(
         if (key := Content((depth, path.content()))) not in tried:
             tried.add(key)
             moves = [step for step, _ in path.choices() if step.moves]
-            stack.append(map(partial(_extended, path), moves))
+            stack.append(map(path.after, moves))
     return None
-
-
-def _extended(path: Path, step: TraceStep) -> Path:
-    longer = path.copy()
-    longer.take(step)
-    return longer
 
 
 def _saturate(path: Path, prop: Property | None) -> None:

@@ -17,12 +17,12 @@ import spec.raft
 from model_check.cli.command_line import main
 from model_check.core.properties import NO_EXCEPTION
 from model_check.raft import mutants
+from model_check.raft.flags import UsageError
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import (
     BadMutant,
     Mutant,
     Patch,
-    UnknownMutant,
     every,
     find,
     load,
@@ -212,5 +212,5 @@ def test_noticed_by_always_names_a_known_property() -> None:
 
 def test_find_returns_each_mutant_and_lists_the_names_for_an_unknown_one() -> None:
     assert all(find(mutant.name) is mutant for mutant in MUTANTS)
-    with pytest.raises(UnknownMutant, match=r"B999.*B01, B02"):
+    with pytest.raises(UsageError, match=r"B999.*B01, B02"):
         find("B999")

@@ -32,15 +32,7 @@ def merge_numbers(outcomes: list[tuple[Term, Any]]) -> Any:
     return Num(number)
 
 
-def symbolic_min(*numbers: Any, **options: Any) -> Any:
-    return _min_or_max(builtins.min, *numbers, **options)
-
-
-def symbolic_max(*numbers: Any, **options: Any) -> Any:
-    return _min_or_max(builtins.max, *numbers, **options)
-
-
-def _min_or_max(choose: Callable[..., Any], *numbers: Any, **options: Any) -> Any:
+def symbolic_min_or_max(choose: Callable[..., Any], *numbers: Any, **options: Any) -> Any:
     if any(type(each) in (Seq, Set, Table) for each in numbers):
         instead = "compare two numbers, as in min(a, b), or use is_quorum() or agreed_index()"
         raise Unsupported("min() or max() of a collection of unknown size", instead)
@@ -194,8 +186,8 @@ UNCHANGED = (
 BUILTINS = {
     **{name: vars(builtins)[name] for name in UNCHANGED.split()},
     "len": symbolic_len,
-    "min": symbolic_min,
-    "max": symbolic_max,
+    "min": partial(symbolic_min_or_max, min),
+    "max": partial(symbolic_min_or_max, max),
     "enumerate": symbolic_enumerate,
     "reversed": symbolic_reversed,
     "tuple": symbolic_tuple,

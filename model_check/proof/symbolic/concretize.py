@@ -27,7 +27,7 @@ from model_check.proof.refinement import check_step
 from model_check.proof.symbolic.executor import PATHS, RULE_ERRORS, CompletedPath, Path
 from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.obligations import PROVED, Obligation
-from model_check.proof.symbolic.pending_reads import ASKER, Earlier, Requests
+from model_check.proof.symbolic.pending_reads import ASKER
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
     CHANGES,
@@ -121,12 +121,10 @@ class Values(Path):
                     IndexOf.of,
                     indices={self.name(k): self.of(value.at(k)).as_long() for k in known},
                 )
-            case _ if type(value) is Requests:
+            case frozenset():  # also ``Requests``
                 return frozenset(map(self.real, value))
-            case _ if type(value) is Earlier:
+            case tuple():  # also ``Earlier``
                 return tuple(map(self.real, value))
-            case tuple() | frozenset():
-                return type(value)(map(self.real, value))
             case _ if is_dataclass(value):
                 kind = type(value)
             case _:
@@ -320,12 +318,8 @@ def changes(before: Server, after: Server) -> str:
     return ", ".join(f"{name}={show(new)}" for name, old, new in parts if new != old) or "nothing"
 
 
-NOTATION = RaftModel(parse_setup("--servers 3"))
-
-
-def show(value: object) -> str:
-    """Format a value as in the checker's traces."""
-    return NOTATION.show(value)
+show = RaftModel(parse_setup("--servers 3")).show
+"""Formats a value as in the checker's traces."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from model_check.proof.symbolic.obligations import PROVED
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
 from model_check.proof.symbolic.prove_refinement import AGREED
 from model_check.raft.mutants import Mutant, patched
+from spec import messages
 from spec.progress import GOALS
 
 ALL = (AGREED, *PARTS, *EVENTS, *EXCHANGES)
@@ -103,8 +104,6 @@ def functions_of(event: str) -> set[str]:
 
 def is_message(event: str) -> bool:
     """Return whether the event is the arrival of a message."""
-    from spec import messages
-
     return hasattr(messages, event)
 
 

@@ -154,7 +154,6 @@ class Path:
         return self.decide(self.fresh(name, z3.BoolSort()))
 
     def _possible(self, condition: Any) -> bool:
-        self.explorer.queries += 1
         self.solver.push()
         self.solver.add(condition)
         answer = self.solver.check()
@@ -253,7 +252,6 @@ class Explorer:
     def __init__(self, run: Callable[[], Any]) -> None:
         """Prepare to explore ``run``, which creates its own symbolic arguments."""
         self.run = run
-        self.queries = 0
         self.answers: dict[Any, Any] = {}
         self.sets: dict[Any, Any] = {}
         self.agreed: dict[Any, Any] = {}

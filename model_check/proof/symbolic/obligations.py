@@ -87,17 +87,14 @@ class Obligation:
 class SymbolicStep:
     """One step on one path, with its proof obligations."""
 
-    before: Server
-    event: Event
     after: Server
-    effects: Effects
-    calls: list[Call]
-    guards: list[Obligation]
-    """The obligations that the actions are enabled."""
-    lemmas: list[Term]
-    """Facts about the resulting state, which may be assumed once the guards are proved."""
-    obligations: list[Obligation]
+    obligations: Sequence[Obligation]
     """The obligations about the resulting server and the effects."""
+    effects: Effects = ()
+    guards: Sequence[Obligation] = ()
+    """The obligations that the actions are enabled."""
+    lemmas: Sequence[Term] = ()
+    """Facts about the resulting state, which may be assumed once the guards are proved."""
 
 
 def execute_step(
@@ -130,15 +127,14 @@ def execute_step(
         precondition = PARTS[rest.rule].precondition(rest.server, *rest.more)
         text = f"{rest.rule}: its precondition holds"
         obligations.append(Obligation(text, precondition, f"{rest.rule}("))
-    obligations += effect_obligations(lifted, Step(before, event, after, asked), others)
+    taken = Step(before, event, after, asked)
+    obligations += effect_obligations(lifted, taken, others)
     if about in PARTS:
-        obligations.append(
-            postcondition_obligation(lifted, about, Step(before, event, after, asked))
-        )
+        obligations.append(postcondition_obligation(lifted, about, taken))
     if about in CHANGES:
         text = f"only {' and '.join(CHANGES[about])} changes"
         obligations.append(Obligation(text, z3.BoolVal(same_except(before, after, CHANGES[about]))))
-    return SymbolicStep(before, event, after, effects, calls, guards, lemmas, obligations)
+    return SymbolicStep(after, obligations, effects, guards, lemmas)
 
 
 def same_except(before: Any, after: Any, parts: Sequence[str]) -> bool:

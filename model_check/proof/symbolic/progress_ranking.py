@@ -88,8 +88,7 @@ def assume_step(lifted: Any, step: Step, other: Any, *properties: Callable[..., 
 
 def finish(server: Any, name: str, holds: Term) -> SymbolicStep:
     """Return the obligations of one request and its response, including ``holds``, as a step."""
-    obligations = [*path().notes["applies"], Obligation(name, holds)]
-    return SymbolicStep(server, events.ElectionTimeout(), server, (), [], [], [], obligations)
+    return SymbolicStep(server, [*path().notes["applies"], Obligation(name, holds)])
 
 
 def either(name: str) -> bool:

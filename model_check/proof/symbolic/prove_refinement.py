@@ -36,7 +36,7 @@ from model_check.proof.symbolic.values import Num, Set, made, z
 from model_check.raft.mutants import find, modules
 from model_check.raft.setup import PROFILES
 from spec import history_variables
-from spec.events import DurableUpTo, ElectionTimeout
+from spec.events import DurableUpTo
 from spec.properties import (
     base,
     check_quorum,
@@ -212,7 +212,7 @@ class Proof:
             path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
         agreed = has_agreed(at, reached, configuration)
         obligation = Obligation("a quorum has reached the agreed index", agreed, "return index")
-        return SymbolicStep(server, ElectionTimeout(), server, (), [], [], [], [obligation])
+        return SymbolicStep(server, [obligation])
 
     def exchange(self, name: str) -> SymbolicStep:
         """Build the obligations that an RPC round trip advances an election or replication."""
