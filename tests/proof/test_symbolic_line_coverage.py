@@ -8,14 +8,22 @@ import random
 from types import CodeType
 
 import pytest
+import z3
 
 from model_check.proof.symbolic.concretize import evaluating_in, executed, values
 from model_check.proof.symbolic.covered_events import ALL, functions_of
 from model_check.proof.symbolic.lift import production
 from model_check.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
+from model_check.proof.symbolic.server import IN_FORCE, ME, TARGET, S
+from model_check.proof.symbolic.values import new, old, size
 from tests.proof.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]
+HAS_MEMBERS = z3.Implies(
+    z3.Or(S.is_leader(ME), S.is_candidate(ME)),
+    z3.And([size(servers) > 0 for servers in (old(IN_FORCE), new(IN_FORCE), TARGET)]),
+)
+"""The contract of ``successors`` assumes that no leader gets an empty configuration."""
 
 
 def lines_of(code: CodeType) -> set[Line]:
@@ -57,7 +65,7 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
         adds = {(line.file, line.number) for line in lines} & (missing - found)
         if ended.error is not None or ended.path.names["it is among them"] or not adds:
             continue  # infeasible, about an untracked request, or no new line
-        if (real := values(ended)) is None:
+        if (real := values(ended, HAS_MEMBERS)) is None:
             continue
         with evaluating_in(real):
             before, happened = map(real.real, ended.path.notes["given"])
@@ -104,6 +112,9 @@ UNREACHED = {
     "it is called only for a leader": """
         refuse_reads: return ()
     """,
+    "it is called only for a leader that counts responses": """
+        with_answers_of_new: return server
+    """,
     "it is called only during a transfer": """
         is_target_up_to_date: return False
     """,
@@ -132,5 +143,7 @@ def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
     for profile in ("server", "paper"):
         for event in ALL:
             of_it = set().union(*(of_rules.get(name, set()) for name in functions_of(event)))
+            if event == "become_leader":  # it skips this rule, whose own examples do not call it
+                of_it |= of_rules["with_answers_of_new"]
             missing -= replayed(profile, event, missing & of_it)
     assert sorted(texts[line] for line in missing) == []
