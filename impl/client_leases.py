@@ -46,7 +46,8 @@ class ClientLeases:
             if limit != b"%d" % request.limit:
                 held = limit.decode(errors="replace")
                 raise ValueError(
-                    f"{request.name!r} is held with the limit {held}, not {request.limit}"
+                    f"the semaphore {request.name!r} is held with the limit {held}, "
+                    f"not {request.limit}"
                 )
         slots = dict(zip(keys, values, strict=True))
         if slots.get(self._key) == _value(request):

@@ -129,7 +129,7 @@ def replayed(
     """
     stored, machine = storage.load(), machine or WithAddresses(KeyValueStore())
     if stored.first_index == 1 and not stored.entries:
-        raise StorageError("there is nothing to save: its log is empty")
+        raise StorageError("there is nothing to save: the log in the data directory is empty")
     if stored.snapshot is not None:
         restore_at_once(machine, storage.snapshot_chunks(stored.snapshot.data))
     for entry in stored.entries:

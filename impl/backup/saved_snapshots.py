@@ -129,11 +129,13 @@ def _read_head(path: Path, file: IO[bytes]) -> SnapshotMetadata:
             "damaged, or another version saved it"
         )
     if digest != sha256(line.removesuffix(b"\n")).hexdigest().encode() + b"\n":
-        raise StorageDamaged(f"{path}: its header (lines 2 and 3) is damaged")
+        raise StorageDamaged(f"{path}: the saved snapshot's header (lines 2 and 3) is damaged")
     try:
         return msgspec.json.decode(line, type=SnapshotMetadata)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise StorageDamaged(f"{path}: its header cannot be read: {error}") from None
+        raise StorageDamaged(
+            f"{path}: the saved snapshot's header cannot be read: {error}"
+        ) from None
 
 
 @contextmanager

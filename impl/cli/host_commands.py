@@ -187,7 +187,7 @@ def cluster_up(size: int | None, data_dir: Path, port: int, record: bool) -> Non
     except OSError as error:
         raise click.ClickException(f"{data_dir}: {error.strerror or error}") from error
     except ValueError as error:
-        raise click.ClickException(f"{data_dir} {error}") from error
+        raise click.ClickException(str(error)) from error
     cluster.record = record
     members = [f"n{i}" for i in cluster.ports if i not in cluster.removed]
     click.echo(

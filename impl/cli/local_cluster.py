@@ -107,11 +107,14 @@ class LocalCluster:
             cluster_id, ports, removed = _read(file)
             if size not in (None, len(ports)):
                 raise ValueError(
-                    f"has a cluster of {len(ports)} nodes: omit -n, or use another --data-dir"
+                    f"{directory} has a cluster of {len(ports)} nodes: "
+                    "omit -n, or use another --data-dir"
                 )
             return cls(directory, cluster_id, ports, locked, removed)
         if (directory / "n1").exists():
-            raise ValueError(f"has nodes, but {file.name} is missing, which lists their ports")
+            raise ValueError(
+                f"{directory} has nodes, but {file.name} is missing, which lists their ports"
+            )
         size = size or SIZE
         ports = dict(zip(range(1, size + 1), choose_ports(size, port), strict=True))
         cluster = cls(directory, uuid.uuid4().hex, ports, locked)
@@ -234,7 +237,7 @@ def _read(file: Path) -> tuple[str, dict[int, Ports], frozenset[int]]:
         ports = {int(i): Ports(**p) for i, p in stored["nodes"].items()}
         return stored["cluster_id"], ports, frozenset(stored.get("removed", ()))
     except (ValueError, LookupError, TypeError, AttributeError) as error:
-        raise ValueError(f"has a damaged {file.name} ({error})") from error
+        raise ValueError(f"{file.parent} has a damaged {file.name} ({error})") from error
 
 
 def ask_http(port: int, path: str) -> dict[str, Any]:
@@ -254,7 +257,9 @@ def choose_ports(size: int, first: int) -> list[Ports]:
     candidate = first
     while len(chosen) < size:
         if candidate + 1000 > 65535:
-            raise OSError(f"no {size} free ports from {first} on")
+            raise OSError(
+                f"cannot find {size} free ports from {first} upwards: give a lower --port"
+            )
         if is_free(candidate) and is_free(candidate + 1000):
             chosen.append(Ports(clients=candidate, peers=candidate + 1000))
         candidate += 1

@@ -152,7 +152,9 @@ class Copy:
             if gone:
                 await _check_source(self.redis, deletes=True)
                 if self.redis.connections > 1:
-                    raise Refused("the connection to Redis broke, so it may have lost keys")
+                    raise Refused(
+                        "--delete stopped: the connection to Redis broke, so it may have lost keys"
+                    )
                 (count,) = await self.store.ask([("DEL", *gone)])
                 self.deleted += count
 

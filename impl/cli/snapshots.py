@@ -101,7 +101,10 @@ async def _fetch(access: ClusterAccess, file: IO[bytes], serial: bool) -> None:
             async with asyncio.timeout(access.timeout_s):
                 piece = await node.ask("RAFT", "SNAPSHOT", "READ", about.sha256, offset)
             if not piece or len(piece) > about.size - offset:
-                raise Refused("the download does not match what the node announced: try again")
+                raise Refused(
+                    "the downloaded snapshot differs from the size that the node announced: "
+                    "try again"
+                )
             with disk_errors(Path(file.name)):
                 file.write(piece)
             offset += len(piece)

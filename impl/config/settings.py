@@ -116,7 +116,7 @@ def _parse_path(text: str) -> Path:
     if os.path.exists(text):
         return Path(text)
     if not (bare := text.strip()):
-        raise ConfigError("it is empty: give a path")
+        raise ConfigError("the path is empty: give a file or directory")
     if matched := _SHELL_SYNTAX.search(bare):
         raise ConfigError(
             f"{bare[:80]!r} has {matched[0].strip()!r}, which only a shell expands: give the "

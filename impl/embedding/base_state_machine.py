@@ -144,7 +144,9 @@ class Application(ABC):
             while not ready:
                 next(copying, None)
             if isinstance(item := ready.popleft(), Exception):
-                raise StorageError(f"snapshot has raised {describe(item)}") from item
+                raise StorageError(
+                    f"the state machine's snapshot() raised {describe(item)}"
+                ) from item
             return item
 
         copying = copy()

@@ -114,7 +114,7 @@ class _Threaded:
         try:
             return future.result()
         except CancelledError:
-            raise if_closed(f"this {type(self).__name__} was closed meanwhile") from None
+            raise if_closed(f"this {type(self).__name__} was closed during the call") from None
         finally:
             future.cancel()  # after Ctrl-C
 

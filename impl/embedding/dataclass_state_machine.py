@@ -155,7 +155,9 @@ class ObjectMachine(Application):
         schema, state = self.schema, self.schema.kind()
         head, fields = decode(b"".join(chunks), type=tuple[_Head, dict[str, msgspec.Raw]])
         if lost := [name for name in head.changed if name not in schema.fields]:
-            raise LookupError(f"it has data in the field {lost[0]}, which {schema.name} lacks")
+            raise LookupError(
+                f"the snapshot has data in the field {lost[0]}, which {schema.name} lacks"
+            )
         for path in head.nested:
             if path not in schema.nested and path.partition(".")[0] in head.changed:
                 log.warning("%s.%s is in the snapshot, but not in this code", schema.name, path)
@@ -163,7 +165,9 @@ class ObjectMachine(Application):
             try:
                 object.__setattr__(state, name, decode(fields[name], type=schema.fields[name]))
             except msgspec.ValidationError as error:
-                raise TypeError(f"{schema.name}.{name} had another type: {error}") from None
+                raise TypeError(
+                    f"{schema.name}.{name} had another type when the snapshot was taken: {error}"
+                ) from None
         self.state, self.coordination, self.time_ms = state, head.coordination, head.time_ms
         self._sessions.unpack(*head.sessions)
         self.on_change()

@@ -71,7 +71,11 @@ def _verified(value: Any, hint: Any) -> bytes:
     """
     restored = _decoder(hint).decode(encode(value))
     if isinstance(value, dict | list) and type(restored) is not type(value):
-        raise TypeError(f"a {type(value).__name__} would come back as {type(restored).__name__}")
+        raise TypeError(
+            f"a {type(value).__name__} would come back as {type(restored).__name__} from a snapshot"
+        )
     if restored != value and repr(restored) != repr(value):  # NaN is unequal to itself
-        raise TypeError(f"{reprlib.repr(value)} would come back as {reprlib.repr(restored)}")
+        raise TypeError(
+            f"{reprlib.repr(value)} would come back as {reprlib.repr(restored)} from a snapshot"
+        )
     return encode(restored)

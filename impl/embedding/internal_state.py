@@ -45,7 +45,9 @@ class Coordination:
         """
         held = self.holders(name, now())
         if others := [grant.limit for grant in held.values() if grant.limit != limit]:
-            raise ValueError(f"{name!r} is held with the limit {others[0]}, not {limit}")
+            raise ValueError(
+                f"the semaphore {name!r} is held with the limit {others[0]}, not {limit}"
+            )
         if holder not in held:
             if len(held) >= limit:
                 return None

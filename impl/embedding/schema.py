@@ -185,7 +185,7 @@ class Schema:
     def _check_initial_state(self) -> Any:
         for field in dataclasses.fields(self.kind):
             if field.init and field.default is field.default_factory is dataclasses.MISSING:
-                raise TypeError(f"{self.name}.{field.name} needs a default: the initial state")
+                raise TypeError(f"{self.name}.{field.name} needs a default, for the initial state")
         first, second = self.kind(), self.kind()
         self.check_attributes(first)
         for name in self.fields:

@@ -121,7 +121,9 @@ class WithAddresses:
         while len(data) < 4 or len(data) < 4 + int.from_bytes(data[:4]):
             chunk = next(stream, None)
             if chunk is None:
-                raise msgspec.DecodeError("the address book is missing")
+                raise msgspec.DecodeError(
+                    "the snapshot ends before its list of member addresses is complete"
+                )
             data += chunk
         end = 4 + int.from_bytes(data[:4])
         rest = chain([data[end:]] if data[end:] else [], stream)

@@ -179,7 +179,7 @@ class SnapshotFetcher:
         self._fetch = None
         if is_intact:
             self._failure = ""
-            log.info("received a snapshot of n%d", member_of(fetch.source))
+            log.info("received a snapshot from n%d", member_of(fetch.source))
             message = replace(fetch.message, snapshot=fetch.snapshot)
             self.install(message.leader_id, message)
         else:

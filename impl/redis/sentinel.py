@@ -120,7 +120,7 @@ class Sentinel:
                 )
                 named = {f"slave{number}": row for number, row in enumerate(rows)}
                 return {"role": "master", "connected_slaves": len(others), **named}
-        raise AssertionError("there are no other roles")
+        raise AssertionError("the reply to ROLE is neither that of a master nor that of a replica")
 
     def _require_known_name(self, name: bytes) -> None:
         if name not in self._names:

@@ -213,7 +213,7 @@ class _File(apsw.VFSFile):
         try:
             self._files.step()
         except OSError as error:
-            raise apsw.FullError("no room") from error
+            raise apsw.FullError("no room on the simulated disk") from error
         super().xWrite(data, offset)
         if self._stored:
             self._stored.changed.update(range(offset // PAGE, (offset + len(data) - 1) // PAGE + 1))

@@ -108,7 +108,7 @@ def state_machine(
 
         def check_object(self: ObjectStateMachine) -> None:
             if check(state := self.state) is False:
-                raise AssertionError(f"the check has returned False for {state!r}")
+                raise AssertionError(f"the invariant given as check returned False for {state!r}")
 
         members["check_object"] = invariant()(check_object)
     machine: Any = type(f"{kind.__name__}Machine", (ObjectStateMachine,), members)

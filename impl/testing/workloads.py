@@ -145,7 +145,7 @@ class Cache:
                             await self._connection.pipeline((b"CLIENT", b"TRACKING", b"ON"))
                             != b"OK"
                         ):
-                            raise ConnectionError("tracking was refused")
+                            raise ConnectionError("the server refused CLIENT TRACKING ON")
                     write = [(b"SET", b"cache", b"busy")] * between_writes
                     await self._connection.pipeline(*write, (b"GET", key), *write)
             except OSError:

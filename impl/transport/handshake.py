@@ -127,4 +127,4 @@ def offer_in(message: PeerMessage | Health) -> Offer | None:
     try:
         return msgspec.json.decode(matched[2], type=Offer)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise Malformed(f"invalid offer: {error}") from error
+        raise Malformed(f"invalid offer in a peer's handshake: {error}") from error

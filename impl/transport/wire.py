@@ -172,7 +172,7 @@ def codec(kind: Any) -> Codec:
         return _of_parts(arguments)
     if origin is frozenset:
         return _of_items(arguments[0], frozenset)
-    raise TypeError(f"no wire form for {kind!r}")
+    raise TypeError(f"the type {kind!r} has no wire form, so a message to a peer cannot contain it")
 
 
 def _of_dataclass(kind: Any) -> Codec:
@@ -355,7 +355,9 @@ class Frames:
         while end <= len(data):
             (length,) = LENGTH.unpack_from(data, start)
             if length > self.limit:
-                raise Malformed(f"a frame of {length} bytes, longer than {self.limit}")
+                raise Malformed(
+                    f"the peer sent a frame of {length} bytes, longer than {self.limit}"
+                )
             end += length
             if end <= len(data):
                 bodies.append(data[start + LENGTH.size : end])

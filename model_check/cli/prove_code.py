@@ -42,7 +42,7 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
     if subject.mutant and not only:
         events = events_touched_by(find(subject.mutant))
         if not events:
-            raise UsageError(f"--mutant {subject.mutant}: it changes no rule that is proved")
+            raise UsageError(f"--mutant {subject.mutant}: it changes no rule that the proof covers")
     if not quiet:
         print(f"{'event':<24}{'paths':>7}{'queries':>9}{'seconds':>9}", flush=True)
     for event in prove(subject, events, os.cpu_count() or 1):

@@ -60,7 +60,7 @@ def _steps_in(text: str) -> tuple[str | None, list[str]]:
     if not text.lstrip().startswith("{"):
         steps = NUMBERED.findall(text)
         if not steps and " is violated." not in text:  # an initial state may violate
-            raise ValueError("not a trace")
+            raise ValueError("the text is not a trace: it has no numbered steps")
         return None, steps
     found: dict[str, Any] = json.loads(text)
     if "#meta" in found:

@@ -27,7 +27,9 @@ def down_masks(goal: Goal, processes: tuple[int, ...]) -> list[Words]:
     """Return a mask by position for each set of processes that a goal names as down."""
     for down in goal.down:
         if not down <= set(processes):
-            raise ModelError(f"goal {goal.name}: down has an unknown process in {sorted(down)}")
+            raise ModelError(
+                f"goal {goal.name}: the argument down has an unknown process in {sorted(down)}"
+            )
     return [np.array([process in down for process in processes]) for down in goal.down]
 
 

@@ -80,13 +80,11 @@ class StepGroup:
 
     def __post_init__(self) -> None:
         if not callable(self.per) and self.per not in (None, "action", "process", "thread"):
-            raise ModelError(
-                'per of a StepGroup must be "action", "process", "thread" or a function'
-            )
+            raise ModelError('StepGroup.per must be "action", "process", "thread" or a function')
         if not all(callable(one) for one in (self.actions, self.messages) if one is not None):
-            raise ModelError("actions and messages of a StepGroup must be functions")
+            raise ModelError("StepGroup.actions and StepGroup.messages must be functions")
         if not isinstance(self.processes, Collection | None):
-            raise ModelError("processes of a StepGroup must be a collection, such as (0,)")
+            raise ModelError("StepGroup.processes must be a collection, such as (0,)")
 
 
 Fair = Callable[[Any], bool] | StepGroup
@@ -127,11 +125,11 @@ class Eventually(Goal):
                     expected = (
                         "a function, as in lambda action: True, a StepGroup, or a list of these"
                     )
-                    raise ModelError(f"{name} of {self.name} must be {expected}")
+                    raise ModelError(f"the argument {name} of {self.name} must be {expected}")
         first, *more = self.over if isinstance(self.over, list | tuple) and self.over else [None]
         if first != AllStates() or not all(isinstance(q, AllMessages | AllFacts) for q in more):
             expected = "(AllStates(),), followed by any of AllMessages() and AllFacts()"
-            raise ModelError(f"over of {self.name} must be {expected}")
+            raise ModelError(f"the argument over of {self.name} must be {expected}")
 
     def is_fair(self, action: object) -> bool:
         """Return whether the weak fairness assumption covers an action, in some process."""

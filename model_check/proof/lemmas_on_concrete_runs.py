@@ -184,7 +184,7 @@ class Runs:
             case "Configuration":
                 return self._configurations
             case _:
-                raise AssertionError(f"nothing is quantified over {sort.name}")
+                raise AssertionError(f"cannot enumerate the sort {sort.name} to evaluate a lemma")
 
     def _tables(
         self, before: Any, after: Any, tables: tuple[int, ...], requests: Iterable[Request]
@@ -293,7 +293,7 @@ class Runs:
             if holds(state, *values) is not True:
                 named = zip(cached.names, values, strict=True)
                 at = ", ".join(f"{name}={value}" for (name, _), value in named)
-                raise LemmaBroken(f"{cached.lemma.name} is false for {at}")
+                raise LemmaBroken(f"the lemma {cached.lemma.name} is false for {at}")
 
     # --- Drivers ---
 

@@ -167,9 +167,11 @@ def same_reads(state: Any, before: Server, event: Event, after: Server, effects:
         has_waited = served_by is not None or (begun and answer.read in waited)
         r = (term, new.round if served_by is None else served_by.round)
         if not (has_waited and state.read_served(r) and state.read_index(r) == answer.index):
-            raise NotRefined("a read is answered without a round, or with another index")
+            raise NotRefined(
+                "a read is answered without a round of ReadIndex, or with another index"
+            )
     if not new.confirming <= (waited if begun else old.confirming):
-        raise NotRefined("a read joins a round that began before it arrived")
+        raise NotRefined("a read joins a round of ReadIndex that began before it arrived")
     if not new.waiting <= waited:
         raise NotRefined("a read is pending that was never requested")
     changed = [new]
@@ -178,7 +180,7 @@ def same_reads(state: Any, before: Server, event: Event, after: Server, effects:
         changed += after.role.earlier
         for each in after.role.earlier:
             if not any(r.round == each.round and each.confirming <= r.confirming for r in rounds):
-                raise NotRefined("a read joins an earlier round")
+                raise NotRefined("a read joins an earlier round of ReadIndex than the current one")
     for each in changed:
         for k in each.confirmed_by:
             if not state.read_confirmed((term, each.round), k):

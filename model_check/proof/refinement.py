@@ -402,7 +402,9 @@ def covered(state: State, server: Server, effects: Effects) -> None:
             case _:
                 assert_never(effect.message)
         if not was_sent:
-            raise NotRefined(f"no action sends {type(effect.message).__name__} as it was sent")
+            raise NotRefined(
+                f"no abstract action sends {type(effect.message).__name__} as the server sent it"
+            )
 
 
 def follow(

@@ -259,7 +259,10 @@ def _membership(flags: argparse.Namespace, servers: int, length: int) -> Members
         one_server="single-server" in flags.features,
     )
     if length < membership.changes + (not membership.one_server):
-        raise UsageError("--log-length must be larger than --config-changes: C_new needs a slot")
+        raise UsageError(
+            "--log-length must be larger than --config-changes: "
+            "joint consensus needs a log entry for C_new"
+        )
     return membership
 
 

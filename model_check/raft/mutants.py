@@ -92,7 +92,9 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     def __post_init__(self) -> None:
         """Reject a file that does not give exactly one expected result."""
         if [self.noticed_by, self.harmless, self.not_in_spec].count("") != 2:
-            raise ValueError("give one of noticed_by, harmless and not_in_spec")
+            raise ValueError(
+                "a mutant's file must give one of noticed_by, harmless and not_in_spec"
+            )
 
     @property
     def flags(self) -> argparse.Namespace:
@@ -109,7 +111,10 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         """Return the scenario that shows the bug, if it is one of the lost-disk model."""
         scenarios = scenarios_of(self.flags)
         if len(scenarios) > 1:
-            raise ValueError("explore must name a --scenario")
+            raise ValueError(
+                f"lost-disk mutant {self.name} has no scenario: "
+                "add --scenario to the key explore of its file"
+            )
         return scenarios[0] if scenarios else None
 
     @property

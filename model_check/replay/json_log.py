@@ -99,7 +99,10 @@ class Validation:
                 longer = path.after(step)
                 found.setdefault(Content((longer.content(), bool(longer.violations))), longer)
         if len(found) > MAX_RUNS:
-            raise ModelError(f"line {line.number}: over {MAX_RUNS} runs match; log more values")
+            raise ModelError(
+                f"line {line.number}: over {MAX_RUNS} runs of the model match the log; "
+                "log more values"
+            )
         if not found:
             self.mismatch = _explain(self.model, line, [step for _, step in candidates])
             return

@@ -291,7 +291,9 @@ class Cluster:
             names = ("term", "commit_index", "last index", "effects")
             first = next(i for i in range(4) if found[i] != recorded[i])
             difference = f"{names[first]} {found[first]}, the node had {recorded[first]}"
-            raise Unexplained(f"{_describe_event(member)}: the rules lead to {difference}")
+            raise Unexplained(
+                f"{_describe_event(member)}: replayed, the rules lead to {difference}"
+            )
         for effect in effects:
             if isinstance(effect, Send):
                 sent = member.sent.setdefault(effect.to, {})

@@ -25,7 +25,9 @@ def replay_steps(
     for step in steps:
         again = walk.again(step)
         if not again or not same(again, step):
-            raise CheckerFault("a step of the trace does not replay")
+            raise CheckerFault(
+                "a step of the trace does not replay: taken again, it has another outcome"
+            )
         walk.take(again)
     if prop and not walk.violation:
         raise CheckerFault(f"the violation of {prop.name} does not replay")

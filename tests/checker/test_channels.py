@@ -402,7 +402,7 @@ def test_in_place_mutation_is_detected_in_nested_tuples():
 def test_reductions_that_are_unsound_for_custom_channels_are_rejected(reduction, capsys):
     model = ["--model", "examples/ring_election.py:Ring"]
     assert main([*model, "--reduction", reduction]) == 2
-    assert "does not hold here: the model defines channel()" in capsys.readouterr().err
+    assert "does not hold for this model: the model defines channel()" in capsys.readouterr().err
     assert main([*model, "--reduction", "none"]) == 0
     assert "messages arrive in order, none is lost, none is duplicated" in capsys.readouterr().out
 

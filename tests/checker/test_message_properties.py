@@ -127,7 +127,10 @@ def test_a_refinement_violation_is_found_in_an_unbounded_model():
         (lambda: refining(lambda states: ([],)), "not hashable"),
         (lambda: refining(lambda states: states[9]), "the mapping of r raised IndexError"),
         (lambda: refining(lambda: 1), "the mapping of r must take one argument"),
-        (lambda: refining(lambda states: states, Chain()), "a step of Chain sends a message"),
+        (
+            lambda: refining(lambda states: states, Chain()),
+            "a step of the abstract model Chain sends a message",
+        ),
         (lambda: refining(tuple, over=(AnyState(),)), "over must be"),
         (lambda: refining(tuple, Register), "give an instance"),
     ],

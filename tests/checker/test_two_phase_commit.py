@@ -174,7 +174,9 @@ def test_an_endless_loop_is_a_violation_with_a_trace(monkeypatch: pytest.MonkeyP
     result = check(Endless(1))
     assert result.exit_code == 12
     assert result.trace is not None
-    assert "fails: TimeoutError: the call did not return in time" in str(result.trace)
+    assert "fails: TimeoutError: a function of the model did not return in time" in str(
+        result.trace
+    )
 
 
 def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -190,7 +192,7 @@ def test_an_endless_loop_in_a_goal_is_reported(monkeypatch: pytest.MonkeyPatch) 
 
     with pytest.raises(
         ModelError,
-        match=r"goal endless: TimeoutError: the call did not return in time \(tests/",
+        match=r"goal endless: TimeoutError: a function .* did not return in time \(tests/",
     ):
         check(Endless(1))
 

@@ -171,7 +171,7 @@ def test_an_invalid_snapshot_value_is_reported(
             await retried(replica, b"1")
             while not replica.node.snapshot_failure:
                 await replica.write(b"1")
-            assert "snapshot has raised TypeError" in replica.node.snapshot_failure
+            assert "snapshot() raised TypeError" in replica.node.snapshot_failure
 
     asyncio.run(asyncio.wait_for(run(), PATIENCE_S))
 

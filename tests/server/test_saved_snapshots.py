@@ -144,7 +144,7 @@ def test_every_flipped_byte_is_refused_in_one_line(saved: Path) -> None:
         content[place] ^= 1 << place % 8
     saved.write_bytes(content)
     verify(saved)
-    assert {" is not a sa", " has format ", ": its header", ": the conten"} <= messages
+    assert {" is not a sa", " has format ", ": the saved ", ": the conten"} <= messages
 
 
 def test_a_truncated_file_or_trailing_bytes_are_rejected(saved: Path) -> None:
@@ -196,7 +196,7 @@ def test_snapshot_with_a_key_in_the_wrong_shard_is_rejected(tmp_path: Path) -> N
     ((number, records),) = msgspec.msgpack.decode(last, strict=False)
     chunks = [*first, msgspec.msgpack.encode([[number ^ 1, records]])]
     forge(path, b"".join(len(c).to_bytes(4, "big") + c for c in chunks), keys=1)
-    with pytest.raises(StorageDamaged, match="has keys of another one"):
+    with pytest.raises(StorageDamaged, match="has keys that belong to another shard"):
         read_state(verify(path))
 
 

@@ -192,7 +192,9 @@ def changed(server: Any, rule: str) -> Any:
 
     def unseen(name: str) -> Callable[[], None]:
         def refused() -> None:
-            raise Unsupported(f"{name} is read after {rule}")
+            raise Unsupported(
+                f"the leader's field {name} is read after {rule}(), which may change it"
+            )
 
         refused.__wrapped__ = part_of(server.role, name)  # type: ignore[attr-defined]
         return refused

@@ -205,7 +205,9 @@ class Path:
             share += inner.share
             self.record_pruning(inner.pruning_is_sound())
         if share != 1:
-            raise Unsupported("paths are missing")
+            raise Unsupported(
+                "paths are missing: the explored branches do not cover the whole call"
+            )
         return found
 
     def _once(self, ask: Callable[[], Any]) -> Any:

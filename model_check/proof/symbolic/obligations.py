@@ -106,7 +106,9 @@ def execute_step(
     others = path().notes.get("ends with", [])
     for rest in reversed(others):
         if after is not rest.left:
-            raise Unsupported(f"a rule changes the server after {rest.rule}")
+            raise Unsupported(
+                f"a rule changes the server after {rest.rule}(), which must end the step"
+            )
         after = rest.server
     effects = tuple(effect for effect in asked if type(effect) is not SkippedCall)
     adapter = StepAdapter(

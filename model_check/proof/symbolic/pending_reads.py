@@ -70,7 +70,9 @@ class Requests:
 
     def __eq__(self, other: object) -> bool:
         if other != frozenset():
-            raise Unsupported("sets of requests are compared", "test whether the set is empty")
+            raise Unsupported(
+                "two symbolic sets of read requests are compared", "test whether the set is empty"
+            )
         return not self
 
     __hash__ = object.__hash__

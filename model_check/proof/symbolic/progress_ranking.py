@@ -72,7 +72,9 @@ def assume_step(lifted: Any, step: Step, other: Any, *properties: Callable[..., 
     now.assume(one == other.term)
     for prop in (*properties, elections.messages_carry_current_term):
         if prop not in PROVED:
-            raise Unsupported(f"{prop.__name__} is not proved")
+            raise Unsupported(
+                f"the property {prop.__name__} is not proved, so it cannot be assumed"
+            )
         FOR_ALL.append(one)
         try:
             outcomes = now.outcomes(partial(lifted[prop.__name__], step))

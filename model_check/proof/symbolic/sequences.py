@@ -89,7 +89,7 @@ class Seq:
         if path().decide(at < 0):
             at = at + self.count
         if not path().decide(z3.And(at >= 0, at < self.count)):
-            raise IndexError("beyond the sequence")
+            raise IndexError("symbolic sequence index out of range")
         return self.item(z3.simplify(at))
 
     def _within(self, at: Term) -> Term:

@@ -141,7 +141,7 @@ PROVED = {lemma.holds for lemma in (*WHOLE.lemmas, *WHOLE.consequences)}
 def by_lemma(lemma: Callable[..., Term], *values: Any, s: Any = S) -> Term:
     """Instantiate a lemma with these values; raise ``Unsupported`` if it is not a proved one."""
     if lemma not in PROVED:
-        raise Unsupported(f"{lemma.__name__} is not proved")
+        raise Unsupported(f"the lemma {lemma.__name__} is not proved, so it cannot be assumed")
     return lemma(s, *values)
 
 
