@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any
 
 from model_check.core.errors import CheckerFault
@@ -50,7 +50,7 @@ def minimised(walk: Path) -> Trace:
     best = walk
     size = max(len(best.steps) // 2, 1)
     while True:
-        shorter = _without_some(best, prop, size, range(len(best.steps) - size + 1))
+        shorter = _without_some(best, prop, size)
         if shorter is not None:
             best = shorter
         elif size == 1:
@@ -59,20 +59,9 @@ def minimised(walk: Path) -> Trace:
             size //= 2
 
 
-def without_needless_sends(walk: Path) -> Trace:
-    """Minimise a walk that has the fewest state-changing steps already: only others can go."""
-    assert walk.violation is not None, "only a violation is minimised"
-    prop = walk.violation.property
-    while True:
-        sends = [at for at, step in enumerate(walk.steps) if not step.moves]
-        if (shorter := _without_some(walk, prop, 1, sends)) is None:
-            return walk.trace()
-        walk = shorter
-
-
-def _without_some(walk: Path, prop: Property, size: int, starts: Sequence[int]) -> Path | None:
-    """Return the walk without ``size`` steps from one of ``starts``, if it is still a violation."""
-    for first in reversed(starts):
+def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
+    """Return the walk without ``size`` consecutive steps, if it still violates the property."""
+    for first in range(len(walk.steps) - size, -1, -1):
         shorter = Path(walk.model, walk.initial, [prop])
         for step in (*walk.steps[:first], *walk.steps[first + size :]):
             if again := shorter.again(step):
