@@ -69,3 +69,28 @@ def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
             if shorter.violation and len(shorter.steps) < len(walk.steps):
                 return shorter
     return None
+
+
+def without_needless_sends(walk: Path) -> Trace:
+    """Minimise a violation that has the fewest state-changing steps: only other steps can go."""
+    assert walk.violation is not None, "only a violation is minimised"
+    kept, steps = Path(walk.model, walk.initial, [walk.violation.property]), walk.steps
+    while not kept.violation:
+        at = len(kept.steps)
+        if not steps[at].moves and (shorter := _continued(kept.copy(), steps[at + 1 :])):
+            steps = shorter.steps
+        else:
+            kept.take(steps[at])
+    return kept.trace() if steps is walk.steps else without_needless_sends(kept)
+
+
+def _continued(walk: Path, steps: Iterable[TraceStep]) -> Path | None:
+    """Take the enabled steps up to a violation; give up at a state-changing one that is not."""
+    for step in steps:
+        if again := walk.again(step):
+            walk.take(again)
+        elif step.moves:
+            return None
+        if walk.violation:
+            return walk
+    return None

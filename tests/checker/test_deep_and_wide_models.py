@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from model_check import AllStates, AnyState, Goal, Limits, Model, Outcome, Property, check
+from model_check import AllStates, AnyState, Channel, Goal, Limits, Model, Outcome, Property, check
 from model_check.core.reductions import NONE, Reductions
 
 
@@ -38,6 +38,39 @@ def test_a_long_counterexample_takes_few_evaluations_of_each_step(reductions):
     model = Counter(60)
     assert check(model, reductions=reductions).trace.length == 60
     assert model.calls < 15 * 60
+
+
+class Sender(Counter):
+    """Process 0 counts the acknowledgements of its requests. Sending and replying change nobody."""
+
+    processes = (0, 1)
+
+    def initial_states(self):
+        return [(0, 0)]
+
+    def actions(self, process, state):
+        return [] if process else super().actions(process, state)
+
+    def act(self, process, state, action):
+        return Outcome(state=state, sends=((1, state),))
+
+    def deliver(self, process, state, source, message):
+        self.calls += 1
+        if process:
+            return Outcome(state=state, sends=((0, message),))
+        return Outcome(state=max(state, message + 1))
+
+    def channel(self, source, target):
+        return Channel(repeats=False, capacity=1)
+
+
+def test_a_counterexample_is_not_replayed_in_full_for_each_send_only_step():
+    def calls(length):
+        model = Sender(length)
+        assert len(check(model).trace.steps) == 3 * length
+        return model.calls
+
+    assert calls(40) < 3 * calls(20)
 
 
 def test_the_memory_for_a_counterexample_is_proportional_to_its_length():
