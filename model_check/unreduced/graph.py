@@ -38,9 +38,14 @@ from model_check.unreduced.kernel import ffi, lib
 
 Lines = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
+Arrival = tuple[int, int, int]
+"""A sender, a message, and the line that remains after it has arrived."""
+Row = tuple[int, list[int]]
+"""A number of transitions, and a ``struct step`` of four numbers for each that has an effect."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-LINES, FLAGS, CHANGES_PROCESS, CONTINUES = lib.LINES, lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUES
+LINES, SAME_LINE = lib.LINES, lib.SAME_LINE
+FLAGS, CHANGES_PROCESS, CONTINUES = lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUES
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
 """The number of states between two checks of the limits in ``lose_all``."""
@@ -73,6 +78,9 @@ class Graph(Native):
         """By leaf and incoming lossy channel: the deliverable messages that enable no step."""
         self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
         self._parts = array("I")
+        self._arrivals: dict[int, list[Arrival]] = {}
+        self._repeated: dict[tuple[int, Arrival], Row] = {}
+        """The steps for a message that stays in its channel; they are the same for every line."""
         self.serve(self.struct.steps, self._steps_of)
         self.serve(self.struct.leaves, self._with_line)
         self.serve(self.struct.unions, self._union)
@@ -114,14 +122,16 @@ class Graph(Native):
             tokens = [self._tokens(*line) for line in lines.all]
             sets = (sum(map(tokens.__getitem__, row), ()) for row in networks[first].tolist())
             messages = np.array([*map(self.steps.sets.__getitem__, sets)])[which]
-        return np.column_stack([self.processes_in(states), rows[:, -1], messages])
+        return np.column_stack([self._processes_of(rows), rows[:, -1], messages])
 
     def processes_in(self, states: Words) -> Words:
         """Return the table [state, process] -> the number of its process state."""
-        of_leaves = np.frombuffer(self._parts, np.uint32)[
-            lib.STATE :: lib.LINES + self.struct.processes
-        ]
-        return of_leaves.take(self.states.all().take(states, axis=0)[:, :-1])
+        return self._processes_of(self.states.all().take(states, axis=0))
+
+    def _processes_of(self, rows: Words) -> Words:
+        parts = np.frombuffer(self._parts, np.uint32)
+        first: Words = rows[:, :-1] * (LINES + self.struct.processes)
+        return parts.take(first + int(lib.STATE))
 
     def _tokens(self, position: int, sent: Lines) -> Numbers:
         """Return the numbers of the messages in flight from the process at a position."""
@@ -234,9 +244,9 @@ class Graph(Native):
     # --- Kernel callbacks -------------------------------------------------------------------------
 
     def _steps_of(self, leaf: int, line: int) -> list[int]:
-        row = self.row(leaf, line)
+        count, row = self.row(leaf, line)
         self.struct.kinds = address(self.steps.kind_of_cause)
-        return [len(row) // 4, *row]
+        return [count, len(row) // 4, *row]
 
     def _with_line(self, leaf: int, line: int) -> list[int]:
         position, state, sent = self.leaves.all[leaf]
@@ -269,46 +279,73 @@ class Graph(Native):
 
     # --- The steps of a process -------------------------------------------------------------------
 
-    def row(self, leaf: int, line: int) -> list[int]:
-        """Return a process's steps for one incoming channel, or else its actions and losses.
+    def row(self, leaf: int, line: int) -> Row:
+        """Return a process's steps for one incoming channel, or else its actions and losses."""
+        if not line:
+            return self._own_steps(leaf)
+        if line not in self._arrivals:
+            self._arrivals[line] = self._arrivals_from(line)
+        total, row, repeated = 0, list[int](), self._repeated
+        for arrival in self._arrivals[line]:
+            count, steps = repeated.get((leaf, arrival)) or self._deliveries(leaf, arrival)
+            total += count
+            row += steps
+            if not count and self.struct.has_edges:
+                self._reject(leaf, line, arrival[1])
+        return total, row
 
-        Each is four numbers, a ``struct step``.
-        """
+    def _own_steps(self, leaf: int) -> Row:
+        """Return the actions of a process, and the losses of the messages that it has sent."""
         position, state, sent = self.leaves.all[leaf]
-        source, _, content = self.lines.all[line]
-        row: list[int] = []
-        if line:
-            for message, rest in arrivals(self.channels[source][position], content):
-                length = len(row)
-                for step in self.steps.of_delivery(position, state, source, message):
-                    row += self._effect(leaf, step, line, self.lines[source, position, rest])
-                if len(row) == length and self.channels[source][position].loses:
-                    self.rejected.setdefault((leaf, line), []).append(message)
-            return row
-        for step in self.steps.of_actions(position, state):
-            row += self._effect(leaf, step, 0, 0)
+        count, row = self._effects(leaf, self.steps.of_actions(position, state), SAME_LINE)
         for target, content in enumerate(sent):
             for rest in losses(self.channels[position][target], content) if content else ():
-                row += self.leaf(position, state, _with(sent, target, rest)), 0, 0, LOST
+                row += self.leaf(position, state, _with(sent, target, rest)), SAME_LINE, 0, LOST
+                count += 1
+        return count, row
+
+    def _arrivals_from(self, line: int) -> list[Arrival]:
+        source, target, content = self.lines.all[line]
+        return [
+            (source, message, SAME_LINE if rest == content else self.lines[source, target, rest])
+            for message, rest in arrivals(self.channels[source][target], content)
+        ]
+
+    def _deliveries(self, leaf: int, arrival: Arrival) -> Row:
+        """Return the steps of a process that receives a message."""
+        (position, state, _), (source, message, rest) = self.leaves.all[leaf], arrival
+        row = self._effects(leaf, self.steps.of_delivery(position, state, source, message), rest)
+        if rest == SAME_LINE:
+            self._repeated[leaf, arrival] = row
         return row
 
-    def _effect(self, leaf: int, step: LabelledStep, line: int, rest: int) -> Numbers:
-        """Return a step's effect on a leaf and on the channel that it reads, unless blocked."""
-        position, _, sent = self.leaves.all[leaf]
-        _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
-        after = self._after_sending(position, sent, sends) if sends else sent
-        if after is None:
-            return ()
-        if step.unchecked is not None:
-            self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
-            step.unchecked = None
-        cause = step.cause << FLAGS | moves * CHANGES_PROCESS
-        may_be_lost = source is not None and self.channels[source][position].loses
-        if self._checks_deadlock and not may_be_lost and self.steps.about(source, event)[1]:
-            certain = () if moves or rest != line else self._lossless(position, sent)
-            is_idle = certain and self._after_sending(position, certain, sends) == certain
-            cause |= lib.CONTINUES_IF_NEW_FACT if is_idle else CONTINUES
-        return self.leaf(position, step.after, after), rest, step.facts, cause
+    def _reject(self, leaf: int, line: int, message: int) -> None:
+        source, target, _ = self.lines.all[line]
+        if self.channels[source][target].loses:
+            self.rejected.setdefault((leaf, line), []).append(message)
+
+    def _effects(self, leaf: int, steps: list[LabelledStep], rest: int) -> Row:
+        """Return the steps that are not blocked; ``rest`` is what they leave in their channel."""
+        (position, _, sent), count, row = self.leaves.all[leaf], 0, list[int]()
+        for step in steps:
+            _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
+            after = self._after_sending(position, sent, sends) if sends else sent
+            if after is None:
+                continue
+            if step.unchecked is not None:
+                self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
+                step.unchecked = None
+            count, flags = count + 1, moves * CHANGES_PROCESS
+            stays = not moves and rest == SAME_LINE
+            may_be_lost = source is not None and self.channels[source][position].loses
+            if self._checks_deadlock and not may_be_lost and self.steps.about(source, event)[1]:
+                certain = self._lossless(position, sent) if stays else ()
+                is_idle = certain and self._after_sending(position, certain, sends) == certain
+                flags |= lib.CONTINUES_IF_NEW_FACT if is_idle else CONTINUES
+            if not stays or flags or step.facts or after != sent or self.struct.has_edges:
+                cause = step.cause << FLAGS | flags
+                row += self.leaf(position, step.after, after), rest, step.facts, cause
+        return count, row
 
     def _after_sending(
         self, position: int, sent: Lines, sends: Iterable[tuple[int, int]]

@@ -19,7 +19,7 @@ from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.model import AnyOutcome, Outcome
 from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
-from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Graph
+from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Graph, Row
 
 NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
 """The outcome that action properties see for a thread's step."""
@@ -60,7 +60,7 @@ class Interleaving(Graph):
     def lose_all(self, poll: Callable[[], None]) -> None:
         """Do nothing: shared memory loses nothing."""
 
-    def row(self, leaf: int, line: int) -> list[int]:
+    def row(self, leaf: int, line: int) -> Row:
         """Return the steps of a thread, given its state and the memory."""
         row: list[int] = []
         steps, number, expanding = self.steps, self.steps.number, self.struct.expanding
@@ -79,7 +79,7 @@ class Interleaving(Graph):
                     cause = steps.cause(kind, (0, None, turn, 0, (), False)) << FLAGS
             self.unchecked.append((expanding, cause >> FLAGS, checked))
             row += after, left, 0, cause
-        return row
+        return len(row) // 4, row
 
     def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)

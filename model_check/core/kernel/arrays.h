@@ -13,7 +13,7 @@ struct array {
 struct rows {
     size_t width, count, capacity;
     struct array words; /* [number][column] */
-    struct array index; /* a hash table of row numbers plus one; its size is a power of two */
+    struct array index; /* a hash table of tagged row numbers; its size is a power of two */
 };
 
 /* A memoised Python function of two numbers. It returns its answer as words: their count, a

@@ -21,7 +21,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-FLAGS = ["-std=c11", "-O2", "-fno-strict-aliasing", "-fvisibility=hidden", "-fPIC", "-shared"]
+FLAGS = ["-std=c11", "-O3", "-fno-strict-aliasing", "-fvisibility=hidden", "-fPIC", "-shared"]
 MORE_FLAGS = shlex.split(os.environ.get("MODEL_CHECK_CFLAGS", ""))
 """For sanitizers. A library compiled with them is kept beside the normal one."""
 PROBLEM = "the checker's search cannot be compiled"

@@ -36,18 +36,20 @@ static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q,
 {
     size_t n = g->processes;
     struct slot row = recall(&g->steps, g->has_memory ? from[p] * n + p : from[p], line);
-    const struct step *step = (const void *)(g->steps.answers.at + row.offset);
-    id flags = 0;
+    const struct step *step = (const void *)(g->steps.answers.at + row.offset + 1);
+    id flags = 0, listed = g->steps.answers.at[row.offset];
     g->counters.transitions += row.value;
-    for (id i = 0; i < row.value; i++, step++) {
+    for (id i = 0; i < listed; i++, step++) {
+        id rest = step->line == SAME_LINE ? line : step->line;
         id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
-        flags |= step->cause | (step->cause & CONTINUES_IF_NEW_FACT && facts != from[n] ? CONTINUES : 0);
+        bool continues = step->cause & CONTINUES_IF_NEW_FACT && facts != from[n];
+        flags |= step->cause | continues * CONTINUES;
         g->counters.moves += step->cause & CHANGES_PROCESS;
-        if (step->leaf == from[p] && step->line == line && facts == from[n] && !g->has_edges)
+        if (step->leaf == from[p] && rest == line && facts == from[n] && !g->has_edges)
             continue;
-        id other = g->has_memory        ? step->line
-                   : step->line == line ? from[q]
-                                        : recall(&g->leaves, from[q], step->line).value;
+        id other = g->has_memory  ? rest
+                   : rest == line ? from[q]
+                                  : recall(&g->leaves, from[q], rest).value;
         id *to = append(&g->batch, n + 2);
         for (size_t position = 0; position < n; position++)
             to[position] = from[position];
@@ -148,9 +150,9 @@ static void expand_together(struct graph *g, size_t count)
     }
     const id *batch = g->batch.at, *end = batch + g->batch.count;
     for (const id *to = batch; to < end; to += width + 1)
-        __builtin_prefetch(home_slot(&g->states, to, width));
+        prefetch_slot(&g->states, hash_of(to, width));
     for (const id *to = batch; to < end; to += width + 1) {
-        id known = *home_slot(&g->states, to, width);
+        id known = probe(&g->states, hash_of(to, width), NULL, 0);
         known -= known > 0;
         __builtin_prefetch(leaves_of(g, known));
         if (!(to[width] & CHANGES_PROCESS))

@@ -18,6 +18,8 @@ enum {
     FLAGS = 3                  /* the number of these bits */
 };
 
+enum { SAME_LINE = 0xFFFFFFFF }; /* the line after a step that leaves its line unchanged */
+
 /* The parts of a leaf: its process state, the leaf after all losses, and a line to each process. */
 enum { STATE, WITHOUT, LINES };
 
@@ -35,7 +37,8 @@ struct graph {
 
     const uint32_t *parts; /* [leaf] -> what it consists of */
     const uint32_t *kinds; /* [cause] -> its kind */
-    struct memo steps;     /* (leaf, line to it) -> how many `struct step` follow */
+    struct memo steps;     /* (leaf, line to it) -> its transitions; then how many are listed, and a
+                              `struct step` for each. Those without any effect need not be. */
     struct memo leaves;    /* (leaf, line) -> the leaf with this line */
     struct memo unions;    /* (facts, more facts) -> all of them */
 
