@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.event_loop_stalls import ROOT, Connection, retry, until
+from benchmarks.pauses import ROOT, Connection, retry, until
 from impl.cli.local_cluster import HOST, LocalCluster
 
 VALUES = 1_000_000

@@ -1,5 +1,5 @@
 /*
- * Elections of Raft without logs: what election_model.py says, for SPIN.
+ * Elections of Raft without logs: what election.py says, for SPIN.
  *
  *     spin -a -DSERVERS=3 -DTERMS=2 election.pml
  *

@@ -3,7 +3,7 @@
 Only the call of the checker is timed, from model to verdict. Interpreter startup and imports are
 excluded (a smaller run comes first).
 
-minicheck and musil get the model twice: as written in ``election_model.py``, and bit-packed into
+minicheck and musil get the model twice: as written in ``election.py``, and bit-packed into
 integers. They do not count transitions.
 """
 
@@ -17,8 +17,8 @@ from functools import partial
 from itertools import combinations, permutations
 from typing import Any
 
-from benchmarks.bitpacked_election_model import Memo, Packed, Rule
-from benchmarks.election_model import Election, Message, Server, Step, election_safety
+from benchmarks.bitpacked_election import Memo, Packed, Rule
+from benchmarks.election import Election, Message, Server, Step, election_safety
 from model_check.checker import check
 from model_check.core.reductions import Reductions
 from model_check.reporting.limits import peak_memory_bytes

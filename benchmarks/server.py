@@ -27,9 +27,9 @@ from pathlib import Path
 
 import hiredis
 
-from benchmarks import bulk_load, event_loop_stalls, write_outage
+from benchmarks import bulk_load, pauses, write_outage
 from benchmarks.checker import machine, replace_between
-from benchmarks.compare_checkers import NotInstalled
+from benchmarks.peers import NotInstalled
 from impl.cli.local_cluster import LocalCluster, choose_ports
 
 BEGIN, END = "<!-- begin: make bench-server -->", "<!-- end: make bench-server -->"
@@ -320,7 +320,7 @@ def main() -> None:
     if redis:
         emit("", *heading("redis-benchmark, this server"), *redis)
     if options.only in (None, "ours"):
-        for table in (write_outage.table, event_loop_stalls.table, bulk_load.table):
+        for table in (write_outage.table, pauses.table, bulk_load.table):
             with tempfile.TemporaryDirectory(dir=ROOT) as name:
                 emit("", *table(Path(name)))
     if options.write:

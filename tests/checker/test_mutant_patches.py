@@ -1,6 +1,6 @@
 """The mutant catalogue: every patch applies, changes the rules, and has no side effects.
 
-Where the unreduced graph is small, ``model_check.reference_checker`` confirms which property kills
+Where the unreduced graph is small, ``model_check.small`` confirms which property kills
 a mutant.
 """
 
@@ -30,7 +30,7 @@ from model_check.raft.mutants import (
 )
 from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
-from model_check.reference_checker import explore
+from model_check.small import explore
 from spec.events import (
     ElectionTimeout,
 )

@@ -1,8 +1,8 @@
-"""``election_model.py`` with each state packed into one integer, for speed in pure Python.
+"""``election.py`` with each state packed into one integer, for speed in pure Python.
 
 The integer has a few bits for each server's state, then one bit for each possible message. The
 steps enabled by each combination of server states are computed once from the functions of
-``election_model.py``, as a list of rules; a step is then two bit operations. Stuttering steps are
+``election.py``, as a list of rules; a step is then two bit operations. Stuttering steps are
 omitted.
 """
 
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import combinations, permutations
 from typing import TypeVar
 
-from benchmarks.election_model import Election, Message, Server, Step, election_safety
+from benchmarks.election import Election, Message, Server, Step, election_safety
 
 T = TypeVar("T")
 

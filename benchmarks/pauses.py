@@ -1,4 +1,4 @@
-"""``python -m benchmarks.event_loop_stalls``: measure event loop stalls and restart time.
+"""``python -m benchmarks.pauses``: measure event loop stalls and restart time.
 
 Three nodes with a store of 100 MB, under load: the longest stall of a node's event loop
 while snapshots are taken, and while one is installed on a node that was down. Then how
@@ -179,7 +179,7 @@ class Nodes:
         command = [
             sys.executable,
             "-m",
-            "benchmarks.event_loop_stalls",
+            "benchmarks.pauses",
             "--node",
             json.dumps(flags),
         ]
@@ -434,9 +434,7 @@ def table(folder: Path) -> list[str]:
 
 def main() -> None:
     """Print the table, or run one node."""
-    parser = argparse.ArgumentParser(
-        prog="python -m benchmarks.event_loop_stalls", description=__doc__
-    )
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.pauses", description=__doc__)
     parser.add_argument("--node", help="settings of a node to run, as JSON")
     parser.add_argument("--delays", type=Path, help="file for the node's loop lateness")
     options = parser.parse_args()

@@ -26,11 +26,11 @@ from functools import partial
 from pathlib import Path
 
 from benchmarks.checker import machine, replace_between
-from benchmarks.election_model import MODEL, Election
+from benchmarks.election import MODEL, Election
 
 BEGIN, END = (
-    "<!-- begin: python -m benchmarks.compare_checkers -->",
-    "<!-- end: python -m benchmarks.compare_checkers -->",
+    "<!-- begin: python -m benchmarks.peers -->",
+    "<!-- end: python -m benchmarks.peers -->",
 )
 ROOT = Path(__file__).parent.parent
 PROMELA = Path(__file__).with_name("election.pml")
@@ -38,7 +38,7 @@ SPIN_BUILD = "-O2 -DSAFETY -DNOREDUCE -DMEMLIM=8192"
 SPIN_RUN = "-m10000 -w20"
 """A stack far deeper than the search goes, and a hash table with about one slot per state."""
 EVERY_STEP = "-DEVERY_STEP"
-SHELL = "--model benchmarks/election_model.py:MODEL --reduction none --no-facts"
+SHELL = "--model benchmarks/election.py:MODEL --reduction none --no-facts"
 
 
 class NotInstalled(Exception):
@@ -292,9 +292,7 @@ def starts(election: Election, scratch: Path) -> str:
 
 def main() -> int:
     """Print the table, and save it with ``--write``."""
-    parser = argparse.ArgumentParser(
-        prog="python -m benchmarks.compare_checkers", description=__doc__
-    )
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.peers", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()
     cores = os.cpu_count() or 1
@@ -303,7 +301,7 @@ def main() -> int:
             found = measure(rows(MODEL, Path(folder), cores))
             lines = [machine(), "", *table(found, cores), "", starts(MODEL, Path(folder))]
     except Failed as failure:
-        print(f"benchmarks.compare_checkers: {failure}", file=sys.stderr)
+        print(f"benchmarks.peers: {failure}", file=sys.stderr)
         return 1
     print("\n".join(lines))
     if options.write:

@@ -18,7 +18,7 @@ from typing import Any
 
 from benchmarks.checker import replace_between
 
-BEGIN = "<!-- begin: python -m benchmarks.check_raft_extensions --write -->"
+BEGIN = "<!-- begin: python -m benchmarks.features --write -->"
 END = "<!-- end: features -->"
 HEADER = (
     "| `python -m model_check` ... | states | transitions | depth | s | MiB | ends |\n"
@@ -93,7 +93,7 @@ def known() -> dict[str, str]:
 
 def main() -> int:
     """Print the rows, and save them with ``--write``; return 1 if any row fails."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.check_raft_extensions")
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.features")
     parser.add_argument("--write", action="store_true", help="write the rows to the page")
     parser.add_argument("--only", default="", metavar="TEXT", help="only commands with this text")
     parser.add_argument("--workers", metavar="N", help="processes (default: all cores)")
