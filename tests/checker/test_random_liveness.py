@@ -51,9 +51,10 @@ def test_liveness_of_random_thread_models_matches_the_reference(model):
 @settings(max_examples=100)
 @given(liveness_models())
 def test_a_liveness_property_that_holds_implies_that_its_goal_stays_reachable(model):
+    """Not if a state constraint cuts states off: the goal check reaches others, by losses."""
     model = replace(model, goal=replace(model.goal, once=False, also_reached_by=None))
-    (live,) = model.goals()
-    if check(model).result == "exhausted":
+    (live,), found = model.goals(), check(model)
+    if found.result == "exhausted" and not found.outside:
         goal = Goal(name="possible", asked=live.asked, reached=live.reached, down=live.down)
         model.goals = lambda: [goal]
         assert check(model).result == "exhausted"
