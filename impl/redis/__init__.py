@@ -10,6 +10,6 @@
 
 ``client_memory_limit`` and ``fair_scheduling`` keep greedy clients from delaying others;
 ``client_registry`` lists, pauses and closes connections. ``change_stream`` serves changes, and
-``blocked_clients`` holds the XREADs that wait for one. ``scripts`` runs EVAL in a worker process,
+``xread_execution`` holds the XREADs that wait for one. ``scripts`` runs EVAL in a worker process,
 ``impl.scripting``. ``tracking`` invalidates client-side caches.
 """

@@ -211,7 +211,10 @@ class Server:
     def cut_off(self, is_cut_off: bool) -> None:
         """Start or end a simulated network partition between this node and the other members."""
         self.peers.is_cut_off = is_cut_off
-        log.warning("%s the other members", "cut off from" if is_cut_off else "reconnected to")
+        if is_cut_off:
+            log.warning("simulated partition started: cut off from the other members")
+        else:
+            log.warning("simulated partition ended: reconnected to the other members")
 
     def reload(self) -> None:
         """Reload certificates, password and log level; log the settings that need a restart."""

@@ -20,7 +20,6 @@ from model_check.raft.flags import (
     scenarios_of,
     setup_of,
 )
-from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.properties import of_steps
 from model_check.raft.property_tiers import with_tiers_expanded
@@ -28,6 +27,7 @@ from model_check.raft.servers import RULES
 from model_check.raft.setup import Setup
 
 if TYPE_CHECKING:
+    from model_check.raft.lost_disk.model import LostDiskModel
     from model_check.raft.mutants import Mutant
 
 
@@ -91,6 +91,8 @@ def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
     scenarios = scenarios_of(merge_flags(mutant.flags, options) if mutant else options)
     if not scenarios or options.model:
         return []
+    from model_check.raft.lost_disk.model import LostDiskModel
+
     for flag in ("set", "refinement"):
         if getattr(options, flag):
             raise UsageError(f"--{flag} does not apply to lost-disk")

@@ -24,7 +24,7 @@ from model_check.liveness.fairness import (
     default_unit,
 )
 from model_check.liveness.fairness_labels import Labels
-from model_check.liveness.goal_values import dead_end
+from model_check.liveness.goal_progress import dead_end
 from model_check.liveness.goals_unreduced import Case, Failure, States
 from model_check.model.temporal import Eventually, StepGroup
 from model_check.reporting.result import DeadEnd, Possible

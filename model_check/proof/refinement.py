@@ -262,7 +262,7 @@ def _append(
 
 
 def sending(state: State, n: ServerId, effects: Effects) -> Iterator[Call]:
-    """Yield the abstract actions that send requests; they run after the server has changed."""
+    """Yield the abstract actions that send entries or a snapshot, after the server changed."""
     for effect in effects:
         if isinstance(effect, Send) and isinstance(effect.message, AppendEntries | InstallSnapshot):
             yield act.send_entries, (n, sent_by(state, n, effect.message))

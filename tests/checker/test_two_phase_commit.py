@@ -31,7 +31,8 @@ from model_check import (
     check,
 )
 from model_check.channels.deadlock import NO_DEADLOCK
-from model_check.cli.report import simulation_summary, summary
+from model_check.cli.report import summary
+from model_check.cli.simulate import simulation_summary
 from model_check.core.properties import NO_EXCEPTION
 from model_check.reporting.result import EXIT_WITNESS
 from tests.support.checker_imports import simulate

@@ -78,7 +78,7 @@ def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
             build = [
                 sys.executable,
                 "-c",
-                "import model_check.liveness.check_on_graph",
+                "import model_check.liveness.check_unreduced",
             ]
             subprocess.run(build, cwd=root, env=environment, check=True)
         command = [sys.executable, "-m", "pytest", "-m", "", "-rfE", "--tb=no", test]

@@ -240,7 +240,7 @@ def test_members_exchange_their_health() -> None:
     asyncio.run(scenario())
 
 
-def test_a_rejection_includes_the_retry_term_only_for_peers_that_support_it() -> None:
+def test_an_append_entries_rejection_omits_the_conflicting_term_for_older_peers() -> None:
     """Older versions reject messages with unknown fields."""
     refusal = AppendEntriesMismatch(
         term=Term(3), prev_log_index=Index(5), retry_from=Index(4), retry_term=Term(2)

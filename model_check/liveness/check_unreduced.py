@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from model_check.liveness import goals_unreduced
 from model_check.liveness.eventually import LivenessCheck
 from model_check.liveness.fairness_labels import Labels
-from model_check.liveness.goal_values import nearest
+from model_check.liveness.goal_progress import nearest
 from model_check.model.temporal import Eventually, Goal
 from model_check.reporting.result import DeadEnd, Possible
 from model_check.unreduced.graph import Graph
