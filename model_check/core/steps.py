@@ -81,13 +81,11 @@ class Steps:
         found: list[Effect] = []
         before, number = self.values[state], self.number
         call = self.call_of(p, before, source, event)
-        outcomes = (
-            outcomes_of(self.processes, *call) if kind is None else self.outcomes(kind, *call)
-        )
-        if isinstance(outcomes, str):
-            return [(state, [], [], outcomes)]
+        result = outcomes_of(self.processes, *call) if kind is None else self.outcomes(kind, *call)
+        if isinstance(result, str):
+            return [(state, [], [], result)]
         try:
-            for outcome in outcomes:
+            for outcome in result:
                 after = state if outcome.state is before else number("a state", outcome.state)
                 sends, facts = [], []
                 for target, message in outcome.sends:

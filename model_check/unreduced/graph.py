@@ -77,7 +77,7 @@ class Graph(Native):
         self.rejected: dict[tuple[int, int], list[int]] = {}
         """By leaf and incoming lossy channel: the deliverable messages that enable no step."""
         self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
-        self._parts = array("I")
+        self._parts, self._has_edges = array("I"), with_edges
         self._arrivals: dict[int, list[Arrival]] = {}
         self._repeated: dict[tuple[int, Arrival], Row] = {}
         """The steps for a message that stays in its channel; they are the same for every line."""
@@ -96,14 +96,14 @@ class Graph(Native):
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:
         """Return a number for each process's initial state with the messages that it has sent."""
-        sends: list[list[tuple[int, int]]] = [[] for _ in states]
+        sent: list[Lines] = [((),) * len(states)] * len(states)
         for source, target, message in initial_messages(self.model, states):
-            send = self.processes.index(target), self.steps.number("a message", message)
-            sends[self.processes.index(source)].append(send)
-        lines = (self._after_sending(p, ((),) * len(states), one) for p, one in enumerate(sends))
+            p, q = self.processes.index(source), self.processes.index(target)
+            send = q, self.steps.number("a message", message)
+            sent[p] = self._after_sending(p, sent[p], [send]) or ()
         return [
-            self.leaf(position, self.steps.number("a state", state), sent or ())
-            for position, (state, sent) in enumerate(zip(states, lines, strict=True))
+            self.leaf(position, self.steps.number("a state", state), sent[position])
+            for position, state in enumerate(states)
         ]
 
     # --- What properties see ----------------------------------------------------------------------
@@ -244,8 +244,10 @@ class Graph(Native):
     # --- Kernel callbacks -------------------------------------------------------------------------
 
     def _steps_of(self, leaf: int, line: int) -> list[int]:
+        known = len(kinds := self.steps.kind_of_cause)
         count, row = self.row(leaf, line)
-        self.struct.kinds = address(self.steps.kind_of_cause)
+        if len(kinds) > known:
+            self.struct.kinds = address(kinds)
         return [count, len(row) // 4, *row]
 
     def _with_line(self, leaf: int, line: int) -> list[int]:
@@ -283,14 +285,13 @@ class Graph(Native):
         """Return a process's steps for one incoming channel, or else its actions and losses."""
         if not line:
             return self._own_steps(leaf)
-        if line not in self._arrivals:
-            self._arrivals[line] = self._arrivals_from(line)
-        total, row, repeated = 0, list[int](), self._repeated
-        for arrival in self._arrivals[line]:
+        row: list[int] = []
+        total, repeated = 0, self._repeated
+        for arrival in self._arrivals.get(line) or self._arrivals_from(line):
             count, steps = repeated.get((leaf, arrival)) or self._deliveries(leaf, arrival)
             total += count
             row += steps
-            if not count and self.struct.has_edges:
+            if not count and self._has_edges:
                 self._reject(leaf, line, arrival[1])
         return total, row
 
@@ -306,10 +307,11 @@ class Graph(Native):
 
     def _arrivals_from(self, line: int) -> list[Arrival]:
         source, target, content = self.lines.all[line]
-        return [
+        self._arrivals[line] = [
             (source, message, SAME_LINE if rest == content else self.lines[source, target, rest])
             for message, rest in arrivals(self.channels[source][target], content)
         ]
+        return self._arrivals[line]
 
     def _deliveries(self, leaf: int, arrival: Arrival) -> Row:
         """Return the steps of a process that receives a message."""
@@ -326,7 +328,8 @@ class Graph(Native):
 
     def _effects(self, leaf: int, steps: list[LabelledStep], rest: int) -> Row:
         """Return the steps that are not blocked; ``rest`` is what they leave in their channel."""
-        (position, _, sent), count, row = self.leaves.all[leaf], 0, list[int]()
+        row: list[int] = []
+        (position, _, sent), count = self.leaves.all[leaf], 0
         for step in steps:
             _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
             after = self._after_sending(position, sent, sends) if sends else sent
@@ -342,7 +345,7 @@ class Graph(Native):
                 certain = self._lossless(position, sent) if stays else ()
                 is_idle = certain and self._after_sending(position, certain, sends) == certain
                 flags |= lib.CONTINUES_IF_NEW_FACT if is_idle else CONTINUES
-            if not stays or flags or step.facts or after != sent or self.struct.has_edges:
+            if not stays or flags or step.facts or after != sent or self._has_edges:
                 cause = step.cause << FLAGS | flags
                 row += self.leaf(position, step.after, after), rest, step.facts, cause
         return count, row

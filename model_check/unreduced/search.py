@@ -113,7 +113,7 @@ class UnreducedSearch(Loop):
     def _check_steps(self) -> None:
         """Check the steps that are newly enabled, and the new edges for refinements."""
         steps, self.graph.unchecked = self.graph.unchecked, []
-        verdicts = self.checker.check_steps([outcome for *_, outcome in steps])
+        verdicts = self.checker.check_steps([outcome for _, _, outcome in steps])
         for row, prop in np.argwhere(verdicts == FAILS).tolist():
             state, cause, _ = steps[row]
             self._add_finding(self.checker.of_steps[prop].property, state, cause)

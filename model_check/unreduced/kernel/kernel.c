@@ -13,6 +13,18 @@ struct step {
     id cause;
 };
 
+/* A state in the batch. */
+struct successor {
+    uint64_t hash;
+    id cause;
+    id row[]; /* leaves and facts, padded so that the next successor is aligned */
+};
+
+static inline size_t successor_words(const struct graph *g)
+{
+    return WORDS(struct successor) + g->states.width / 2 * 2;
+}
+
 static inline const id *leaves_of(const struct graph *g, id state)
 {
     return g->states.words.at + state * g->states.width;
@@ -50,13 +62,14 @@ static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q,
         id other = g->has_memory  ? rest
                    : rest == line ? from[q]
                                   : recall(&g->leaves, from[q], rest).value;
-        id *to = append(&g->batch, n + 2);
+        struct successor *next = (struct successor *)append(&g->batch, successor_words(g));
+        id *to = next->row;
         for (size_t position = 0; position < n; position++)
             to[position] = from[position];
         to[q] = other;
         to[p] = step->leaf;
         to[n] = facts;
-        to[n + 1] = step->cause;
+        next->cause = step->cause;
     }
     return flags;
 }
@@ -94,10 +107,10 @@ static void enqueue(struct graph *g, id state)
 }
 
 /* Return the number of a successor. A step that changes no process stays on the same level. */
-static inline id reach(struct graph *g, id from, const id *to, id cause)
+static inline id reach(struct graph *g, id from, uint64_t hash, const id *to, id cause)
 {
     size_t known = g->states.count;
-    id state = intern(&g->states, to, g->states.width), moves = cause & CHANGES_PROCESS;
+    id state = intern_hashed(&g->states, hash, to, g->states.width), moves = cause & CHANGES_PROCESS;
     if (state == known)
         append(&g->visits, WORDS(struct visit));
     else if (moves || g->is_losing || visit_of(g, state)->depth <= g->counters.level)
@@ -120,13 +133,14 @@ static inline void add_edge(struct graph *g, id after, id cause)
 }
 
 /* Visit the successors of the next state of the queue, and add a stuttering edge to itself. */
-static void reach_all(struct graph *g, const id *to, const id *end)
+static void reach_all(struct graph *g, const id *at, const id *end)
 {
     id state = g->queue.at[g->counters.expanded];
-    for (size_t width = g->states.width; to < end; to += width + 1) {
-        id after = reach(g, state, to, to[width]);
-        g->counters.fired[g->kinds[to[width] >> FLAGS]] += after != state;
-        add_edge(g, after, to[width]);
+    for (size_t size = successor_words(g); at < end; at += size) {
+        const struct successor *next = (const void *)at;
+        id after = reach(g, state, next->hash, next->row, next->cause);
+        g->counters.fired[g->kinds[next->cause >> FLAGS]] += after != state;
+        add_edge(g, after, next->cause);
     }
     add_edge(g, state, 0);
     if (g->after.count >= UINT32_MAX)
@@ -140,7 +154,7 @@ static void reach_all(struct graph *g, const id *to, const id *end)
 /* Expand the next `count` states of the queue. */
 static void expand_together(struct graph *g, size_t count)
 {
-    size_t starts[AT_ONCE + 1] = {0}, width = g->states.width;
+    size_t starts[AT_ONCE + 1] = {0}, size = successor_words(g);
     g->batch.count = 0;
     append(&g->batch, 0);
     for (size_t i = 0, position = g->counters.expanded; i < count; i++, position++) {
@@ -148,14 +162,17 @@ static void expand_together(struct graph *g, size_t count)
             emit_successors(g, g->queue.at[position]);
         starts[i + 1] = g->batch.count;
     }
-    const id *batch = g->batch.at, *end = batch + g->batch.count;
-    for (const id *to = batch; to < end; to += width + 1)
-        prefetch_slot(&g->states, hash_of(to, width));
-    for (const id *to = batch; to < end; to += width + 1) {
-        id known = probe(&g->states, hash_of(to, width), NULL, 0);
+    id *batch = g->batch.at, *end = batch + g->batch.count;
+    for (id *at = batch; at < end; at += size) {
+        struct successor *next = (void *)at;
+        prefetch_slot(&g->states, next->hash = hash_of(next->row, g->states.width));
+    }
+    for (const id *at = batch; at < end; at += size) {
+        const struct successor *next = (const void *)at;
+        id known = probe(&g->states, next->hash, NULL, 0);
         known -= known > 0;
         __builtin_prefetch(leaves_of(g, known));
-        if (!(to[width] & CHANGES_PROCESS))
+        if (!(next->cause & CHANGES_PROCESS))
             __builtin_prefetch(visit_of(g, known));
     }
     for (size_t i = 0; i < count; i++)
@@ -179,14 +196,15 @@ static void lose_all(struct graph *g)
     for (size_t p = 0; p < g->processes; p++)
         lossless[p] = part_of(g, leaves_of(g, state)[p], WITHOUT);
     lossless[g->processes] = leaves_of(g, state)[g->processes];
-    g->after.at[g->first.at[++g->lost] - 1] = reach(g, state, lossless, 0);
+    id after = reach(g, state, hash_of(lossless, g->states.width), lossless, 0);
+    g->after.at[g->first.at[++g->lost] - 1] = after;
 }
 
 /* Add an initial state, which is its own parent. */
 API int add_initial_leaves(struct graph *g, const id *leaves)
 {
     CATCH_FAILURE();
-    reach(g, g->states.count, leaves, 0);
+    reach(g, g->states.count, hash_of(leaves, g->states.width), leaves, 0);
     return 0;
 }
 

@@ -49,7 +49,7 @@ struct graph {
     struct array ends;    /* the states in which a run may end */
     struct array outside; /* [position in the queue] -> does it violate the state constraint? */
     uint32_t expanding;   /* the state whose steps are being looked up */
-    struct array batch;   /* the successors of a few states, each a row followed by its cause */
+    struct array batch;   /* of `struct successor`, for a few states */
 
     struct array first;        /* [position in the queue] -> its first edge */
     struct array after, cause; /* [edge] */
