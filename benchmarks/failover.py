@@ -30,7 +30,7 @@ PLOT = Path(__file__).parent / "failover.svg"
 NODES = 5
 GIVE_UP_S = 15.0
 LEAST_S = 0.01
-LEADS = re.compile(r"^(\S+)Z info +n(\d+) .*(?:leads|became leader in) term \d+$", re.MULTILINE)
+LEADS = re.compile(r"^(\S+)Z info +n(\d+) .*became leader in term \d+$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)

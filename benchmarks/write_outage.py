@@ -66,6 +66,7 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
     places = [f"127.0.0.1:{ports.clients}" for ports in nodes.ports.values()]
     found = []
     async with Client(places, timeout_s=20) as probe, Client(places, timeout_s=20) as client:
+        await probe.set("probe", "ready")  # a new cluster takes a while to elect its first leader
         counting = [CounterClient(client, number) for number in range(CLIENTS)]
         ended = asyncio.Event()
         running = [asyncio.ensure_future(each.run(ended)) for each in counting]
