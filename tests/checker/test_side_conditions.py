@@ -526,8 +526,9 @@ def test_a_goal_may_rely_on_messages_that_cannot_be_lost(loses):
         asked=lambda states: 1 if "sent" in states else None,
         reached=lambda states: 1 if "y" in states else None,
     )
-    model = Unreduced(("send", "x"), SEND, {("x", "m"): does("y")}, goal=goal)
-    model.channel = lambda source, target: Channel(loses=loses, repeats=False)
+    model = Unreduced(("send", "x", "idle"), SEND, {("x", "m"): does("y")}, goal=goal)
+    # The sender's other channel is always lossy, which must not affect this one.
+    model.channel = lambda source, target: Channel(loses=loses or target == 2, repeats=False)
     assert check(model).result == ("dead end" if loses else "exhausted")
 
 
