@@ -1,7 +1,7 @@
 """The kernel's visited set and interned rows agree with Python's sets."""
 
 import numpy as np
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from model_check.core.arrays import Rows, assign
@@ -13,6 +13,7 @@ TOKENS = st.frozensets(st.sampled_from([3, 4, 5, *COLLIDING]))
 """The ``COLLIDING`` tokens set the same bits in the Bloom filter."""
 
 
+@example([(0, 0, frozenset({token})) for token in COLLIDING], True)
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 2), TOKENS)), st.booleans())
 def test_the_visited_set_keeps_only_states_that_no_other_state_subsumes(states, subsumes):
     def covers(one, other):

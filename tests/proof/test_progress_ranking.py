@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-import pytest
+from itertools import product
 
+import pytest
+import z3
+
+from model_check.proof.prover import is_lower
 from model_check.proof.symbolic import progress_ranking
 from model_check.proof.symbolic.executor import Explorer
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
@@ -62,3 +66,9 @@ def test_a_property_that_does_not_apply_to_a_step_proves_no_message(
 def test_an_exchange_assumes_only_proved_properties(monkeypatch) -> None:
     monkeypatch.setattr(progress_ranking, "PROVED", ())
     assert is_open("election")
+
+
+def test_ranks_are_ordered_strictly_and_lexicographically() -> None:
+    for one, other in product(product(range(3), repeat=2), repeat=2):
+        formula = is_lower([*map(z3.IntVal, one)], [*map(z3.IntVal, other)])
+        assert z3.is_true(z3.simplify(formula)) == (one < other)
