@@ -6,7 +6,7 @@ Reading order:
 2. ``values``: symbolic numbers, servers, configurations and sets
 3. ``sequences``: symbolic sequences, generators over them, and per-server tables
 4. ``builtin``: symbolic versions of the built-in functions that the rules use
-5. ``pending_reads``: the symbolic read requests that wait at a leader
+5. ``records``, ``pending_reads``: records with lazy fields; the reads that wait at a leader
 6. ``lift``: the functions of ``spec``, the same code objects, with these built-in functions
 7. ``server``: a symbolic server, constrained only by the invariant
 8. ``events``: symbolic events, and messages constrained by what their sender proved

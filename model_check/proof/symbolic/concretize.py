@@ -25,9 +25,9 @@ from model_check.proof.prover import resource_limit
 from model_check.proof.reads import WholeState
 from model_check.proof.refinement import check_step
 from model_check.proof.symbolic.executor import PATHS, RULE_ERRORS, CompletedPath, Path
-from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.obligations import PROVED, Obligation
 from model_check.proof.symbolic.pending_reads import ASKER
+from model_check.proof.symbolic.records import Record
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
     CHANGES,

@@ -17,7 +17,8 @@ from model_check.proof import lemmas
 from model_check.proof.logic import member
 from model_check.proof.symbolic.events import EVENTS, receive, round_invariant
 from model_check.proof.symbolic.executor import Unsupported, path
-from model_check.proof.symbolic.lift import replace, unless_idle
+from model_check.proof.symbolic.lift import unless_idle
+from model_check.proof.symbolic.records import replace
 from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
 from model_check.proof.symbolic.server import (
     ME,

@@ -15,8 +15,8 @@ import z3
 
 from model_check.proof import lemmas
 from model_check.proof.symbolic.executor import path
-from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.pending_reads import NEW, ONE
+from model_check.proof.symbolic.records import Record
 from model_check.proof.symbolic.sequences import Seq
 from model_check.proof.symbolic.server import (
     ME,

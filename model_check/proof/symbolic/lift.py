@@ -5,7 +5,6 @@ from __future__ import annotations
 import builtins
 import importlib
 from collections.abc import Callable, Mapping
-from dataclasses import fields
 from functools import wraps
 from types import FunctionType, ModuleType
 from typing import Any, TypeAlias
@@ -14,9 +13,9 @@ import z3
 
 from model_check.proof.symbolic.builtin import BUILTINS, as_server_set, merge_numbers, truth
 from model_check.proof.symbolic.executor import Unmerged, path
+from model_check.proof.symbolic.records import replace
 from model_check.proof.symbolic.sequences import Table
 from model_check.raft.mutants import PATCHED
-from spec import fast_replace
 from spec.state import Server
 
 Namespaces: TypeAlias = dict[str, dict[str, Any]]
@@ -24,42 +23,6 @@ Namespaces: TypeAlias = dict[str, dict[str, Any]]
 
 
 ALL = {**vars(builtins), **BUILTINS}
-
-
-class Record:
-    """A record of ``spec`` with lazy fields, which branch only when a rule reads them."""
-
-    def __init__(self, kind: type, parts: Mapping[str, Any]) -> None:
-        """Create a record. A function in ``parts`` is a lazy field; missing fields get defaults."""
-        self.kind = kind
-        self.parts = {f.name: parts.get(f.name, f.default) for f in fields(kind)}
-
-    __class__ = property(lambda self: self.kind)
-
-    def __getattr__(self, name: str) -> Any:
-        if name not in self.parts:
-            raise AttributeError(name)
-        part = self.parts[name]
-        if type(part) is not FunctionType:
-            return part
-        read = path().read
-        if part not in read:
-            read[part] = part()
-        return read[part]
-
-    def __eq__(self, other: object) -> bool:
-        pairs = ((getattr(self, f.name), getattr(other, f.name)) for f in fields(self.kind))
-        return isinstance(other, self.kind) and all(a is b or a == b for a, b in pairs)
-
-    def __repr__(self) -> str:
-        return f"{self.kind.__name__}({self.parts})"
-
-
-def replace(record: Any, /, **changes: Any) -> Any:
-    """Replace fields like ``spec.fast_replace.replace``, without evaluating lazy ones."""
-    if type(record) is Record:
-        return Record(record.kind, {**record.parts, **changes})
-    return fast_replace.replace(record, **changes)
 
 
 def merged_predicate(rule: Callable[..., bool]) -> Callable[..., bool]:

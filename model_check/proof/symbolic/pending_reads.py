@@ -12,7 +12,7 @@ from typing import Any
 import z3
 
 from model_check.proof.symbolic.executor import Unsupported, path
-from model_check.proof.symbolic.lift import Record
+from model_check.proof.symbolic.records import Record
 from model_check.proof.symbolic.values import SERVER, Id, Term
 from spec.state import ClientId, Read, RequestId
 

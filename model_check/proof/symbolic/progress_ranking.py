@@ -19,8 +19,8 @@ from model_check.proof.prover import is_lower
 from model_check.proof.symbolic.builtin import truth
 from model_check.proof.symbolic.events import symbolic_message
 from model_check.proof.symbolic.executor import Unsupported, path
-from model_check.proof.symbolic.lift import Record, replace
 from model_check.proof.symbolic.obligations import PROVED, Obligation, SymbolicStep
+from model_check.proof.symbolic.records import Record, replace
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
     IN_TABLES,

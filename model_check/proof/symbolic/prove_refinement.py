@@ -26,9 +26,10 @@ from model_check.proof.symbolic.contracts import (
 )
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.executor import CompletedPath, Decisions, Explorer, path
-from model_check.proof.symbolic.lift import Record, all_rules, lift, production, replace
+from model_check.proof.symbolic.lift import all_rules, lift, production
 from model_check.proof.symbolic.obligations import Obligation, SymbolicStep, execute_step
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.proof.symbolic.records import Record, replace
 from model_check.proof.symbolic.sequences import HIGHEST
 from model_check.proof.symbolic.server import CHECK_QUORUM, ME, S, a_server, either, set_axioms
 from model_check.proof.symbolic.unsupported import explain, is_unsupported

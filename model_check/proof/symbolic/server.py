@@ -19,8 +19,8 @@ from model_check.proof import lemmas, membership, prover, snapshots
 from model_check.proof.logic import member
 from model_check.proof.symbolic.builtin import symbolic_len
 from model_check.proof.symbolic.executor import Unsupported, path
-from model_check.proof.symbolic.lift import Record
 from model_check.proof.symbolic.pending_reads import ASKER, Earlier, Requests
+from model_check.proof.symbolic.records import Record
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
