@@ -24,6 +24,7 @@ TABLES = (
     *("status", "member list", "log dump", "member remove FOLLOWER --dry-run", "compact"),
     *("snapshot save DIR/saved", "snapshot inspect DIR/saved"),
     "snapshot restore DIR/saved 1=DIR/restored --cluster new --members 1=127.0.0.1:7911",
+    "health",
     "bench --seconds 0.2 --clients 1",
 )
 """Commands of raftctl that print a table."""
