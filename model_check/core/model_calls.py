@@ -15,7 +15,7 @@ from model_check.core.errors import (
     in_one_line,
     location_of,
 )
-from model_check.core.model import Action, AnyOutcome, CoreModel, Outcome
+from model_check.core.model import Action, AnyCoreModel, AnyOutcome, CoreModel, Outcome
 from model_check.core.values import attributes_in, written
 
 T = TypeVar("T")
@@ -53,6 +53,23 @@ def actions_of(
         )
         raise problem.at(definition_of(model.actions))
     return list(offered)
+
+
+def initial_facts_of(model: AnyCoreModel, states: Sequence[Any]) -> list[Any]:
+    """Return the facts that an initial state has."""
+    facts = [*ask(model.initial_facts, tuple(states))]
+    reject_unhashable("a fact", facts, model.initial_facts)
+    return facts
+
+
+def rank_of(model: AnyCoreModel, process: int, state: object) -> int:
+    """Return the rank of a process state. Raises ``ModelError`` if it is not a number."""
+    rank = ask(model.rank, process, state)
+    try:
+        return int(rank)
+    except (TypeError, ValueError, OverflowError):
+        problem = ModelError(f"rank() of the model must return an integer, not {written(rank)}")
+        raise problem.at(definition_of(model.rank)) from None
 
 
 def outcomes_of(

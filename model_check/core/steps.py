@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from model_check.core.errors import ModelError, definition_of
@@ -11,6 +11,7 @@ from model_check.core.kernel import lib
 from model_check.core.model import AnyCoreModel, AnyOutcome
 from model_check.core.model_calls import (
     actions_of,
+    initial_facts_of,
     outcomes_of,
     reject_incomparable,
     reject_unhashable,
@@ -49,6 +50,11 @@ class Steps:
 
     def values_of(self, numbers: Iterable[int]) -> list[Any]:
         return [*map(self.values.__getitem__, numbers)]
+
+    def initial_facts(self, states: Sequence[Any]) -> list[int]:
+        """Return the numbers of the facts that an initial state has."""
+        facts = initial_facts_of(self.model, states) if self.with_facts else ()
+        return sorted({self.number("a fact", fact) for fact in facts})
 
     def kind_of(self, source: int | None, event: object) -> str:
         """Return the kind of an action, or of a message from ``source``."""

@@ -84,8 +84,8 @@ CONVERTERS: dict[str, tuple[Callable[..., object], str]] = {
     **dict.fromkeys(("description", "name_of", "kind_of_action", "kind_of_message"), (_text, "")),
     **dict.fromkeys(("show", "label"), (_text, "")),
     **dict.fromkeys(("kinds", "changes"), (_texts, "a list of strings")),
-    **dict.fromkeys(("initial_states", "initial_messages", "interchangeable"), (_list, "a list")),
-    **dict.fromkeys(("properties", "witnesses", "goals"), (_list, "a list")),
+    **dict.fromkeys(("initial_states", "initial_messages", "initial_facts"), (_list, "a list")),
+    **dict.fromkeys(("properties", "witnesses", "goals", "interchangeable"), (_list, "a list")),
     **dict.fromkeys(
         ("rename_state", "rename_message", "rename_fact"), (_hashable, "a hashable value")
     ),

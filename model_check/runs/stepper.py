@@ -14,7 +14,7 @@ from model_check.channels.deadlock import (
 )
 from model_check.channels.network import Network, initial_messages
 from model_check.channels.refinement import Refines
-from model_check.core.model_calls import actions_of
+from model_check.core.model_calls import actions_of, initial_facts_of
 from model_check.core.properties import (
     NO_EXCEPTION,
     AllMessages,
@@ -62,7 +62,7 @@ class Path:
         self.network = Network(model)
         for source, target, message in initial_messages(model, self.initial):
             self.network.send(source, [(target, message)])
-        self.facts: dict[Content, Any] = {}
+        self.facts = {Content(fact): fact for fact in initial_facts_of(model, self.initial)}
         self.steps: list[TraceStep] = []
         self.violations: dict[str, tuple[int, Violation]] = {}
         """The violated properties by name, each with the number of steps up to the violation."""

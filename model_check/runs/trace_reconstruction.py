@@ -87,7 +87,8 @@ def _needed(path: Path, prop: Property | None) -> tuple[TraceStep, ...]:
         now = next(path.global_states(prop))
         values = next(v for v in now.combinations(prop.over) if prop.verdict(*v) is False)
         facts = [v for q, v in zip(prop.over, values, strict=True) if isinstance(q, AnyFact)]
-        needed |= {origin[Content((fact,))] for fact in facts}
+        initial = Path(path.model, path.initial, []).facts
+        needed |= {origin[Content((fact,))] for fact in facts if Content(fact) not in initial}
     for i, step in reversed([*enumerate(steps)]):
         if i in needed and step.source is not None:
             needed.add(origin[Content((step.source, step.process, step.message))])

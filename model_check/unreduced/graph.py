@@ -86,12 +86,14 @@ class Graph(Native):
         self.serve(self.struct.unions, self._union)
         assign(self.struct.first, np.zeros(1))
 
-        begins = [self.first_leaves(states) for states in model.initial_states()]
+        initial = [*model.initial_states()]
+        begins = [self.first_leaves(states) for states in initial]
         self.struct.processes, self.struct.kinds = len(begins[0]), address(self.steps.kind_of_cause)
         self.states = Rows(len(begins[0]) + 1, self.struct.states)
         """Each state is a row: one leaf per process, and its set of facts."""
-        for leaves in begins:
-            self.call(lib.add_initial_leaves, [*leaves, 0])
+        for states, leaves in zip(initial, begins, strict=True):
+            facts = self.steps.sets[tuple(self.steps.initial_facts(states))]
+            self.call(lib.add_initial_leaves, [*leaves, facts])
         self._apply_constraint()
 
     def first_leaves(self, states: Sequence[Any]) -> list[int]:

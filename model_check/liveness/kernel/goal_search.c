@@ -32,7 +32,7 @@ static void share_path(struct search *s, const struct goal *goal, const struct c
 static bool search_from(struct search *s, const struct goal *goal, id start)
 {
     forget_nodes(s);
-    emit_initial(s, tuple_at(s, start));
+    emit_initial(s, tuple_at(s, start), NULL, 0);
     for (;;) {
         for (size_t i = 0; i < s->starts.count; i++) {
             const struct candidate *found = candidate_at(s, i);
