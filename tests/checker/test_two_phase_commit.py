@@ -349,8 +349,9 @@ def test_a_vacuous_search_is_reported() -> None:
     assert "holds: every property" in str(check(with_properties(ALWAYS, silent)))
 
 
-def test_states_with_the_same_view_are_checked_once() -> None:
-    """The property reads only the final decision, so ``part`` saves calls and changes nothing."""
+def test_states_with_the_same_view_are_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a search that counts as large, ``part`` saves calls and changes nothing."""
+    monkeypatch.setattr("model_check.core.invariants.ALL_PARTS", 0)
 
     def final_state(state: State) -> str:
         return state if state in ("committed", "aborted") else ""
