@@ -4,19 +4,39 @@ from __future__ import annotations
 
 import asyncio
 import json
+import subprocess
+import sys
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
+from random import Random
 
 import pytest
+from hypothesis import seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule, run_state_machine_as_test
 
+from checked_raft import command
+from checked_raft.testing import Simulation, state_machine
+from examples.replicated_counter import Counter
 from examples.two_phase_commit import TwoPhaseCommit
 from impl.client import Client, Transaction
+from impl.testing import (
+    Nemesis,
+    Operator,
+    ReplicaCluster,
+    agree,
+    check_replicas,
+    simulate,
+    stateful,
+)
+from impl.testing.stateful import NODES, StoreMachine, replay
 from model_check import Limits, Reductions, Result, check
 from spec.events import BecameLeader, ClientRequest, CommittedUpTo, ElectionTimeout, Receive, Send
 from spec.log import entry_at, last_index
 from spec.raft import PAPER, recover, step
 from spec.state import Command, Configuration, Index, Log, ServerId, Term
-from tests.support.processes import Nodes
+from tests.support.processes import ROOT, Nodes
 
 OUTPUT = {
     "status": "node endpoint role term leader commit applied behind snapshot bytes version "
@@ -118,10 +138,10 @@ def test_a_client_reads_writes_and_watches(node: Nodes) -> None:
 def test_raftctl_output_columns_keep_their_names_and_order(node: Nodes, tmp_path: Path) -> None:
     assert node.run("set", "greeting", "hello").stdout == "OK\n"
     assert node.run("get", "greeting").stdout == "hello\n"
-    for command, columns in OUTPUT.items():
+    for line, columns in OUTPUT.items():
         names = columns.split()
         for form in ("json", "simple"):
-            words = command.replace("FILE", str(tmp_path / form)).split()
+            words = line.replace("FILE", str(tmp_path / form)).split()
             done = node.run(*words, "-w", form)
             assert done.returncode == 0, done
             if form == "json":
@@ -135,3 +155,205 @@ def test_status_fields_and_metric_names_still_exist(node: Nodes) -> None:
     assert set(STATUS.split()) <= node[1].status().keys()
     text = node[1].get("/metrics")[1]
     assert [name for name in METRICS.split() if f"# TYPE {name} " not in text] == []
+
+
+# --- impl.testing ---------------------------------------------------------------------------------
+
+
+def test_simulated_servers_keep_a_write_through_a_power_loss() -> None:
+    with simulate(seed=1) as simulation:
+        cluster = Operator(*simulation, 3)
+        simulation.run(cluster.start())
+        leader, follower, _ = cluster.by_role()
+        assert simulation.run(leader.ask("SET", "k", "v")) == b"OK"
+        leader.lose_power()
+        simulation.run(cluster.start())
+        assert simulation.run(follower.ask("GET", "k")) == b"v"
+
+
+def test_simulated_replicas_agree_after_a_fault_of_the_nemesis() -> None:
+    async def crash_one(cluster: ReplicaCluster) -> None:
+        leader, follower, _ = cluster.by_role()
+        async with Nemesis(cluster).inject("crash", follower, Random(1)):
+            assert await leader.write(b"2") == 7
+
+    with simulate(seed=1) as simulation:
+        cluster = ReplicaCluster(*simulation, 3, Counter)
+        simulation.run(cluster.start())
+        assert simulation.run(cluster.nodes[0].write(b"5")) == 5
+        simulation.run(crash_one(cluster))
+        simulation.run(agree(simulation.loop, cluster.nodes))
+        check_replicas(cluster.nodes)
+        assert [node.state_machine.value for node in cluster.nodes] == [7, 7, 7]
+
+
+class WithScripts(StoreMachine):
+    """The subclass that ``docs/testing.md`` shows."""
+
+    @rule(node=NODES)
+    def script(self, node):
+        reply = self.system.run(self.system.node(node).ask("EVAL", "return 7", 0))
+        assert not isinstance(reply, int) or reply == 7
+
+
+class Failing(StoreMachine):
+    """A subclass whose own invariant is violated."""
+
+    @invariant()
+    def never_answers(self):
+        assert self.system.run(self.system.node("leader").ask("PING")) != b"PONG", "it answers"
+
+
+def test_subclass_of_the_store_machine_is_checked_and_replayed() -> None:
+    stateful.check(WithScripts, examples=2, steps=3, seed=1)
+    with replay(WithScripts) as state:
+        state.start(size=1, seed=0)
+        state.script(node=1)
+        state.script(node="leader")
+
+
+def test_failure_of_a_subclass_is_reported_with_a_test() -> None:
+    with pytest.raises(AssertionError, match="it answers") as failure:
+        stateful.check(Failing, examples=1, steps=1, seed=1)
+    assert "with replay(Failing) as state:" in "".join(failure.value.__notes__)
+
+
+FAULTS_OF_RULES = {
+    "process_fault": ("crash", "power_loss", "blackout", "restart", "pause", "suspend"),
+    "network_fault": ("isolate", "cut_link", "slow_link", "reset_connections", "hung_connection"),
+    "disk_fault": ("full_disk", "hung_disk", "slow_disk", "bad_disk"),
+    "clock_fault": ("clock_jump", "clock_drift"),
+}
+
+
+@pytest.mark.slow
+def test_printed_test_with_every_rule_of_the_store_machine_still_runs() -> None:
+    """Users keep the tests that failures have printed, with these names and values."""
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.write(node=1, command="SET", key="t1", wait=0.05)
+        state.write(node="leader", command="APPEND", key="t2", wait=0.003)
+        state.write_exactly_once(key="t1", wait=0.05)
+        for key in "t1", "pair":
+            state.transaction(node=2, key=key, wait=0.05)
+            state.read(node=5, key=key, wait=0.05)
+        state.pipeline(node=3, count=3, wait=0.05)
+        state.lock(node=1, ttl=2, wait=0.05)
+        state.cache(node=2, key="t1", wait=0.05)
+        state.busy_clients(wait=0.1)
+        for name, faults in FAULTS_OF_RULES.items():
+            for fault in faults:
+                getattr(state, name)(fault=fault, node=1, lasts=0.05, variant=0, wait=0.1)
+        state.heal()
+        state.lasting_fault(fault="stale_copy", node=2)
+        state.add_member(as_learner=True, wait=0.8)
+        state.add_member(as_learner=False, wait=0.8)
+        state.transfer_leadership(node=2, wait=0.8)
+        state.remove_member(node=1, replace=True, wait=0.8)
+        state.replace_disk(node=3, downtime=0, wait=0.8)
+        state.heal()
+        state.restart_removed_nodes(empty=False, wait=0.8)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("machine", "code"),
+    [(f"{__name__}:WithScripts", 0), (f"{__name__}:Failing", 1), ("no:Such", 2)],
+)
+def test_stateful_command_runs_a_subclass_and_keeps_its_exit_codes(machine, code) -> None:
+    words = ["--minutes", "0", "--seed", "1", "--steps", "1", "--machine", machine]
+    program = [sys.executable, "-m", "impl.testing", *words]
+    done = subprocess.run(program, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done
+    assert ("it answers" in done.stderr) == (code == 1)
+
+
+# --- checked_raft.testing -------------------------------------------------------------------------
+
+
+class OutOfStock(Exception):
+    """More was asked for than the inventory has."""
+
+
+@dataclass
+class Inventory:
+    """The object that ``docs/embedding.md`` tests."""
+
+    stock: dict[str, int] = field(default_factory=dict)
+
+    @command
+    def add(self, sku: str, count: int) -> int:
+        if count < 1:
+            raise ValueError(count)
+        self.stock[sku] = self.stock.get(sku, 0) + count
+        return self.stock[sku]
+
+    @command
+    def take(self, sku: str, count: int) -> int:
+        if not 0 < count <= self.stock.get(sku, 0):
+            raise OutOfStock(sku)
+        self.stock[sku] -= count
+        return self.stock[sku]
+
+
+@dataclass
+class Upgraded(Inventory):
+    """The next version of the object, with a new field and a new command."""
+
+    closed: bool = False
+
+    @command
+    def close(self) -> bool:
+        self.closed = True
+        return True
+
+
+def test_scenario_of_an_object_runs_through_faults_and_an_upgrade() -> None:
+    with Simulation(Inventory, members=3, seed=7) as cluster:
+        cluster.call(Inventory.add, "tea", 5)
+        task = cluster.spawn(2, lambda shop: shop.call(Inventory.take, "tea", 1))
+        cluster.crash(1)
+        assert cluster.result(task) == 4
+        cluster.start(1)
+        cluster.partition(3)
+        with pytest.raises(OutOfStock):
+            cluster.call(Inventory.take, "tea", count=5)
+        cluster.heal()
+        for member in 1, 2, 3:
+            cluster.stop(member)
+            cluster.start(member, Upgraded)
+            cluster.wait(3)
+        assert cluster.run(3, lambda shop: shop.call(Upgraded.close))
+        assert cluster.read(lambda shop: shop) == Upgraded({"tea": 4}, closed=True)
+
+
+def run_briefly(machine: type) -> None:
+    brief = settings(machine.TestCase.settings, max_examples=4, stateful_step_count=12)
+    run_state_machine_as_test(seed(1)(machine), settings=brief)
+
+
+def test_generated_state_machine_takes_strategies_and_more_rules() -> None:
+    seen = set()
+
+    class WithDeliveries(
+        state_machine(
+            Inventory,
+            arguments={"sku": st.just("tea"), "take.count": st.just(1), "add.count": st.just(3)},
+            check=lambda inventory: all(count >= 0 for count in inventory.stock.values()),
+            raises=(OutOfStock, ValueError),
+        )
+    ):
+        @invariant()
+        def deliveries_arrive(self):
+            count = self.call(Inventory.add, "coffee", 1)
+            self.simulation.wait(0.01)
+            assert self.state.stock["coffee"] == count
+            seen.update(self.state.stock)
+
+    run_briefly(WithDeliveries)
+    assert {"coffee"} <= seen <= {"coffee", "tea"}
+
+
+def test_generated_state_machine_fails_when_the_check_returns_false() -> None:
+    with pytest.raises(AssertionError):
+        run_briefly(state_machine(Inventory, check=lambda inventory: bool(inventory.stock)))
