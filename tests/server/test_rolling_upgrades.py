@@ -61,8 +61,14 @@ def has_one_cluster_id(nodes: Nodes) -> bool:
     return len(ids) == 1 and "" not in ids
 
 
-@pytest.mark.parametrize("old_root", ["256bd4b", "60b23bd"], indirect=True)
-def test_a_cluster_is_upgraded_and_rolled_back_under_load(old_root: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("old_root", "has_older_format"),
+    [("256bd4b", True), ("60b23bd", True), ("e2fe87c8", False)],
+    indirect=["old_root"],
+)
+def test_a_cluster_is_upgraded_and_rolled_back_under_load(
+    old_root, has_older_format, tmp_path
+) -> None:
     """Snapshots are frequent, so that they too are transferred between versions."""
     nodes = Nodes(
         tmp_path,
@@ -92,11 +98,12 @@ def test_a_cluster_is_upgraded_and_rolled_back_under_load(old_root: Path, tmp_pa
         found = [state.mget("uses", "text", "script", "lock", "a", "b") for state in states]
         assert all(800 < state.ttl("lock") <= 900 for state in states)
         eventually(partial(has_one_cluster_id, nodes), "the cluster has an ID")
-        nodes[1].kill()
-        nodes[1].root = old_root
-        nodes[1].start(nodes.first)
-        assert nodes[1].wait() == 1
-        assert "written in format 3" in nodes[1].log
+        if has_older_format:
+            nodes[1].kill()
+            nodes[1].root = old_root
+            nodes[1].start(nodes.first)
+            assert nodes[1].wait() == 1
+            assert "written in format 3" in nodes[1].log
     finally:
         nodes.stop()
     assert value == acknowledged > 0
@@ -135,5 +142,23 @@ def test_a_disk_lost_during_an_upgrade_is_replaced_after_it(old_root, emptied, t
         eventually(partial(is_ready, nodes, emptied), "it is a member again")
         assert has_one_cluster_id(nodes)
         assert redis.Redis(port=nodes[emptied].clients).get("uses") == b"9"
+    finally:
+        nodes.stop()
+
+
+@pytest.mark.parametrize("old_root", ["e2fe87c8"], indirect=True)
+def test_a_disk_of_either_version_is_replaced_during_an_upgrade(old_root, tmp_path) -> None:
+    """Both versions replace lost disks, so the replacement need not wait for the upgrade."""
+    nodes = Nodes(tmp_path, 3, **SLOW)
+    for node in nodes.values():
+        node.root = old_root
+    try:
+        nodes.start()
+        restart_each(nodes, (1,), ROOT)
+        for member in 1, 2:
+            lose_disk(nodes, nodes[member])
+            eventually(partial(is_ready, nodes, member), "it is a member again")
+            assert redis.Redis(port=nodes[member].clients).get("uses") == b"3"
+        assert has_one_cluster_id(nodes)
     finally:
         nodes.stop()

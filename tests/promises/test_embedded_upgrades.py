@@ -1,0 +1,76 @@
+"""A program's members go from an earlier release of the library to this one, one at a time."""
+
+from __future__ import annotations
+
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.support.old_version import old_source, python_of
+from tests.support.processes import PATIENCE_S, ROOT, free_port
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
+
+
+class Members(ExitStack):
+    """Three processes of ``embedded_member``."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__()
+        self._directory, self._rounds = directory, 0
+        self._ports = [str(free_port()) for _ in range(3)]
+        self._running: dict[int, subprocess.Popen[str]] = {}
+
+    def stop(self, member: int) -> None:
+        process = self._running.pop(member)
+        process.stdin.close()
+        assert process.wait(PATIENCE_S) == 0
+
+    def start(self, member: int, source: Path) -> None:
+        words = str(member), str(self._directory / str(member)), *self._ports
+        program = python_of(source, "tests.promises.embedded_member", *words)
+        self._running[member] = self.enter_context(program)
+
+    def restart(self, member: int, source: Path) -> None:
+        self.stop(member)
+        self.start(member, source)
+
+    def ask(self, member: int, request: str) -> None:
+        process = self._running[member]
+        print(request, file=process.stdin, flush=True)
+        assert process.stdout.readline() == "done\n", f"{request} has failed at n{member}"
+
+    def call_at(self, *members: int) -> None:
+        """Make a round of calls at each of the members, and then verify every running copy."""
+        for member in members:
+            self._rounds += 1
+            self.ask(member, f"round {self._rounds}")
+        for member in self._running:
+            self.ask(member, f"verify {self._rounds}")
+
+
+def test_members_are_upgraded_and_rolled_back_with_values_of_every_type(tmp_path: Path) -> None:
+    if (old := old_source(tmp_path / "old", "e2fe87c8")) is None:
+        pytest.skip("needs the history of the repository back to e2fe87c8, and git")
+    with Members(tmp_path) as members:
+        for member in 1, 2, 3:
+            members.start(member, old)
+        members.call_at(1)
+        members.restart(3, ROOT)
+        members.call_at(3, 2)
+        members.ask(3, "compact")
+        members.restart(3, old)  # from a snapshot that this version wrote
+        members.call_at(3)
+        members.restart(1, ROOT)
+        members.restart(2, ROOT)
+        members.call_at(1, 3)
+        members.stop(3)
+        members.call_at(2)
+        members.ask(1, "compact")
+        members.ask(2, "compact")
+        members.start(3, old)  # it needs the snapshot of an upgraded leader
+        members.call_at(3)
+        members.restart(3, ROOT)
+        members.call_at(3)
