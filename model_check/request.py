@@ -1,4 +1,4 @@
-"""What the caller of ``check`` has asked for."""
+"""What the caller of ``check`` has asked for, and what the result therefore covers."""
 
 from __future__ import annotations
 
@@ -8,8 +8,20 @@ from dataclasses import dataclass
 
 from model_check.core.state_space import StateSpace
 from model_check.core.transitions import Transitions
-from model_check.model import AllFacts, AnyModel, Eventually, Goal
+from model_check.model import (
+    AllFacts,
+    AnyFact,
+    AnyModel,
+    Eventually,
+    Goal,
+    Omission,
+    Property,
+    Witness,
+)
 from model_check.reporting.limits import Monitor
+from model_check.reporting.result import Result
+from model_check.reporting.scope import ENDED_EARLY, Scope
+from model_check.runs.stepper import properties_to_check
 
 Expand = Callable[[Transitions, Monitor], AbstractContextManager[StateSpace]]
 """Provides the state space of an attempt, if that is not to be kept in this process's memory."""
@@ -27,11 +39,32 @@ class Request:
     monitor: Monitor
 
     def goals_of(self, model: AnyModel) -> list[Goal]:
-        goals = model.goals() if self.with_goals else ()
-        if not self.with_facts:
-            goals = [goal for goal in goals if not _reads_facts(goal)]
-        return [goal for goal in goals if not self.only or goal.name in self.only]
+        """Return the goals that are to be checked."""
+        return [goal for goal in model.goals() if not self.excluding_flag(goal)]
 
+    def excluding_flag(self, one: Property | Goal) -> str:
+        """Return the flag that switches off a property, a witness or a goal, if there is one."""
+        if self.only and one.name not in self.only and not isinstance(one, Witness):
+            return "--property"
+        if isinstance(one, Goal) and not self.with_goals:
+            return "--no-goals"
+        over = one.over if isinstance(one, Property | Eventually) else ()
+        reads_facts = any(isinstance(quantifier, AnyFact | AllFacts) for quantifier in over)
+        return "--no-facts" if reads_facts and not self.with_facts else ""
 
-def _reads_facts(goal: Goal) -> bool:
-    return isinstance(goal, Eventually) and any(isinstance(q, AllFacts) for q in goal.over)
+    def scope_of(self, result: Result) -> Scope:
+        """Return what a result covers, by comparing it with all that its model has."""
+        model = result.model
+        more = [*model.left_unchecked()]
+        if result.outside:
+            hidden = f"state constraint: hides what follows {result.outside:,} states outside it"
+            more.append(Omission("bound", hidden))
+        if result.result not in ("exhausted", "inconclusive", "dead end"):
+            more.append(Omission("behaviour", "the remaining states", ENDED_EARLY))
+        more += [Omission("sample", condition) for condition in result.sampled_side_conditions]
+        return Scope.of(
+            [*properties_to_check(model), *model.goals(), *model.witnesses()],
+            {*(t.property.name for t in result.tallies), *(goal.name for goal in result.goals)},
+            lambda one: self.excluding_flag(one) or ENDED_EARLY,
+            more,
+        )

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import argparse
 import json
+from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from model_check.checker import check
-from model_check.cli.report import SCHEMA_VERSION, summary, to_json
+from model_check.cli.report import SCHEMA_VERSION, scope_json, summary, to_json
+from model_check.model import Omission
 from model_check.raft.flags import UsageError
-from model_check.raft.lost_disk.model import LostDiskModel
+from model_check.raft.lost_disk.model import OTHER_SCENARIOS, LostDiskModel
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
 from model_check.reporting.limits import Limits, gc_disabled
 from model_check.reporting.result import EXIT_OK, Result
+from model_check.reporting.scope import ENDED_EARLY, PLURALS, Scope
 
 SINGLE_SEARCH_FLAGS = ("after", "checkpoint", "resume", "cluster", "shards", "trace", "property")
 """Flags that need a ``--scenario``."""
@@ -34,7 +38,7 @@ def run_scenarios(
         results.append(_explore(model, options, workers, results))
         if results[-1].exit_code != EXIT_OK:
             break
-    last = results[-1]
+    last = replace(results[-1], scope=_scope(models, results))
     if not options.quiet:
         states, seconds = sum(r.states for r in results), sum(r.seconds for r in results)
         print(f"scenarios {len(results)}   states {states:,}   {seconds:.1f} s\n")
@@ -79,12 +83,29 @@ def _explore(
     return result
 
 
+def _scope(models: Sequence[LostDiskModel], results: Sequence[Result]) -> Scope:
+    """Combine the scopes of the scenarios. An omission that only some of them have counts those."""
+    counts = Counter(one for result in results for one in result.scope.omissions)
+    del counts[OTHER_SCENARIOS]
+    omissions = []
+    for one, count in counts.items():
+        is_partial = one.kind in PLURALS and count < len(results)
+        where = f"in {count} of {len(results)} scenarios: " if is_partial else ""
+        omissions.append(replace(one, cause=where + one.cause))
+    left = (model.scenario.name for model in models[len(results) :])
+    omissions += [Omission("behaviour", f"scenario {name}", ENDED_EARLY) for name in left]
+    omitted = {one.subject for one in omissions}
+    checked = (name for result in results for name in result.scope.checked if name not in omitted)
+    return Scope(checked=tuple(dict.fromkeys(checked)), omissions=tuple(omissions))
+
+
 def _to_json(models: Sequence[LostDiskModel], results: Sequence[Result]) -> dict[str, object]:
     """Return the JSON result: the totals, and under ``scenarios`` each scenario's own result."""
     return {
         "schema_version": SCHEMA_VERSION,
         "result": results[-1].result,
         "exit_code": results[-1].exit_code,
+        "scope": scope_json(_scope(models, results)),
         "states": sum(r.states for r in results),
         "transitions": sum(r.transitions for r in results),
         "seconds": round(sum(r.seconds for r in results), 3),

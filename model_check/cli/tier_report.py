@@ -34,7 +34,7 @@ def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
 
 
 def overview(result: Result, model: RaftModel) -> list[str]:
-    """Return a line for each property of Figure 3 that was checked, and one for all others."""
+    """Return a line for each property of Figure 3, and one for all others that were checked."""
     holds = "holds" if result.result in ("exhausted", "dead end") else "not violated so far"
     lines, counts, idle = [], [], 0
     for tier, tallies in by_tier(result, model).items():
@@ -47,6 +47,8 @@ def overview(result: Result, model: RaftModel) -> list[str]:
         if applied:
             name = "other safety" if tier is Tier.SAFETY else tier
             counts.append(f"{name} {sum(t.holds for t in applied)} of {len(applied)}")
+    causes = {one.subject: one.cause for one in result.scope.of_kind("property")}
+    lines += [f"{p.title:22}NOT CHECKED ({causes[p.name]})" for p in FIGURE_3 if p.name in causes]
     if counts:
         lines.append(f"{holds}: {', '.join(counts)}" + f"; {idle} never applied" * bool(idle))
     return lines

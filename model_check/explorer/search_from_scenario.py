@@ -10,30 +10,43 @@ from typing import Any
 from model_check.checker import check
 from model_check.core.errors import ModelError
 from model_check.explorer.scenarios import BadScenario, parse, play
-from model_check.model import AnyModel, Property, Witness
+from model_check.model import AnyModel, Omission, Property, Witness
 from model_check.reporting.result import Result
 from model_check.reporting.trace import Trace
 from model_check.runs.stepper import Path, properties_to_check
 
+OTHER_RUNS = Omission(
+    "behaviour", "runs that do not begin with the scenario, or deliver its lost messages", "--after"
+)
+
 
 def check_after(model: AnyModel, scenario: str, **options: Any) -> Result:
-    """Run ``check``, from the end of the scenario if there is one, with all its messages lost.
+    """Run ``check``, from the end of the scenario if there is one.
 
-    This reaches states that are too deep for a search from the initial state. A counterexample
+    This reaches states that are too deep for a search from the initial state. The scenario's
+    facts are kept, and its messages are lost where their channel allows that. A counterexample
     begins with the scenario. Witnesses are not checked, since the scenario may have passed them.
     """
     if not scenario:
         return check(model, **options)
     unreduced = model.without_shortcuts() or model
     selected = properties_to_check(unreduced, options.get("only", ()))
-    run = play(parse("", scenario), lambda _: Path(unreduced, properties=selected))[0].trace()
+    path, _ = play(parse("", scenario), lambda _: Path(unreduced, properties=selected))
+    run = path.trace()
     if run.violation:
         raise BadScenario(f"the scenario itself violates {run.violation.property.name}")
+    omissions = [
+        *unreduced.left_unchecked(),
+        OTHER_RUNS,
+        *(Omission("witness", witness.name, "--after") for witness in unreduced.witnesses()),
+    ]
     rest = copy(unreduced)
     vars(rest).update(
         initial_states=partial(tuple, [run.final]),
-        initial_messages=lambda _: (),
+        initial_messages=lambda _: path.network.reliable(),
+        initial_facts=lambda _: [*path.facts.values()],
         witnesses=tuple,
+        left_unchecked=lambda: omissions,
         description=partial(str, f"{unreduced.description()}, after {scenario}"),
     )
     found = check(rest, **options)

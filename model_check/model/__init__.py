@@ -1,8 +1,9 @@
 """The public classes for writing a model.
 
 ``interface`` has ``Model``, ``temporal`` goals, liveness properties and fairness, and
-``diagram_style`` what diagrams show. ``method_validation`` validates what the methods of a user's
-model return. The quantifiers and properties are those of the core.
+``diagram_style`` what diagrams show. ``omission`` describes what a check leaves out.
+``method_validation`` validates what the methods of a user's model return. The quantifiers and
+properties are those of the core.
 """
 
 from model_check.core.errors import ModelError
@@ -23,6 +24,7 @@ from model_check.core.properties import (
 )
 from model_check.model.diagram_style import Cell, Look
 from model_check.model.interface import AnyModel, Channel, Model
+from model_check.model.omission import Omission
 from model_check.model.temporal import Eventually, Goal, StepGroup
 
 __all__ = [
@@ -46,6 +48,7 @@ __all__ = [
     "Message",
     "Model",
     "ModelError",
+    "Omission",
     "Outcome",
     "Outcomes",
     "Property",

@@ -16,6 +16,7 @@ from model_check.core.properties import Sent
 from model_check.core.values import names_in, show
 from model_check.model.diagram_style import Look
 from model_check.model.method_validation import guard
+from model_check.model.omission import Omission
 from model_check.model.temporal import Goal
 
 
@@ -110,6 +111,15 @@ class Model(CoreModel[State, Message, Action, Fact]):
         A violation that was found with those reductions is confirmed by a search without them.
         """
         return None
+
+    def left_unchecked(self) -> Sequence[Omission]:
+        """Return what the model itself leaves out of a check, so that the verdict can say it.
+
+        By default this is what its shortcuts skip, since the checker cannot verify them.
+        """
+        if self.without_shortcuts() is None:
+            return ()
+        return [Omission("behaviour", "the runs that the model's shortcuts skip")]
 
     # Names and texts for reports.
 

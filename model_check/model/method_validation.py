@@ -26,6 +26,7 @@ from model_check.core.errors import (
 from model_check.core.model import CoreModel
 from model_check.core.values import show, written
 from model_check.model.diagram_style import Look
+from model_check.model.omission import Omission
 
 
 def guard(kind: type) -> None:
@@ -64,6 +65,13 @@ def _model_or_none(found: Any, *_: object) -> Any:
     return found
 
 
+def _omissions(found: Any, *_: object) -> list[Omission]:
+    omissions = [*found]
+    if not all(isinstance(one, Omission) for one in omissions):
+        raise TypeError
+    return omissions
+
+
 def _fields(found: Any, value: object) -> list[str]:
     if not all(hasattr(value, name) for name in _texts(found)):
         raise TypeError
@@ -92,6 +100,7 @@ CONVERTERS: dict[str, tuple[Callable[..., object], str]] = {
     "actions": (_list, "a list of actions"),
     "choices": (_list, "a list of choices"),
     "without_shortcuts": (_model_or_none, "a Model or None"),
+    "left_unchecked": (_omissions, "a list of Omission"),
     "parts": (_fields, "a list of field names"),
     "weight": (_number, "a number that is not negative"),
     "look": (_look, "a Look"),

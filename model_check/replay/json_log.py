@@ -17,17 +17,18 @@ import json
 import random
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
 from model_check.channels.shared_memory import Threads, Turn
 from model_check.core.errors import ModelError
 from model_check.core.values import Content, names_in
-from model_check.model import AnyModel
+from model_check.model import AnyModel, Omission
 from model_check.replay.json_values import matches, to_json
+from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Path, scope_of_runs
 
 PROCESS_KEYS = "node", "process", "thread"
 STEP_KEYS = "step", "event", "action", "msg", "message"
@@ -64,6 +65,8 @@ class Validation:
         self.unchecked: dict[str, None] = {}
         """The keys that the model does not know."""
         self.skipped = 0
+        self.ignored = 0
+        """The number of lines that match a pattern of ``--skip``."""
         self.first_skipped: Line | None = None
         self.mismatch = ""
         """The first line that no run matches, with the reason."""
@@ -72,7 +75,11 @@ class Validation:
     def run(self, log: Iterable[str], skip: Sequence[re.Pattern[str]] = ()) -> None:
         """Take a step for each line, until no run matches or all violate a property."""
         for number, text in enumerate(log, 1):
-            if text.strip() and not any(pattern.search(text) for pattern in skip):
+            if not text.strip():
+                continue
+            if any(pattern.search(text) for pattern in skip):
+                self.ignored += 1
+            else:
                 self._follow(self._parse(number, text))
                 if self.mismatch or self.paths[0].violations:
                     return
@@ -80,6 +87,17 @@ class Validation:
             raise _unrecognised_line(self.first_skipped)
         if not self.steps:
             raise ModelError("the log is empty")
+
+    def scope(self) -> Scope:
+        """Return what the validation covers: no goals, and only the lines that it has followed."""
+        scope = scope_of_runs(self.model, self.paths[0].properties)
+        counts = {"--skip": self.ignored, "unknown to the model": self.skipped}
+        more = [
+            Omission("behaviour", f"{count:,} line(s) of the log", cause)
+            for cause, count in counts.items()
+            if count
+        ]
+        return replace(scope, omissions=(*scope.omissions, *more))
 
     def _follow(self, line: Line) -> None:
         candidates = [(path, step) for path in self.paths for step, _ in path.choices()]

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from model_check.model import Outcome, Property
+from model_check.model import Omission, Outcome, Property
 from model_check.raft.properties import properties
 from model_check.raft.setup import Setup
 from model_check.raft.value_formatting import Notation
 from model_check.replay.record_files import name_of
+from model_check.reporting.scope import NEEDS_A_SEARCH
 from model_check.reporting.trace_step import TraceStep
 from spec.disk import durable_up_to
 from spec.events import (
@@ -25,6 +26,8 @@ from spec.events import (
 from spec.history_variables import Fact, facts
 from spec.log import last_index
 from spec.messages import Message
+from spec.progress import GOALS
+from spec.properties.catalog import PROPERTIES
 from spec.raft import SERVER, step
 from spec.state import Command, Leader, Server, ServerId
 
@@ -78,6 +81,15 @@ class RecordedCluster(Notation):
 
     def properties(self) -> Sequence[Property]:
         return ALL_PROPERTIES
+
+    def left_unchecked(self) -> Sequence[Omission]:
+        """Return the properties of the server's rules that records cannot show, and the goals."""
+        checked = {prop.name for prop in ALL_PROPERTIES}
+        missing = [p.name for p in PROPERTIES if p.in_force(SERVER) and p.name not in checked]
+        return [
+            *(Omission("property", name, "records have no clients or disks") for name in missing),
+            *(Omission("goal", goal.name, NEEDS_A_SEARCH) for goal in GOALS),
+        ]
 
     def name_of(self, process: int) -> str:
         return name_of(process)

@@ -13,14 +13,22 @@ from impl.trace_recording import RULES
 from model_check.core.errors import ModelError
 from model_check.core.properties import Sent
 from model_check.core.values import Content
+from model_check.model import Omission
 from model_check.replay.checking import RunChecker
 from model_check.replay.checks_without_replay import first_violation
 from model_check.replay.merge import Cluster, ReplayedStep, Unexplained, clock
 from model_check.replay.parallel_checking import Batches, BatchFailed
-from model_check.replay.record_files import NoRecords, Recording, find_recordings, since_upgrade
-from model_check.replay.recorded_cluster_model import RecordedCluster, trace_step
+from model_check.replay.record_files import (
+    NoRecords,
+    Recording,
+    find_recordings,
+    name_of,
+    since_upgrade,
+)
+from model_check.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster, trace_step
+from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep, Violation
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Path, scope_of_runs
 from spec.events import Receive
 from spec.log import base_index
 from spec.snapshot import compacted, snapshot_up_to
@@ -40,6 +48,7 @@ class ReplayResult:
     """The number of cluster states that were checked."""
     first: str
     last: str
+    scope: Scope
     unexplained: str = ""
     """The first event that no rule explains."""
     violation: Violation | None = None
@@ -129,10 +138,21 @@ def _replay(
         states=states,
         first=clock(first),
         last=clock(last),
+        scope=_scope(cluster),
         unexplained=unexplained,
         violation=found[0] if found else None,
         path=window.path() if found or unexplained else None,
     )
+
+
+def _scope(cluster: Cluster) -> Scope:
+    """Return what a replay of these records covers."""
+    scope = scope_of_runs(RecordedCluster(cluster.name, cluster.servers), ALL_PROPERTIES)
+    lost = [
+        Omission("behaviour", f"the last steps of {name_of(server)}", "its record ends early")
+        for server in sorted(cluster.gone)
+    ]
+    return replace(scope, omissions=(*scope.omissions, *lost))
 
 
 def _is_about(violation: Violation, gone: Set[ServerId]) -> bool:

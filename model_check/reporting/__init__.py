@@ -1,5 +1,6 @@
 """The progress reports, results and traces of a check.
 
 ``limits`` has the progress of a check and the limits on it, and ``result`` the verdict and the exit
-code. ``trace`` is a counterexample as users get it, and ``trace_step`` one of its steps.
+code. ``scope`` says what a verdict covers. ``trace`` is a counterexample as users get it, and
+``trace_step`` one of its steps.
 """

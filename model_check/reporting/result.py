@@ -10,6 +10,7 @@ from model_check.core.reductions import Reductions, SideConditionFailure
 from model_check.core.search_loop import Coverage
 from model_check.model import AnyModel
 from model_check.model.temporal import Eventually, Goal
+from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 
 EXIT_OK = 0
@@ -106,6 +107,8 @@ class Result:
     """``exhausted``, ``violated``, ``dead end`` (also for a liveness violation), ``inconclusive``,
     ``stopped`` or ``interrupted``."""
     reason: str
+    scope: Scope = field(default_factory=Scope)
+    """What was checked, and what was left out."""
     reductions: Reductions
     refuted: tuple[Refuted, ...] = ()
     states: int
@@ -148,19 +151,12 @@ class Result:
 
     def __str__(self) -> str:
         """Return the verdict in one line; a stopped run never looks like a pass."""
-        held = f"WARNING: {self.warning}" if self.warning else "every property holds"
         remark = f"; {self.reason}" if self.reason else ""
         match self.result:
-            case "exhausted" if self.missing_witnesses:
-                return f"exhausted: {held}, but never seen: {', '.join(self.missing_witnesses)}"
-            case "exhausted" if self.warning:
-                return f"exhausted: every behaviour within these bounds was explored, {held}"
-            case "exhausted" if self.outside:
-                return "holds: every property, in every behaviour within the state constraint"
-            case "inconclusive":
-                return f"inconclusive: {self.reason}"
             case "exhausted":
-                return "holds: every property, in every behaviour within these bounds (exhausted)"
+                return self._exhausted() + self.scope.remarks
+            case "inconclusive":
+                return f"inconclusive: {self.reason}{self.scope.remarks}"
             case "violated":
                 assert self.trace, "a violation has a trace"
                 assert self.trace.violation, "the trace names the violated property"
@@ -181,6 +177,20 @@ class Result:
             case _:
                 return f"stopped at {self.reason}: the search is incomplete"
 
+    def _exhausted(self) -> str:
+        """Return the verdict of an exhausted search, claiming no more than its scope."""
+        scope, warning = self.scope, self.warning and f"WARNING: {self.warning}"
+        if missing := ", ".join(self.missing_witnesses):
+            return f"exhausted: {warning or scope.properties_hold}, but never seen: {missing}"
+        bounds = "the state constraint" if self.outside else "these bounds"
+        if scope.of_kind("behaviour"):
+            explored = f"holds: {scope.properties}, in the behaviours that were explored"
+            return f"exhausted: {warning}" if warning else explored
+        if warning:
+            return f"exhausted: every behaviour within {bounds} was explored, {warning}"
+        exhausted = "" if self.outside else " (exhausted)"
+        return f"holds: {scope.properties}, in every behaviour within {bounds}{exhausted}"
+
     @property
     def properties(self) -> tuple[Tally, ...]:
         """The verdict and the statistics of each checked property, without the witnesses."""
@@ -199,7 +209,7 @@ class Result:
 
     @property
     def holds(self) -> bool:
-        """Whether the search was exhaustive and not vacuous, and every property held."""
+        """Whether the search was exhaustive and not vacuous, and all in its ``scope`` held."""
         return self.exit_code == EXIT_OK and not self.warning and not self.idle
 
     @property

@@ -16,10 +16,11 @@ from model_check.core.model_calls import actions_of
 from model_check.diagnostics.validation import reject_unknown_names
 from model_check.diagnostics.watchdog import watchdog
 from model_check.model import AnyModel, AnyStep, Property, Witness
+from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.shrinking import minimised
-from model_check.runs.stepper import Path, properties_to_check
+from model_check.runs.stepper import Path, properties_to_check, scope_of_runs
 
 DELIVERIES = 0.8
 """The probability that a walk delivers a message, if there is one, instead of taking an action."""
@@ -40,6 +41,7 @@ class Simulation:
     witnesses: tuple[tuple[str, int], ...]
     """(witness, walks that reached it)."""
     trace: Trace | None
+    scope: Scope
     warning: str = ""
     """Why the walks show little or nothing about the model, if so."""
 
@@ -114,6 +116,7 @@ def simulate(
         lengths=tuple(sorted(lengths.items())),
         witnesses=tuple(reached.items()),
         trace=trace,
+        scope=scope_of_runs(model, properties),
         warning="" if trace else _warning(properties[1:], moves),
     )
 

@@ -7,6 +7,7 @@ import pytest
 from model_check import (
     AnyFact,
     AnyState,
+    Channel,
     Limits,
     Model,
     ModelError,
@@ -15,6 +16,10 @@ from model_check import (
     check,
     small,
 )
+from model_check.explorer.search_from_scenario import check_after
+from model_check.raft.model import RaftModel
+from model_check.raft.mutants import Mutant, Patch, load
+from model_check.raft.setup import Setup
 from tests.support.checker_imports import UNREDUCED, simulate
 
 SEARCHES = {
@@ -72,3 +77,52 @@ def test_an_unhashable_initial_fact_is_a_model_error(how):
     model.initial_facts = lambda _: [[1, 2]]
     with pytest.raises(ModelError, match="a fact is not hashable"):
         check(model, **how)
+
+
+COMMIT_AND_RESTART = """\
+S1: election timeout
+S1 -> S2: RequestVote
+S2 -> S1: vote granted
+S1: client
+S1 -> S2: AppendEntries t1 [
+S2 -> S1: success up to 1
+S1: restart
+"""
+
+
+def test_a_leader_must_have_the_entries_that_were_committed_in_the_scenario():
+    vote = Patch(module="spec.log", old="return candidate_last >= voter_last", new="return True")
+    mutant = Mutant(name="vote", title="", seen_in="", noticed_by="any", patches=(vote,))
+    setup = Setup(servers=3, terms=2, log_length=1)
+    result = check_after(RaftModel(setup, load(mutant)), COMMIT_AND_RESTART)
+    assert str(result) == "violated: Leader Completeness (leader_completeness)"
+    assert check_after(RaftModel(setup), COMMIT_AND_RESTART).exit_code == 0
+
+
+class Greeting(Model):
+    """One process greets the other over a reliable channel. A run ends when that has arrived."""
+
+    processes = (0, 1)
+
+    def initial_states(self):
+        return [("new", "waiting")]
+
+    def actions(self, process, state):
+        return ["greet"] if state == "new" else []
+
+    def act(self, process, state, action):
+        return Outcome(state="done", sends=((1, "hello"),))
+
+    def deliver(self, process, state, source, message):
+        return Outcome(state="done")
+
+    def channel(self, source, target):
+        return Channel(loses=False, repeats=False)
+
+    def may_end(self, states):
+        return states == ("done", "done")
+
+
+def test_a_scenario_loses_no_message_of_a_reliable_channel():
+    result = check_after(Greeting(), "P0: greet")
+    assert (result.result, result.states) == ("exhausted", 2)
