@@ -6,7 +6,7 @@ the texts of reports and diagrams.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -120,6 +120,13 @@ class Model(CoreModel[State, Message, Action, Fact]):
         if self.without_shortcuts() is None:
             return ()
         return [Omission("behaviour", "the runs that the model's shortcuts skip")]
+
+    def sampled_under_symmetry(self) -> Collection[str]:
+        """Name the action properties whose symmetry may be verified on a sample, to save time.
+
+        The result then reports the sample. All other properties are verified for every renaming.
+        """
+        return ()
 
     # Names and texts for reports.
 

@@ -89,6 +89,7 @@ DECISIONS = {
         --pending-everywhere --max-states --max-seconds --max-memory
         only with_facts with_goals scenario limits Limits.states Limits.seconds Limits.memory_bytes
         AnyState.part Model.state_constraint Model.without_shortcuts Model.left_unchecked
+        Model.sampled_under_symmetry
     """,
     # The verdict says "within these bounds", or that random walks are not exhaustive.
     "is a bound": """
