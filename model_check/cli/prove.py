@@ -159,13 +159,20 @@ def prove_code(options: argparse.Namespace) -> int:
     from model_check.cli import prove_code as code
     from model_check.proof.symbolic.prove_refinement import Subject
 
-    for flag in ("theory", "list", "states", "export", "details"):
+    for flag in ("theory", "list", "states", "details"):
         if getattr(options, flag):
             raise UsageError(f"--{flag} cannot be combined with --code")
-    if options.solver != "z3":
-        raise UsageError("--code needs --solver z3")
+    for flag in ("mutants", "json") if options.export else ():
+        if getattr(options, flag):
+            raise UsageError(f"--{flag} cannot be combined with --code --export")
     mutant_of(options)
-    subject = Subject(options.profile or "server", options.mutant, options.seed, options.limit)
+    profile = options.profile or "server"
+    subject = Subject(profile, options.mutant, options.seed, options.limit, options.solver)
+    if options.export:
+        try:
+            return code.export(replace(subject, export=options.export), options.only)
+        except OSError as error:
+            raise UsageError(f"--export {options.export}: {error.strerror}") from None
     if options.mutants:
         return code.run_mutants(subject)
     return code.run(subject, options.only, options.json, quiet=options.quiet)

@@ -9,19 +9,30 @@ from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from pathlib import Path
+from textwrap import fill
 
 from model_check.proof.prover import solver_version
 from model_check.proof.symbolic.covered_events import (
     ALL,
-    NOT_COVERED,
+    NEW_EVENTS,
     events_that_use,
     events_touched_by,
     must_be_refused,
 )
-from model_check.proof.symbolic.prove_refinement import Found, Subject, first_refused, prove
+from model_check.proof.symbolic.prove_refinement import (
+    Found,
+    Subject,
+    first_refused,
+    gaps_of,
+    prove,
+)
+from model_check.proof.symbolic.schema import declared
+from model_check.proof.symbolic.scope import FIXED, LIMITS
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
+from model_check.raft.setup import PROFILES
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
+from spec.options import Options
 
 MAX_SHOWN_PATHS = 2
 """The number of unproved paths that are shown for each event."""
@@ -38,34 +49,73 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
 
     For a mutant, prove only the events that use the patched code, and stop at the first refutation.
     """
-    events, found = chosen(only), []
-    if subject.mutant and not only:
-        events = events_touched_by(find(subject.mutant))
-        if not events:
-            raise UsageError(f"--mutant {subject.mutant}: it changes no rule that the proof covers")
+    if gaps := report_gaps(subject):
+        events, found = list(ALL), [Found(event, open=gaps) for event in ALL]
+    else:
+        events = chosen(subject, only)
+        found = attempt(subject, events, quiet=quiet)
+    print(scope(subject, quiet=quiet))
+    print(verdict(subject, events, found))
+    if json_path is not None:
+        Path(json_path).write_text(to_json(subject, found), encoding="utf-8")
+    if any(event.refuted for event in found):
+        return EXIT_VIOLATED
+    proved = sum(event.status == "proved" for event in found)
+    return EXIT_OK if proved == len(events) else EXIT_STOPPED
+
+
+def attempt(subject: Subject, events: Sequence[str], *, quiet: bool) -> list[Found]:
+    """Try to prove the events, and print each result when it is complete."""
+    found = []
     if not quiet:
         print(f"{'event':<24}{'paths':>7}{'queries':>9}{'seconds':>9}", flush=True)
     for event in prove(subject, events, os.cpu_count() or 1):
         found.append(event)
         if not quiet:
             print(format_row(event), flush=True)
-        for why in [*dict.fromkeys(event.doubts)][:MAX_SHOWN_PATHS]:
-            print("    " + why.replace("\n", "\n      "), flush=True)
+        elif event.doubts:
+            print(f"{status_of(event)}: {event.event}")
+        print_doubts(event)
         if subject.mutant and event.refuted:
             break
-    proved = sum(event.status == "proved" for event in found)
-    print(f"{proved} of {len(events)} events proved, {verdict(subject, found)}")
-    if not only:
-        print(f"not covered, explored within bounds only: {', '.join(NOT_COVERED)}")
-    if json_path is not None:
-        Path(json_path).write_text(to_json(subject, found), encoding="utf-8")
-    if any(event.refuted for event in found):
-        return EXIT_VIOLATED
-    return EXIT_OK if proved == len(events) else EXIT_STOPPED
+    return found
+
+
+def export(subject: Subject, only: Sequence[str]) -> int:
+    """Write the queries of each event to a folder of ``subject.export``; return the exit code."""
+    if report_gaps(subject):
+        return EXIT_STOPPED
+    events = chosen(subject, only)
+    found = list(prove(subject, events, os.cpu_count() or 1))
+    incomplete = [event for event in found if event.doubts]
+    for event in incomplete:
+        print(f"open: {event.event}")
+        print_doubts(event)
+    print(scope(subject, quiet=True))
+    print(
+        f"the queries of {len(found) - len(incomplete)} of all {len(ALL)} events are written to "
+        f"{subject.export}; every answer must be unsat"
+    )
+    return EXIT_STOPPED if incomplete else EXIT_OK
+
+
+def report_gaps(subject: Subject) -> list[str]:
+    """Print and return the parts of the rules that the proof would miss."""
+    for gap in gaps_of(subject):
+        print(f"open: {gap}")
+    return gaps_of(subject)
+
+
+def print_doubts(event: Found) -> None:
+    """Print the first reasons why an event is not proved."""
+    for why in [*dict.fromkeys(event.doubts)][:MAX_SHOWN_PATHS]:
+        print("    " + why.replace("\n", "\n      "), flush=True)
 
 
 def run_mutants(subject: Subject) -> int:
     """Try to prove each mutant that violates the theorem, and print why the proof fails."""
+    if report_gaps(replace(subject, mutant=None)):  # every mutant would fail for these
+        return EXIT_STOPPED
     print("| mutant | bug | fails at | evidence | reason | s |\n|---|---|---|---|---|---|")
     bugs, counts = [mutant for mutant in every() if must_be_refused(mutant)], Counter[str]()
     with ProcessPoolExecutor() as pool:
@@ -93,11 +143,15 @@ def first_failure(subject: Subject, events: list[str]) -> Found | None:
     return first_refused(subject, events) or first_refused(paper, events)
 
 
-def chosen(only: Sequence[str]) -> list[str]:
-    """Return the events that are named, or whose steps use a named function."""
-    if not only:
+def chosen(subject: Subject, only: Sequence[str]) -> list[str]:
+    """Return the events that are named, or whose steps use a named or a mutated function."""
+    if not (only or subject.mutant):
         return list(ALL)
     found = []
+    if subject.mutant and not only:
+        found = events_touched_by(find(subject.mutant))
+        if not found:
+            raise UsageError(f"--mutant {subject.mutant}: it changes no rule that the proof covers")
     for name in only:
         events = events_that_use(name)
         if not events:
@@ -107,22 +161,55 @@ def chosen(only: Sequence[str]) -> list[str]:
                 f"the events are {known}"
             )
         found += events
-    return list(dict.fromkeys(found))
+    return list(dict.fromkeys([*found, *NEW_EVENTS]))
+
+
+def status_of(event: Found) -> str:
+    return event.status.replace("unknown", "open")
 
 
 def format_row(event: Found) -> str:
     """Format an event's row: its paths, queries, time and status."""
-    status = event.status.replace("unknown", "open")
+    status = status_of(event)
     return f"{event.event:<24}{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}  {status}"
 
 
-def verdict(subject: Subject, found: Sequence[Found]) -> str:
-    """Summarise a proof: the number of code paths, the solver, its seed and the CPU time."""
+def scope(subject: Subject, *, quiet: bool) -> str:
+    """Format the options of a proof, and what it excludes or assumes."""
+    options = [f"{name}={value}" for name, value in options_of(subject).items()]
+    lines = [f"options: {', '.join(options)}"]
+    if quiet:
+        lines.append(f"excluded or assumed: {', '.join(limit.name for limit in LIMITS)}")
+    else:
+        lines += ["excluded or assumed:", *(f"  {each.name}: {each.statement}" for each in LIMITS)]
+    wrapped = [fill(line, 100, subsequent_indent="    ", break_on_hyphens=False) for line in lines]
+    return "\n".join(wrapped)
+
+
+def verdict(subject: Subject, events: Sequence[str], found: Sequence[Found]) -> str:
+    """Say what is proved, of which rules, and with how many paths, which solver and what time."""
+    proved = sum(event.status == "proved" for event in found)
     paths, seconds = sum(e.paths for e in found), sum(e.seconds for e in found)
+    rules = f"--profile {subject.profile}" + f" --mutant {subject.mutant}" * bool(subject.mutant)
+    left = len(untried(found))
     return (
-        f"{paths:,} paths, by {solver_version('z3')}, seed {subject.seed}, "
-        f"in {seconds:.1f} s of CPU time"
+        f"{proved} of {len(events)} events proved, {paths:,} paths, with {rules}, "
+        f"by {solver_version(subject.solver)}, seed {subject.seed}, in {seconds:.1f} s of CPU time"
+        + f"; a partial proof: {left} of all {len(ALL)} events were not tried"
+        * bool(left)
     )
+
+
+def untried(found: Sequence[Found]) -> list[str]:
+    """Return the events without a result."""
+    return [event for event in ALL if event not in {each.event for each in found}]
+
+
+def options_of(subject: Subject) -> dict[str, object]:
+    """Return the value of each option in the proof; ``"any"`` if it is symbolic."""
+    if subject.profile in PROFILES:
+        return {name: getattr(PROFILES[subject.profile], name) for name in declared(Options)}
+    return {name: FIXED.get((Options, name), "any") for name in declared(Options)}
 
 
 def to_json(subject: Subject, found: Sequence[Found]) -> str:
@@ -139,4 +226,12 @@ def to_json(subject: Subject, found: Sequence[Found]) -> str:
         for event in found
     ]
     header = {"profile": subject.profile, "mutant": subject.mutant, "seed": subject.seed}
-    return json.dumps({**header, "events": events}, indent=2) + "\n"
+    covered = {
+        "solver": solver_version(subject.solver),
+        "complete": not untried(found) and all(event.status == "proved" for event in found),
+        "not_tried": untried(found),
+        "gaps": gaps_of(subject),
+        "options": options_of(subject),
+        "limits": {limit.name: limit.statement for limit in LIMITS},
+    }
+    return json.dumps({**header, **covered, "events": events}, indent=2, default=str) + "\n"

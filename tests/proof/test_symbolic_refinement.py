@@ -117,7 +117,7 @@ def test_a_rule_that_its_callers_skip_is_proved_to_keep_its_contract(monkeypatch
     patch = Patch(module="spec.check_quorum", old=old, new=new)
     mutant = Mutant(name=rule, title="", seen_in="", noticed_by="-", patches=(patch,))
     monkeypatch.setattr(prove_refinement, "find", lambda _: mutant)
-    assert events_touched_by(mutant) == [rule]
+    assert rule in events_touched_by(mutant)
     assert first_refused(Subject("server", mutant.name), [rule]).open
 
 

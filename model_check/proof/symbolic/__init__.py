@@ -8,13 +8,19 @@ Reading order:
 4. ``builtin``: symbolic versions of the built-in functions that the rules use
 5. ``records``, ``pending_reads``: records with lazy fields; the reads that wait at a leader
 6. ``lift``: the functions of ``spec``, the same code objects, with these built-in functions
-7. ``server``: a symbolic server, constrained only by the invariant
-8. ``events``: symbolic events, and messages constrained by what their sender proved
-9. ``contracts``: helper rules that are proved once, and the contracts that callers assume
-10. ``obligations``: the proof obligations of a step, given the actions from ``refinement_mapping``
-11. ``progress_ranking``: ranking functions: round trips lead to a leader and a committed log
-12. ``prove_refinement``: proves the obligations of every path with z3, in several processes
-13. ``concretize``: a small concrete counterexample for an unproved path
-14. ``covered_events``: which events are covered, and which functions they use
-15. ``unsupported``: an expression that the executor cannot run, and what to write instead
+7. ``scope``: what the proof fixes, excludes or assumes on purpose
+8. ``schema``: symbolic records, derived from the types of ``spec``
+9. ``server``: a symbolic server, constrained only by the invariant
+10. ``events``: symbolic events, and messages constrained by what their sender proved
+11. ``type_invariant``: the check that a step returns values of the declared types
+12. ``contracts``: helper rules that are proved once, and the contracts that callers assume
+13. ``obligations``: the proof obligations of a step, given the actions from ``refinement_mapping``;
+    ``driver_obligations``: those about snapshot data, durable_index and responses
+14. ``progress_ranking``: ranking functions: round trips lead to a leader and a committed log
+15. ``sources``: the source of the rules, and the definitions that each step may use
+16. ``gaps``: the parts of edited rules that the proof would miss, which leave it open
+17. ``prove_refinement``: proves the obligations of every path with a solver, in several processes
+18. ``concretize``: a small concrete counterexample for an unproved path
+19. ``covered_events``: which events are covered, and which functions they use
+20. ``unsupported``: an expression that the executor cannot run, and what to write instead
 """

@@ -20,7 +20,7 @@ import z3
 
 from model_check.proof.abstraction import Abstraction, NotRefined
 from model_check.proof.counterexample import expand_quantifiers
-from model_check.proof.logic import member
+from model_check.proof.logic import member, subterms
 from model_check.proof.prover import resource_limit
 from model_check.proof.reads import WholeState
 from model_check.proof.refinement import check_step
@@ -39,6 +39,7 @@ from model_check.proof.symbolic.server import (
     LEARNERS,
     ME,
     MESSAGE,
+    MESSAGE_ROUND,
     NEXT_INDEX,
     ROUND,
     SOURCE,
@@ -132,7 +133,9 @@ class Values(Path):
         return kind(**{f.name: self.real(getattr(value, f.name)) for f in fields(kind)})
 
     def name(self, server: Term) -> int:
-        return 1 + [str(self.of(k)) for k in CLUSTER].index(str(self.of(server)))
+        """Return the number of a server; 1 if the path does not mention it."""
+        numbers = {str(self.of(k)): number for number, k in enumerate(CLUSTER, 1)}
+        return numbers.get(str(self.of(server)), 1)
 
     def payload(self, term: Term) -> NoOp | Command:
         """Return the concrete no-op or command that the z3 model gives a symbolic entry payload."""
@@ -148,7 +151,8 @@ class Values(Path):
 def values(ended: CompletedPath, *more: Term) -> Values | None:
     """Return small values that satisfy the path condition and ``more``, or ``None``."""
     rules = [expand_quantifiers(rule, small_domain) for rule in ended.path.rules]
-    facts = [*ended.path.facts, *more, *rules, *realism_constraints()]
+    facts = [*ended.path.facts, *more, *rules, *ended.path.notes.get("of examples", ())]
+    facts += [*realism_constraints(), *small_fields(facts)]
     facts += expand_definitions(facts)
     solver, found = z3.Solver(), None
     solver.set("rlimit", resource_limit(60))
@@ -164,6 +168,16 @@ def values(ended: CompletedPath, *more: Term) -> Values | None:
         else:
             solver.pop()
     return found
+
+
+def small_fields(facts: Sequence[Term]) -> Iterator[Term]:
+    """Yield that the unconstrained fields in the facts, such as ``RequestVote.term``, are small."""
+    for term in subterms(*filter(z3.is_expr, facts)):
+        if z3.is_const(term) and "." in term.decl().name():
+            if z3.is_int(term):
+                yield z3.And(term >= 0, term <= LARGEST)
+            elif term.sort() == SERVER:
+                yield z3.Or([term == k for k in CLUSTER])
 
 
 def small_domain(sort: Any) -> Sequence[Term]:
@@ -202,15 +216,13 @@ def realism_constraints() -> Iterator[Term]:
     term, last, m = S.current_term(ME), S.last_index(ME), MESSAGE
     yield z3.Distinct(*CLUSTER)
     yield z3.Not(is_joint(FIRST))
-    for one in (SOURCE, SUCCESSOR, ASKER, ANY_SERVER):
+    for one in (SOURCE, SUCCESSOR, ASKER):
         yield z3.Or([one == k for k in CLUSTER[1:]])
-    yield z3.Or([S.voted_for(ME) == k for k in CLUSTER])
+    for one in (S.voted_for(ME), ANY_SERVER):
+        yield z3.Or([one == k for k in CLUSTER])
     numbers = [term, last, S.commit_index(ME), S.final_index(m), S.request_term(m)]
     numbers += [f(owner, i) for i in PLACES for f, owner in ((S.entry_term, ME), (S.sent_term, m))]
-    names = (
-        "read_round round_said read term last_log_index last_log_term match_index prev_log_index"
-    )
-    numbers += [*z3.Ints(names), *z3.Ints("retry_from first count commands")]
+    numbers += [ROUND, MESSAGE_ROUND]
     numbers += [S.leader_commit(m), S.prev_log_term(m)]
     yield from (z3.And(n >= 0, n <= LARGEST) for n in numbers)
     for k in CLUSTER:
@@ -229,6 +241,7 @@ def preferences() -> Iterator[Term]:
     """Yield optional constraints that make a counterexample easier to read."""
     configurations = [S.entry_configuration(f(owner, i)) for i in PLACES for f, owner in VALUES]
     yield z3.And([z3.Or([member(k, old(c)) for k in CLUSTER]) for c in (FIRST, *configurations)])
+    yield ANY_SERVER != ME
     yield S.initial_configuration() == FIRST
     yield z3.And([member(k, old(IN_FORCE)) for k in CLUSTER])
     yield z3.Not(z3.Or(is_joint(IN_FORCE), CHANGES, *(member(k, LEARNERS) for k in CLUSTER)))

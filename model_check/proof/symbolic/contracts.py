@@ -6,50 +6,53 @@ and assume only what was proved of it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import inspect
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any
 
 import z3
 
 from model_check.proof import lemmas
 from model_check.proof.logic import member
-from model_check.proof.symbolic.events import EVENTS, receive, round_invariant
+from model_check.proof.symbolic.events import EVENTS, delivery, receive, round_invariant
 from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.lift import unless_idle
-from model_check.proof.symbolic.records import replace
+from model_check.proof.symbolic.records import Record, replace
+from model_check.proof.symbolic.schema import declared, symbolic, unreadable
 from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
 from model_check.proof.symbolic.server import (
     ME,
     MESSAGE_ROUND,
     SOURCE,
-    SUCCESSOR,
     S,
     by_lemma,
     end_of,
     part_of,
 )
+from model_check.proof.symbolic.type_invariant import type_errors
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
     CONFIGURATION,
     FOR_ALL,
     INT,
+    SERVER,
     Id,
     Members,
     Num,
     Set,
     Term,
-    made,
     quorum,
     term_of,
     z,
 )
-from spec.events import BecameLeader, ElectionTimeout, Event, Receive, ResetElectionTimer
+from spec.events import BecameLeader, Event, ResetElectionTimer
 from spec.messages import AppendEntriesMismatch, RequestVoteResponse, TimeoutNow
+from spec.options import Options
 from spec.properties.elections import messages_carry_current_term, new_leader_announces_itself
 from spec.properties.progress import elections_ask_all
-from spec.state import Candidate, Leader, Server
+from spec.state import Candidate, Configuration, Leader, Round, Server, ServerId
 
 
 def has_agreed(index: Term, reached: Any, configuration: Any) -> Term:
@@ -64,11 +67,11 @@ def has_agreed(index: Term, reached: Any, configuration: Any) -> Term:
 
 
 def with_end(match_indices: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap ``match_indices`` so that its table also records the leader's last index."""
+    """Wrap ``match_indices`` to record the leader's last index and configuration in its table."""
 
     def called(leader: Any) -> Any:
         reached = match_indices(leader)
-        reached.end = end_of(leader.log)
+        reached.end, reached.configuration = end_of(leader.log), leader.configuration
         return reached
 
     return called
@@ -101,14 +104,16 @@ def highest_of(reached: Any) -> Term:
 def agreed(agreed_index: Callable[..., Any]) -> Callable[..., Any]:
     """Replace ``agreed_index`` by its contract: the result is 0, or a quorum has reached it.
 
-    ``check.Proof.agreed`` proves this contract.
+    ``Proof.agreed`` proves this contract.
     """
 
     def some(configuration: Any, reached: Any) -> Any:
         now = path()
         if now.notes.pop("about", None) == agreed_index.__name__:
             return agreed_index(configuration, reached)
-        asked = term_of(configuration), z3.simplify(reached.at(ANY_SERVER))
+        now.notes.setdefault("counted in", []).append((configuration, reached.configuration))
+        table = (z3.simplify(part(ANY_SERVER)) for part in (reached.has, reached.at))
+        asked = term_of(configuration), *table
         known = now.explorer.agreed  # keeps the terms alive, or z3 would reuse their IDs
         index, _ = known.setdefault(
             tuple(each.get_id() for each in asked), (z3.Int(f"agreed {len(known) + 1}"), asked)
@@ -132,6 +137,45 @@ def recording_confirmers(answer_confirmed: Callable[..., Any]) -> Callable[..., 
     return called
 
 
+def any_successors(server: Any) -> Any:
+    """Return what is assumed of ``successors``: the first of them is another server."""
+    assert isinstance(server.role, Leader), "only a leader has successors"
+    first = z3.Const("first successor", SERVER)
+    path().assume(first != ME)
+    return [Id(first)]
+
+
+PARAMETERS: dict[str, dict[str, Any]] = {
+    "agreed_index": {"configuration": Configuration, "index_of": Any},
+    "match_indices": {"server": Server},
+    "first_of_term": {"log": Any, "term": Any},
+    "successors": {"server": Server},
+    "with_answer": {"server": Server, "follower": ServerId},
+    "with_answers_of_new": {"server": Server, "configuration": Configuration},
+    "answer_reads": {"server": Server, "role": Leader},
+    "start_election": {"options": Options, "server": Server, "transfer": bool},
+    "become_leader": {"options": Options, "server": Server},
+    "on_heartbeat_answered": {"server": Server, "follower": ServerId, "of_round": Round},
+}
+"""The parameters for which each contract holds. A rule with others is a gap in the proof."""
+
+
+def covered_arguments(rule: Callable[..., Any], *arguments: Any, **named: Any) -> dict[str, Any]:
+    """Return a call's arguments by name; raise ``Unsupported`` if the rule's proof omits them."""
+    call = signature_of(rule).bind(*arguments, **named)
+    call.apply_defaults()
+    for name, kind in PARAMETERS[rule.__name__].items():
+        value = call.arguments[name]
+        if kind is Options and value is not path().notes.get("options"):
+            raise Unsupported(f"{rule.__name__}() gets other options than the step")
+        for place, wanted in type_errors(value, kind, name) if kind is not Options else ():
+            raise Unsupported(f"{rule.__name__}() is proved only if {place} {wanted}")
+    return call.arguments
+
+
+signature_of = lru_cache(len(PARAMETERS))(inspect.signature)
+
+
 @dataclass(frozen=True, eq=False)
 class SkippedCall:
     """A placeholder, among a step's effects, for the effects of a skipped helper rule."""
@@ -142,7 +186,7 @@ class SkippedCall:
     left: Any
     """The stand-in for the server that the rule returns."""
     more: tuple[Any, ...]
-    """The rule's other arguments."""
+    """The rule's arguments after the server."""
 
 
 def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
@@ -153,15 +197,17 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
     """
 
     def called(*arguments: Any, **named: Any) -> Any:
-        notes = path().notes
-        at, server = next(each for each in enumerate(arguments) if isinstance(each[1], Server))
-        is_new = rule.__name__ in CHANGES and type(server.role) is Leader  # a concrete role
-        if notes.pop("about", None) == rule.__name__ or is_new:
+        notes, name = path().notes, rule.__name__
+        if notes.pop("about", None) == name:
             return rule(*arguments, **named)
-        left = replace(changed(server, rule.__name__))  # a copy, to check that it is kept
-        rest = SkippedCall(rule.__name__, server, left, arguments[at + 1 :])
+        given = covered_arguments(rule, *arguments, **named)
+        if name in CHANGES and is_new_leader(given["server"]):
+            return rule(*arguments, **named)
+        given.pop("options", None)
+        server, *more = given.values()
+        rest = SkippedCall(name, server, changed(server, name), tuple(more))
         notes.setdefault("ends with", []).append(rest)
-        return left, (rest,)
+        return rest.left, (rest,)
 
     return called
 
@@ -169,13 +215,17 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
 def hiding_changes(rule: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a separately proved function of ``spec``: callers may not read what it changes.
 
-    They prove no precondition, so the function must accept every server.
+    They prove no precondition, so the function is proved for every server, even one that violates
+    the invariant.
     """
 
-    def called(server: Any, *more: Any) -> Any:
+    def called(*arguments: Any, **named: Any) -> Any:
         if path().notes.pop("about", None) == rule.__name__:
-            return rule(server, *more)
-        return changed(server, rule.__name__)
+            return rule(*arguments, **named)
+        server = covered_arguments(rule, *arguments, **named)["server"]
+        return (
+            rule(*arguments, **named) if is_new_leader(server) else changed(server, rule.__name__)
+        )
 
     return called
 
@@ -185,24 +235,32 @@ CHANGES = {
     "with_answer": ("answered",),
     "with_answers_of_new": ("answered",),
 }
-"""The only fields of a leader that these rules change."""
+"""The only fields of a leader that these rules change. The other helper rules may change all."""
+
+
+def is_new_leader(server: Any) -> bool:
+    """Return whether this step has built the leader's role. The rules in ``CHANGES`` run on it."""
+    return type(server.role) is Leader
 
 
 def changed(server: Any, rule: str) -> Any:
     """Return the server after a skipped rule; reading a changed field raises ``Unsupported``."""
-
-    def unseen(name: str) -> Callable[[], None]:
-        def refused() -> None:
-            raise Unsupported(
-                f"the leader's field {name} is read after {rule}(), which may change it"
-            )
-
-        refused.__wrapped__ = part_of(server.role, name)  # type: ignore[attr-defined]
-        return refused
-
-    if rule not in CHANGES or not isinstance(server.role, Leader):
+    if rule not in CHANGES:
+        return hiding(server, declared(Server), rule)
+    if not isinstance(server.role, Leader):
         return server
-    return replace(server, role=replace(server.role, **{n: unseen(n) for n in CHANGES[rule]}))
+    return replace(server, role=hiding(server.role, CHANGES[rule], rule))
+
+
+def hiding(record: Any, names: Collection[str], rule: str) -> Any:
+    """Return a copy of a record in which reading one of these fields raises ``Unsupported``."""
+    kind = record.__class__
+    parts = {name: part_of(record, name) for name in declared(kind)}
+    for name in names:
+        hidden = unreadable(f"{kind.__name__}.{name} is read after {rule}(), which may change it")
+        hidden.__wrapped__ = parts[name]  # type: ignore[attr-defined]
+        parts[name] = hidden
+    return Record(kind, parts)
 
 
 def of_any_server(covers: Callable[..., bool]) -> Callable[..., bool]:
@@ -232,7 +290,7 @@ CONTRACTS: dict[str, Any] = {
     "agreed_index": agreed,
     "match_indices": with_end,
     "first_of_term": lambda rule: lambda log, term: Num(path().fresh("first of term", INT)),
-    "successors": lambda rule: lambda server: [Id(SUCCESSOR)],
+    "successors": lambda rule: any_successors,
     "advance_commit_index": unless_idle,
     "next_configuration": unless_idle,
     "with_answer": hiding_changes,
@@ -263,7 +321,7 @@ class HelperRule:
     """An event that leads to the rule, for counterexamples."""
     step: Callable[[Any, Any, Any], Callable[[], Any]] = partial
     """Builds the call of the rule."""
-    taken_as: Callable[[], Event] = ElectionTimeout
+    taken_as: Callable[[], Event] = EVENTS["ElectionTimeout"]
     """The event that the refinement mapping sees for this rule."""
     writes: bool = False
     """Whether the rule may write to disk. If so, its effects must come last."""
@@ -282,8 +340,7 @@ def has_won(server: Any) -> Term:
 
 def another_vote() -> Any:
     """Return an event that delivers an already counted vote again."""
-    message = made(RequestVoteResponse, term=Num(S.current_term(ME)), vote_granted=True)
-    return made(Receive, source=Id(SOURCE), message=message)
+    return delivery(symbolic(RequestVoteResponse, term=Num(S.current_term(ME)), vote_granted=True))
 
 
 def another_answer() -> Any:
@@ -291,14 +348,15 @@ def another_answer() -> Any:
 
     It says nothing about the log.
     """
-    message = made(
+    message = symbolic(
         AppendEntriesMismatch,
         term=Num(S.current_term(ME)),
         prev_log_index=0,
         retry_from=0,
+        retry_term=0,
         round=Num(MESSAGE_ROUND),
     )
-    return made(Receive, source=Id(SOURCE), message=message)
+    return delivery(message)
 
 
 ANSWER = Id(SOURCE), Num(MESSAGE_ROUND)
@@ -316,7 +374,7 @@ def election_result(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
     """Return the result of ``start_election``: a next-term candidate that requests all votes."""
     if rules["is_outside"](server):
         return server, ()
-    role = Candidate(votes_granted=frozenset({server.server_id}))
+    role = symbolic(Candidate, "new.", votes_granted=frozenset({server.server_id}), transfer=False)
     term, vote = server.current_term + 1, server.server_id
     server = replace(server, current_term=term, voted_for=vote, role=role)
     return server, (ResetElectionTimer(), *rules["request_votes"](server))
@@ -324,8 +382,8 @@ def election_result(rules: Any, server: Any) -> tuple[Any, Sequence[Any]]:
 
 PARTS = {
     "start_election": HelperRule(
-        lambda server: z3.BoolVal(not isinstance(server.role, Leader)),
-        lambda: receive(made(TimeoutNow, term=Num(S.current_term(ME)))),
+        lambda server, *transfer: z3.BoolVal(not isinstance(server.role, Leader)),
+        lambda: receive(symbolic(TimeoutNow, term=Num(S.current_term(ME)))),
         lambda rule, *given: partial(rule, *given, transfer=path().decide(z3.Bool("is_transfer"))),
         writes=True,
         known=election_result,

@@ -3,26 +3,27 @@
 from __future__ import annotations
 
 import ast
-import inspect
-import re
-from collections.abc import Iterator
 from functools import cache
-from types import CodeType, FunctionType
+from typing import get_args
 
-from model_check.proof.symbolic.contracts import PARTS
+from model_check.proof.symbolic.contracts import CHANGES, PARTS
 from model_check.proof.symbolic.events import EVENTS
-from model_check.proof.symbolic.lift import production
 from model_check.proof.symbolic.obligations import PROVED
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
 from model_check.proof.symbolic.prove_refinement import AGREED
-from model_check.raft.mutants import Mutant, patched
-from spec import messages
+from model_check.proof.symbolic.schema import ARRIVING, EXTENSIBLE
+from model_check.proof.symbolic.scope import excluded_by
+from model_check.proof.symbolic.sources import changed_by, definitions, used_by
+from model_check.raft.mutants import Mutant
+from spec.events import Receive
+from spec.messages import Message
 from spec.progress import GOALS
 
 ALL = (AGREED, *PARTS, *EVENTS, *EXCHANGES)
 """All proof targets: helper rules, events and round trips."""
-NOT_COVERED = "leases", "single-server changes"
-"""Options that the proof does not cover; both profiles have them off."""
+KINDS = {kind.__name__: kind for kind in ARRIVING}
+NEW_EVENTS = tuple(name for name, kind in KINDS.items() if kind not in EXTENSIBLE)
+"""The messages and events that the proof knows only by their types. No selection omits them."""
 
 
 IMPLIED = (
@@ -48,8 +49,7 @@ def must_be_refused(mutant: Mutant) -> bool:
     """Return whether a mutant violates a proved property under options that are covered."""
     if mutant.scenario:
         return False
-    options = mutant.setup.options
-    is_covered = not (options.leases or options.single_server_changes)
+    is_covered = not excluded_by(mutant.setup.options)
     breaks = mutant.noticed_by in IMPLIED and mutant.name not in ALLOWED
     return is_covered and breaks and bool(events_touched_by(mutant))
 
@@ -60,57 +60,34 @@ def events_that_use(name: str) -> list[str]:
 
 
 def events_touched_by(mutant: Mutant) -> list[str]:
-    """Return the events whose steps may call a function that the mutant changes."""
+    """Return the events whose steps may use a definition that the mutant changes."""
     if mutant.scenario:
         return []
-    changed: set[str] = set()
-    for module in {patch.module for patch in mutant.patches}:
-        sources = inspect.getsource(production()[module]), patched(mutant, module)
-        changed |= {name for name, _ in set.symmetric_difference(*map(_definitions, sources))}
-    return [event for event in ALL if changed & functions_of(event)]
-
-
-def _definitions(source: str) -> set[tuple[str, str]]:
-    return {(getattr(part, "name", ""), ast.dump(part)) for part in ast.parse(source).body}
+    changed = changed_by(mutant)
+    return [event for event in ALL if changed is None or changed & names_used_by(event)]
 
 
 @cache
+def names_used_by(event: str) -> set[str]:
+    """Return the definitions that the proof of an event may execute, or assume a contract of."""
+    helpers = {AGREED, *PARTS} - {event, *(CHANGES if event == "become_leader" else ())}
+    if event in EXCHANGES:
+        return set()
+    if event not in EVENTS:
+        return used_by([event, *["match_indices"] * (event == AGREED)], (), helpers)
+    kinds = [KINDS[event], *[Receive] * is_message(event)]
+    return used_by(["step", *["recover"] * (event == "Restart")], kinds, helpers)
+
+
 def functions_of(event: str) -> set[str]:
     """Return the functions that a step with this event may call."""
-    rules = {
-        name: value.__code__
-        for module in production().values()
-        for name, value in vars(module).items()
-        if isinstance(value, FunctionType) and value.__module__.startswith("spec.")
+    return {
+        name
+        for name in names_used_by(event)
+        if any(isinstance(each, ast.FunctionDef) for each in definitions().get(name, ()))
     }
-    handler = (
-        event
-        if event in (AGREED, *PARTS)
-        else "on_" + re.sub("(?<!^)(?=[A-Z])", "_", event).lower()
-    )
-    found = (
-        {"step", *(["receive", "receive_extension"] if is_message(event) else [])}
-        if event in EVENTS
-        else set()
-    )
-    names = [handler, *(["update_term", "reject_stale_term"] if is_message(event) else [])]
-    while names:
-        name = names.pop()
-        if name in rules and name not in found and (name == event or name not in (AGREED, *PARTS)):
-            found.add(name)
-            names += called(rules[name])
-    return found
 
 
 def is_message(event: str) -> bool:
     """Return whether the event is the arrival of a message."""
-    return hasattr(messages, event)
-
-
-def called(code: CodeType) -> Iterator[str]:
-    """Yield all names that a function looks up, including in its comprehensions."""
-    yield from code.co_names
-    yield from code.co_varnames[: code.co_argcount]  # Figure 2 rules passed to an extension
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from called(constant)
+    return KINDS.get(event) in get_args(Message)

@@ -7,42 +7,34 @@ both.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import fields
 from functools import partial
-from typing import Any
+from typing import Any, get_args
 
 import z3
 
 from model_check.proof import lemmas
 from model_check.proof.symbolic.executor import path
 from model_check.proof.symbolic.pending_reads import NEW, ONE
-from model_check.proof.symbolic.records import Record
+from model_check.proof.symbolic.schema import ARRIVING, number, symbolic
 from model_check.proof.symbolic.sequences import Seq
 from model_check.proof.symbolic.server import (
     ME,
     MESSAGE,
-    MESSAGE_ROUND,
     SOURCE,
-    WANTED,
     S,
     a_snapshot,
     an_entry,
     by_lemma,
-    either,
     keeps_configurations,
-    number,
     round_of,
 )
 from model_check.proof.symbolic.values import (
     CONTENT,
     INT,
-    Data,
     Id,
     Num,
     Payload,
-    Set,
     Term,
-    made,
     z,
 )
 from spec import events, messages
@@ -66,6 +58,8 @@ def message_invariants(s: Any, source: Term, to: Term, message: Any, m: Term) ->
         case messages.RequestVote():
             last = z(message.last_log_index), z(message.last_log_term)
             return [z(message.candidate_id) == source, s.vote_requested(source, term, *last)]
+        case messages.PreVote():
+            return [z(message.candidate_id) == source]
         case messages.RequestVoteResponse():
             return [s.vote_sent(source, term, to)] if message.vote_granted else []
         case messages.AppendEntries():
@@ -127,32 +121,17 @@ def receive(message: Any, *facts: Any) -> Any:
     """Return the event that delivers the message from ``SOURCE``, and assume its invariants."""
     implied = message_invariants(S, SOURCE, ME, message, MESSAGE)
     assume_of_event(*(fact for fact in implied if not z3.is_true(z3.simplify(fact))), *facts)
-    return made(events.Receive, source=Id(SOURCE), message=message)
+    return delivery(message)
 
 
-CONSTRUCTOR_BY_TYPE: dict[Any, Callable[[str], Any]] = {
-    "Term": number,
-    "Index": number,
-    "bool": either,
-    "ServerId": lambda name: Id(SOURCE),
-    "Round": lambda name: Num(MESSAGE_ROUND),
-    "RequestId": lambda name: a_request_id(),
-}
+def delivery(message: Any) -> Any:
+    """Return the event that delivers the message from ``SOURCE``."""
+    return symbolic(events.Receive, source=Id(SOURCE), message=message)
 
 
 def receive_symbolic(kind: Any, *facts: Any, **parts: Any) -> Any:
     """Return the event that delivers a message whose fields are symbolic, except ``parts``."""
-    return receive(symbolic_message(kind, **parts), *facts)
-
-
-def symbolic_message(kind: Any, name: str = "", **parts: Any) -> Any:
-    """Return a message whose fields are symbolic, except ``parts``."""
-    unknown = {
-        f.name: CONSTRUCTOR_BY_TYPE[f.type](name + f.name)
-        for f in fields(kind)
-        if f.name not in parts
-    }
-    return Record(kind, {**unknown, **parts})
+    return receive(symbolic(kind, **parts), *facts)
 
 
 def an_append_entries() -> Any:
@@ -162,7 +141,7 @@ def an_append_entries() -> Any:
         z3.simplify(S.final_index(m) - S.prev_log_index(m)),
         lambda i: an_entry(S.sent_term, S.sent_value, m, z3.simplify(first + i)),
     )
-    message = made(
+    message = symbolic(
         messages.AppendEntries,
         term=Num(S.request_term(m)),
         leader_id=Id(SOURCE),
@@ -170,7 +149,6 @@ def an_append_entries() -> Any:
         prev_log_term=Num(S.prev_log_term(m)),
         entries=entries,
         leader_commit=Num(S.leader_commit(m)),
-        round=Num(MESSAGE_ROUND),
     )
     i = z3.Int("i")
     same = by_lemma(lemmas.requests_carry_what_is_committed, ME, m, i)
@@ -182,7 +160,7 @@ def an_install_snapshot() -> Any:
     """Receive a symbolic InstallSnapshot, which covers entries that the leader committed."""
     last = S.final_index(MESSAGE)
     snapshot = a_snapshot(S.sent_value, MESSAGE, last, S.sent_term, "sent_data")
-    message = made(
+    message = symbolic(
         messages.InstallSnapshot,
         term=Num(S.request_term(MESSAGE)),
         leader_id=Id(SOURCE),
@@ -194,16 +172,16 @@ def an_install_snapshot() -> Any:
 
 def a_success() -> Any:
     """Receive a symbolic acknowledgement of entries in the log of its term."""
-    term = number("term")
+    term = number("AppendEntriesSuccess.term")
     within = by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, SOURCE, term.term)
     return receive_symbolic(messages.AppendEntriesSuccess, within, term=term)
 
 
 def a_client_request() -> Any:
     """Return a symbolic ClientRequest with one or more commands."""
-    count, command = z3.Int("commands"), z3.Function("command", INT, CONTENT)
+    count, command = z3.Int("ClientRequest.commands"), z3.Function("command", INT, CONTENT)
     assume_of_event(count >= 1)
-    return made(events.ClientRequest, commands=Seq(count, lambda i: Payload(command(i))))
+    return symbolic(events.ClientRequest, commands=Seq(count, lambda i: Payload(command(i))))
 
 
 def a_request_id() -> RequestId:
@@ -218,48 +196,39 @@ def any_server_id() -> Id:
 
 def a_take_snapshot() -> Any:
     """Return a symbolic TakeSnapshot. Only committed entries can have been applied."""
-    index = z3.Int("last_included_index")
+    index = z3.Int("TakeSnapshot.last_included_index")
     assume_of_event(index <= S.commit_index(ME))
     keeps_configurations(index)
-    return made(
-        events.TakeSnapshot,
-        last_included_index=Num(index),
-        data=Data(z3.Const("new_data", CONTENT)),
-    )
+    return symbolic(events.TakeSnapshot, last_included_index=Num(index))
 
 
-EVENTS: dict[str, Callable[[], events.Event]] = {
-    **{
-        kind.__name__: partial(receive_symbolic, kind)
-        for kind in (
-            messages.RequestVote,
-            messages.RequestVoteResponse,
-            messages.PreVote,
-            messages.PreVoteResponse,
-        )
-    },
-    "AppendEntries": an_append_entries,
-    "AppendEntriesSuccess": a_success,
-    "AppendEntriesMismatch": partial(receive_symbolic, messages.AppendEntriesMismatch),
-    "InstallSnapshot": an_install_snapshot,
-    "ReadIndexRequest": partial(receive_symbolic, messages.ReadIndexRequest),
-    "ReadIndexResponse": partial(receive_symbolic, messages.ReadIndexResponse, read_id=ONE),
-    "TimeoutNow": partial(receive_symbolic, messages.TimeoutNow),
-    "StaleTerm": partial(receive_symbolic, messages.StaleTerm),
-    "ElectionTimeout": events.ElectionTimeout,
-    "HeartbeatTimeout": events.HeartbeatTimeout,
-    "LeaseTimeout": events.LeaseTimeout,
-    "RetryTimeout": events.RetryTimeout,
-    "Replicate": lambda: made(
-        events.Replicate, to=any_server_id(), first_index=number("first"), count=number("count")
+CONSTRUCTORS: dict[type, Callable[[], Any]] = {
+    messages.RequestVote: lambda: receive_symbolic(messages.RequestVote, candidate_id=Id(SOURCE)),
+    messages.PreVote: lambda: receive_symbolic(messages.PreVote, candidate_id=Id(SOURCE)),
+    messages.AppendEntries: an_append_entries,
+    messages.AppendEntriesSuccess: a_success,
+    messages.InstallSnapshot: an_install_snapshot,
+    messages.ReadIndexRequest: lambda: receive_symbolic(
+        messages.ReadIndexRequest, read_id=a_request_id()
     ),
-    "ClientRequest": a_client_request,
-    "ReadRequest": lambda: made(events.ReadRequest, read_id=a_request_id()),
-    "TransferLeadership": lambda: made(events.TransferLeadership, to=any_server_id()),
-    "ChangeLearners": lambda: made(events.ChangeLearners, learners=Set.known_as(WANTED)),
-    "ChangeMembership": lambda: made(events.ChangeMembership, members=Set.known_as(WANTED)),
-    "DurableUpTo": lambda: made(events.DurableUpTo, term=number("term"), index=number("written")),
-    "TakeSnapshot": a_take_snapshot,
-    "Restart": events.Restart,
+    messages.ReadIndexResponse: lambda: receive_symbolic(
+        messages.ReadIndexResponse, read_id=a_request_id()
+    ),
+    events.Replicate: lambda: symbolic(events.Replicate, to=any_server_id()),
+    events.ClientRequest: a_client_request,
+    events.ReadRequest: lambda: symbolic(events.ReadRequest, read_id=a_request_id()),
+    events.TransferLeadership: lambda: symbolic(events.TransferLeadership, to=any_server_id()),
+    events.TakeSnapshot: a_take_snapshot,
 }
+"""The constructors of the messages and events that have modelled fields."""
+
+
+def an_event(kind: type) -> Any:
+    """Return a symbolic event of this kind, or the arrival of such a message."""
+    if kind in CONSTRUCTORS:
+        return CONSTRUCTORS[kind]()
+    return receive_symbolic(kind) if kind in get_args(messages.Message) else symbolic(kind)
+
+
+EVENTS: dict[str, Callable[[], Any]] = {kind.__name__: partial(an_event, kind) for kind in ARRIVING}
 """The constructor of each symbolic event, by message or event name."""

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import partial
-from itertools import chain
+from itertools import chain, starmap
 from types import FunctionType
 from typing import Any
 
@@ -23,7 +23,8 @@ from model_check.proof import reads as reading
 from model_check.proof.refinement_mapping import Call, StepAdapter
 from model_check.proof.symbolic.builtin import truth
 from model_check.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
-from model_check.proof.symbolic.events import is_request, message_invariants
+from model_check.proof.symbolic.driver_obligations import reported, same_data, written
+from model_check.proof.symbolic.events import EVENTS, is_request, message_invariants
 from model_check.proof.symbolic.executor import Unmerged, Unsupported, path
 from model_check.proof.symbolic.pending_reads import ASKER, IS_ASKED_HERE, ONE, Earlier, Requests
 from model_check.proof.symbolic.sequences import Seq
@@ -36,6 +37,7 @@ from model_check.proof.symbolic.server import (
     begun_by_leaders,
     by_lemma,
     content,
+    counts_answers,
     has_matched,
     in_force,
     local_invariants,
@@ -43,9 +45,9 @@ from model_check.proof.symbolic.server import (
     read_invariants,
     round_of,
 )
+from model_check.proof.symbolic.type_invariant import type_errors
 from model_check.proof.symbolic.values import ANY_SERVER, SET, Num, Payload, Set, Term, term_of, z
 from spec.events import (
-    DurableUpTo,
     Effects,
     Event,
     PersistEntries,
@@ -63,7 +65,7 @@ from spec.properties.elections import new_leader_announces_itself
 from spec.properties.logs import durable_before_sent
 from spec.properties.reads import reads_are_not_forgotten
 from spec.properties.snapshots import state_machine_can_follow
-from spec.state import Candidate, Configuration, Follower, Leader, Server
+from spec.state import Candidate, Configuration, Leader, Server
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +113,8 @@ def execute_step(
             )
         after = rest.server
     effects = tuple(effect for effect in asked if type(effect) is not SkippedCall)
+    if ill_typed := type_obligations(after, effects):
+        return SymbolicStep(after, ill_typed, effects)
     adapter = StepAdapter(
         request=lambda message: MESSAGE,
         counted=counted,
@@ -124,19 +128,65 @@ def execute_step(
     lifted["same_reads"](Decided(state), before, event, after, effects)
     lemmas += [] if after.log is before.log else list(configurations_kept(state, after))
     obligations = same_server(state, after) + sent(state, after, effects)
-    obligations += [same_data(before, event, after), *written(before, event, after, effects)]
+    own = Step(before, event, after, effects)
+    owed = chain(same_data(own), written(own, lifted["options"]), reported(own))
+    obligations += starmap(Obligation, owed)
     for rest in others:
         precondition = PARTS[rest.rule].precondition(rest.server, *rest.more)
         text = f"{rest.rule}: its precondition holds"
         obligations.append(Obligation(text, precondition, f"{rest.rule}("))
+    for used, own_configuration in path().notes.get("counted in", ()):
+        is_own = term_of(used) == term_of(own_configuration)
+        text = "agreed_index gets the leader's configuration"
+        obligations.append(Obligation(text, is_own, "agreed_index("))
     taken = Step(before, event, after, asked)
     obligations += effect_obligations(lifted, taken, others)
     if about in PARTS:
         obligations.append(postcondition_obligation(lifted, about, taken))
     if about in CHANGES:
-        text = f"only {' and '.join(CHANGES[about])} changes"
-        obligations.append(Obligation(text, z3.BoolVal(same_except(before, after, CHANGES[about]))))
+        obligations.append(frame_obligation(about, before, after))
     return SymbolicStep(after, obligations, effects, guards, lemmas)
+
+
+def execute_hidden(step: Callable[[], Any], about: str, before: Server) -> SymbolicStep:
+    """Execute a helper rule that may only change which servers have responded to a leader."""
+    after, _ = step()
+    obligations = [*type_obligations(after, ()), frame_obligation(about, before, after)]
+    if isinstance(before.role, Leader) and isinstance(after.role, Leader):
+        same = counts_answers(before.role) == counts_answers(after.role)
+        obligations.append(Obligation("answers are counted as before", same, "answered="))
+    return SymbolicStep(after, obligations)
+
+
+def execute_recovery(recover: Callable[..., Server], before: Server) -> SymbolicStep:
+    """Execute ``recover`` as a driver calls it, on the persistent state of a server."""
+    after = recover(
+        server_id=before.server_id,
+        configuration=before.first_configuration,
+        current_term=before.current_term,
+        voted_for=before.voted_for,
+        log=before.log,
+    )
+    state, guards, lemmas = run(S, [(act.restart, (ME, after.commit_index))])
+    lemmas += [] if after.log is before.log else list(configurations_kept(state, after))
+    obligations = type_obligations(after, ()) or same_server(state, after)
+    obligations += starmap(Obligation, same_data(Step(before, EVENTS["Restart"](), after, ())))
+    return SymbolicStep(after, obligations, (), guards, lemmas)
+
+
+def type_obligations(after: Server, effects: Effects) -> list[Obligation]:
+    """Return a false obligation for each part of a step's result that is not as declared."""
+    errors = chain(type_errors(after, Server, "server"), type_errors(effects, Effects, "an effect"))
+    return [
+        Obligation(f"{place} {wanted}", z3.BoolVal(False), f"{place.rpartition('.')[2]}=")
+        for place, wanted in errors
+    ]
+
+
+def frame_obligation(about: str, before: Server, after: Server) -> Obligation:
+    """Return the obligation that a helper rule changes only the fields that it hides."""
+    text = f"only {' and '.join(CHANGES[about])} changes"
+    return Obligation(text, z3.BoolVal(same_except(before, after, CHANGES[about])))
 
 
 def same_except(before: Any, after: Any, parts: Sequence[str]) -> bool:
@@ -300,7 +350,8 @@ def argument(value: Any) -> Any:
         return Set.of(value).term
     if type(value) is tuple:
         return round_of(*map(z, value))
-    return value if callable(value) or z3.is_expr(value) or is_dataclass(value) else z(value)
+    is_record = is_dataclass(value.__class__)
+    return value if callable(value) or z3.is_expr(value) or is_record else z(value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -364,7 +415,6 @@ def same_server(s: Any, server: Server) -> list[Obligation]:
         ("commit_index", s.commit_index(n) == z(server.commit_index)),
         ("role", s.is_candidate(n) == isinstance(role, Candidate)),
         ("role", s.is_leader(n) == isinstance(role, Leader)),
-        ("role", z3.BoolVal(role.__class__ in (Follower, Candidate, Leader))),  # and no more
         *in_force(s, server),
     ]
     if isinstance(role, Candidate):
@@ -378,14 +428,6 @@ def same_server(s: Any, server: Server) -> list[Obligation]:
         assumed += read_invariants(s, server, k)
     assumed.append(("only a leader begins a round", begun_by_leaders(s)))
     return [*same, *(Obligation(name, holds, f"{name.split()[0]}=") for name, holds in assumed)]
-
-
-def same_data(before: Server, event: Any, after: Server) -> Obligation:
-    """Return the obligation that snapshot data is unchanged, newly taken, or from a leader."""
-    given = [before.log.snapshot, event, getattr(getattr(event, "message", None), "snapshot", None)]
-    known = [getattr(snapshot, "data", None) for snapshot in given]
-    same = after.log.snapshot is None or any(after.log.snapshot.data is data for data in known)
-    return Obligation("the snapshot's data is unchanged", z3.BoolVal(same), "data=")
 
 
 EFFECT_PROPERTIES = {
@@ -411,9 +453,9 @@ def effect_obligations(
     """Yield the obligations that the effects on disk, state machine and clients are correct."""
     effects: Any = step.effects
     for rest in others:
-        is_kept = z3.BoolVal([effect for effect in effects if effect is rest] == [rest])
+        is_kept = z3.BoolVal(sum(effect is rest for effect in effects) == 1)
         yield Obligation(f"the effects of {rest.rule} are kept", is_kept, f"{rest.rule}(")
-        is_last = z3.BoolVal(effects[-1:] == (rest,) or not PARTS[rest.rule].writes)
+        is_last = z3.BoolVal(any(e is rest for e in effects[-1:]) or not PARTS[rest.rule].writes)
         yield Obligation(f"the effects of {rest.rule} come last", is_last, "return ")
     asked = (to_write(effect) if type(effect) is SkippedCall else [effect] for effect in effects)
     writing = replace(step, effects=tuple(chain.from_iterable(asked)))
@@ -469,14 +511,15 @@ def read_is_not_forgotten(step: Step) -> Obligation:
 
     This is ``reads_are_not_forgotten`` for one arbitrary request (see ``pending_reads``).
     """
-    before, after = step.before, step.after
-    arrives = isinstance(before.role, Leader) and step.event == ReadRequest(read_id=ONE)
+    before, event, after = step.before, step.event, step.after
+    is_asked = isinstance(event, ReadRequest) and event.read_id is ONE
+    arrives = isinstance(before.role, Leader) and is_asked
     waited = z3.Or(waits(before.role), z3.And(arrives, IS_ASKED_HERE))
     is_answered_now = z3.Or([z3.BoolVal(False), *map(answers, step.effects)])
     leads_on = z3.And(
         isinstance(after.role, Leader), z(before.current_term) == z(after.current_term)
     )
-    must_wait = z3.And(waited, z3.Or(IS_ASKED_HERE, leads_on), not isinstance(step.event, Restart))
+    must_wait = z3.And(waited, z3.Or(IS_ASKED_HERE, leads_on), not isinstance(event, Restart))
     holds = z3.Implies(must_wait, waits(after.role) != is_answered_now)
     return Obligation(reads_are_not_forgotten.__name__, holds, "return ")
 
@@ -515,15 +558,6 @@ def to_write(rest: SkippedCall) -> list[PersistEntries]:
     return [PersistEntries(first_index=end, entries=())] if PARTS[rest.rule].writes else []
 
 
-def written(before: Server, event: Event, after: Server, effects: Effects) -> Iterator[Obligation]:
-    """Yield the obligation that durable_index rises only to what the disk reported."""
-    if isinstance(event, DurableUpTo) and not any(isinstance(e, PersistEntries) for e in effects):
-        now, index = z(after.durable_index), z(event.index)
-        is_reported = z3.And(now == index, S.entry_term(ME, index) == z(event.term))
-        fact = z3.Or(now <= z(before.durable_index), is_reported)
-        yield Obligation("durable_index follows the disk", fact, "durable_index=")
-
-
 def carries(value: Term, index: Term, payload: Any) -> Term:
     """Return whether an abstract value matches the payload of an entry."""
     brings = S.configuration_index(value) == index
@@ -539,7 +573,7 @@ def sent(s: Any, after: Server, effects: Effects) -> list[Obligation]:
     sends = [effect for effect in effects if isinstance(effect, Send)]
     for number, effect in enumerate(sends):
         message: Any = effect.message
-        name, m = type(message).__name__, z3.Const(f"sent_{number}", MESSAGE.sort())
+        name, m = message.__class__.__name__, z3.Const(f"sent_{number}", MESSAGE.sort())
         obligations.append(
             Obligation(f"{name} goes to another server", z(effect.to) != ME, f"{name}(")
         )

@@ -17,10 +17,11 @@ import z3
 from model_check.proof import lemmas, snapshots
 from model_check.proof.prover import is_lower
 from model_check.proof.symbolic.builtin import truth
-from model_check.proof.symbolic.events import symbolic_message
+from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.obligations import PROVED, Obligation, SymbolicStep
-from model_check.proof.symbolic.records import Record, replace
+from model_check.proof.symbolic.records import replace
+from model_check.proof.symbolic.schema import number, symbolic
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
     IN_TABLES,
@@ -31,16 +32,13 @@ from model_check.proof.symbolic.server import (
     by_lemma,
     end_of,
     log_of,
-    number,
 )
 from model_check.proof.symbolic.values import (
-    CONFIGURATION,
     FOR_ALL,
     INT,
     SERVER,
     SET,
     Id,
-    Members,
     Num,
     Set,
     Term,
@@ -124,19 +122,18 @@ def election(lifted: Any) -> SymbolicStep:
     )
     campaigns, before, term = either("it stands"), server.current_term, number("its new term")
     path().assume((term.term > before.term) if campaigns else (term.term == before.term))
-    role = Candidate(votes_granted=servers("its votes")) if campaigns else server.role
+    role = symbolic(Candidate, "asking.") if campaigns else server.role
     asking = replace(server, current_term=term, role=role)
     kind = messages.RequestVote if campaigns else messages.PreVote
-    request = symbolic_message(kind, "request.", candidate_id=REQUESTER)
-    step = Step(
-        server, events.ElectionTimeout(), asking, (events.Send(to=RESPONDER, message=request),)
-    )
+    request = symbolic(kind, "request.", candidate_id=REQUESTER)
+    sent = (events.Send(to=RESPONDER, message=request),)
+    step = Step(server, EVENTS["ElectionTimeout"](), asking, sent)
     assume_step(lifted, step, RESPONDER, progress.elections_ask_all)
 
     is_refused, after, premise = term < voter.current_term, voter, elections.due_votes_are_given
     if is_refused:
         answer, premise = (
-            symbolic_message(messages.StaleTerm, "answer."),
+            symbolic(messages.StaleTerm, "answer."),
             elections.older_requests_are_rejected,
         )
     elif campaigns and term == voter.current_term and voter.voted_for is not None:
@@ -144,18 +141,18 @@ def election(lifted: Any) -> SymbolicStep:
     else:
         vote = messages.RequestVoteResponse if campaigns else messages.PreVoteResponse
         answer, after = (
-            symbolic_message(vote, "answer."),
+            symbolic(vote, "answer."),
             replace(voter, current_term=number("voter's term")),
         )
-    arrives = made(events.Receive, source=REQUESTER, message=request)
+    arrives = symbolic(events.Receive, source=REQUESTER, message=request)
     step = Step(voter, arrives, after, (events.Send(to=REQUESTER, message=answer),))
     assume_step(lifted, step, REQUESTER, premise)
 
     votes, is_elected = servers("its votes then"), either("it is elected")
-    role = Candidate(votes_granted=votes, pre_votes=votes)
+    role = symbolic(Candidate, "later.", votes_granted=votes, pre_votes=votes)
     later = replace(asking, current_term=number("its last term"), role=role)
     elected = (made(events.BecameLeader, term=term),) if is_elected else ()
-    step = Step(asking, made(events.Receive, source=RESPONDER, message=answer), later, elected)
+    step = Step(asking, symbolic(events.Receive, source=RESPONDER, message=answer), later, elected)
     if is_refused:
         assume_step(lifted, step, RESPONDER, progress.newer_terms_are_adopted)
         return finish(server, "its term is newer", later.current_term.term > before.term)
@@ -168,17 +165,15 @@ def waiting(server_id: Any) -> Any:
     """Return a symbolic follower that has not heard from a leader."""
     n = server_id.term
     path().assume(*(by_lemma(lemma, n) for lemma in LOG_LEMMAS))
-    parts = {
-        "server_id": server_id,
-        "configuration": Members(z3.Const(f"configuration of {n}", CONFIGURATION)),
-        "configuration_index": number(f"configuration index of {n}"),
-        "current_term": Num(S.current_term(n)),
-        "voted_for": lambda: None if either(f"{n} is free") else Id(z3.Const("voted", SERVER)),
-        "log": log_of(n, f"data of {n}"),
-        "commit_index": Num(S.commit_index(n)),
-        "role": Follower(pre_votes=servers(f"pre-votes for {n}")),
-    }
-    return Record(Server, parts)
+    return symbolic(
+        Server,
+        f"{n}.",
+        server_id=server_id,
+        current_term=Num(S.current_term(n)),
+        log=log_of(n, f"data of {n}"),
+        commit_index=Num(S.commit_index(n)),
+        role=symbolic(Follower, f"{n}.", leader_heard=False),
+    )
 
 
 # --- A leader can commit ------------------------------------------------------------------------
@@ -205,12 +200,12 @@ def replication(lifted: Any) -> SymbolicStep:
         carried >= 0,
     )
     event, premise = sending_event(lifted, first, end)
-    request = symbolic_message(
+    request = symbolic(
         messages.AppendEntries, "request.", leader_id=REQUESTER, entries=Seq(carried, Num)
     )
     if either("it sends its snapshot"):
-        snapshot = Record(Snapshot, {"last_included_index": number("covered")})
-        request = symbolic_message(
+        snapshot = symbolic(Snapshot, "request.")
+        request = symbolic(
             messages.InstallSnapshot, "request.", leader_id=REQUESTER, snapshot=snapshot
         )
     asking = later_leader(leader, "meanwhile")
@@ -220,12 +215,12 @@ def replication(lifted: Any) -> SymbolicStep:
     has_it, its_term = either("it has the entry before"), Num(S.current_term(SOURCE))
     log = log_of(SOURCE, "its data")
     known = {"current_term": its_term, "log": log, "durable_index": Num(end_of(log))}
-    member: Any = Record(Server, known)
-    after: Any = Record(Server, {"current_term": number("its new term"), "role": Follower()})
+    member = symbolic(Server, "member.", **known)
+    after = symbolic(Server, "later.", role=symbolic(Follower, "later."))
     kind = messages.AppendEntriesSuccess if has_it else messages.AppendEntriesMismatch
     heard = events.HeardFromLeader(leader_id=REQUESTER), events.ResetElectionTimer()
-    arrives = made(events.Receive, source=REQUESTER, message=request)
-    answer = symbolic_message(kind, "answer.")
+    arrives = symbolic(events.Receive, source=REQUESTER, message=request)
+    answer = symbolic(kind, "answer.")
     step = Step(member, arrives, after, (*heard, events.Send(to=REQUESTER, message=answer)))
     assume_step(
         lifted, step, REQUESTER, progress.leaders_are_answered, elections.leader_is_recognised
@@ -233,7 +228,7 @@ def replication(lifted: Any) -> SymbolicStep:
 
     premise = progress.acknowledgements_are_counted if has_it else rejection_goes_back
     later = later_leader(leader, "later")
-    step = Step(asking, made(events.Receive, source=RESPONDER, message=answer), later, ())
+    step = Step(asking, symbolic(events.Receive, source=RESPONDER, message=answer), later, ())
     assume_step(lifted, step, RESPONDER, premise)
     less = is_lower(rank(later, end), rank(leader, end))
     return finish(leader, "the ranking function decreases", less)
@@ -245,10 +240,10 @@ def sending_event(lifted: Any, first: Term, end: Term) -> tuple[Any, Callable[..
     If there is nothing to send, a heartbeat probes the last entry.
     """
     if path().decide(first > end):
-        return events.HeartbeatTimeout(), progress.heartbeats_reach_all
+        return EVENTS["HeartbeatTimeout"](), progress.heartbeats_reach_all
     if not lifted["options"].streaming and either("the retry timeout elapses"):
-        return events.RetryTimeout(), progress.entries_are_sent_again
-    event = made(events.Replicate, to=RESPONDER, first_index=Num(first), count=number("room"))
+        return EVENTS["RetryTimeout"](), progress.entries_are_sent_again
+    event = symbolic(events.Replicate, to=RESPONDER, first_index=Num(first))
     path().assume(event.count.term >= 1)
     return event, progress.missing_entries_are_sent
 

@@ -6,34 +6,54 @@ import gc
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from fractions import Fraction
-from functools import lru_cache, partial
+from functools import cache, lru_cache, partial
+from hashlib import sha256
+from pathlib import Path
 from typing import Any
 
 import z3
 
 from model_check.proof import read_refinement, refinement_mapping
 from model_check.proof.prover import triggered
+from model_check.proof.smt_lib import ask_cvc5, script
 from model_check.proof.symbolic import concretize
 from model_check.proof.symbolic.contracts import (
     CONTRACTS,
     PARTS,
     PROPERTY_CONTRACTS,
     has_agreed,
+    hiding_changes,
     highest_of,
     holders,
 )
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.executor import CompletedPath, Decisions, Explorer, path
+from model_check.proof.symbolic.gaps import gaps
 from model_check.proof.symbolic.lift import all_rules, lift, production
-from model_check.proof.symbolic.obligations import Obligation, SymbolicStep, execute_step
+from model_check.proof.symbolic.obligations import (
+    Obligation,
+    SymbolicStep,
+    execute_hidden,
+    execute_recovery,
+    execute_step,
+)
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
-from model_check.proof.symbolic.records import Record, replace
+from model_check.proof.symbolic.records import replace
+from model_check.proof.symbolic.schema import either, symbolic
 from model_check.proof.symbolic.sequences import HIGHEST
-from model_check.proof.symbolic.server import CHECK_QUORUM, ME, S, a_server, either, set_axioms
+from model_check.proof.symbolic.server import (
+    CHECK_QUORUM,
+    ME,
+    S,
+    a_server,
+    any_server,
+    assumptions_about,
+    set_axioms,
+)
 from model_check.proof.symbolic.unsupported import explain, is_unsupported
-from model_check.proof.symbolic.values import Num, Set, made, z
+from model_check.proof.symbolic.values import Num, Set, z
 from model_check.raft.mutants import find, modules
 from model_check.raft.setup import PROFILES
 from spec import history_variables
@@ -55,9 +75,6 @@ from spec.properties.catalog import PROPERTIES
 from spec.raft import Options
 
 z3.z3.Z3_DEBUG = False  # half of the time would go into checking arguments
-SYMBOLIC_OPTIONS = [
-    f.name for f in fields(Options) if f.name not in ("leases", "single_server_changes")
-]
 HELPER_MODULES = (
     *(read_refinement, refinement_mapping, history_variables, base, reads, clients, elections),
     *(check_quorum, pre_vote, transfer, logs, progress, snapshots),
@@ -84,6 +101,10 @@ class Subject:
     mutant: str | None = None
     seed: int = 0
     limit_s: float = 60.0
+    solver: str = "z3"
+    """The solver that proves the obligations and the pruned branches. z3 always finds the paths."""
+    export: str | None = None
+    """A directory to which the queries are written instead. They then count as proved."""
 
 
 @dataclass
@@ -163,6 +184,7 @@ class Proof:
             self.solver.add(profile_decides.check_quorum == CHECK_QUORUM)
         self.explorers: dict[str, Explorer] = {}
         self.queries = 0
+        self.subject, self.event = subject, ""
 
     def if_in_force(self, prop: SpecProperty, predicate: Any, step: Any) -> Any:
         """Evaluate a property if the options enable it. Symbolic options differ by path."""
@@ -180,19 +202,24 @@ class Proof:
     def whole(self, name: str) -> SymbolicStep:
         """Execute ``step`` on a symbolic server with the named event."""
         server, event = a_server(), EVENTS[name]()
-        path().notes["given"] = server, event
+        path().notes.update(given=(server, event), options=self.options)
+        if name == "Restart" and not path().either("it has recovered"):
+            return execute_recovery(self.rules["recover"], server)
         step = partial(self.rules["step"], self.options, server, event)
         return execute_step(step, self.lifted, server, event)
 
     def part(self, name: str) -> SymbolicStep:
         """Execute a helper rule on a symbolic server that meets its precondition."""
-        server = a_server()
-        part = PARTS[name]
-        path().notes["given"] = server, part.event()
+        part, is_hidden = PARTS[name], CONTRACTS[name] is hiding_changes
+        server = any_server() if is_hidden else a_server()
+        path().notes.update(given=(server, part.event()), options=self.options)
         path().assume(part.precondition(server))
         path().check_feasible()
         path().notes["about"] = path().notes["is about"] = name
         step = part.step(self.rules[name], self.options, server)
+        if is_hidden:
+            path().notes["of examples"] = assumptions_about(server)
+            return execute_hidden(step, name, server)
         return execute_step(step, self.lifted, server, part.taken_as())
 
     def agreed(self, name: str) -> SymbolicStep:
@@ -200,7 +227,7 @@ class Proof:
         path().assume(S.is_leader(ME))
         server: Any = a_server()
         written = server.durable_index  # the leader counts on DurableUpTo
-        report = made(DurableUpTo, term=Num(S.entry_term(ME, written.term)), index=written)
+        report = symbolic(DurableUpTo, term=Num(S.entry_term(ME, written.term)), index=written)
         path().notes["given"] = replace(server, durable_index=0), report
         reached, configuration = self.rules["match_indices"](server), server.configuration
         path().notes["about"] = name
@@ -255,7 +282,24 @@ class Proof:
         return self.answer(*ended.path.facts, *ended.path.rules, *known, denied) == UNSAT
 
     def answer(self, *facts: Any) -> str:
-        """Return z3's answer for the conjunction of these facts."""
+        """Return the subject's solver's answer for the conjunction of these facts."""
+        subject = self.subject
+        if subject.solver == "z3" and subject.export is None:
+            return self.ask_z3(*facts)
+        self.queries += 1
+        text = script(self.event, [*self.solver.assertions(), *facts])
+        if subject.export is None:
+            return ask_cvc5(text, subject.seed, subject.limit_s)
+        folder = Path(subject.export, self.event)
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / f"{sha256(text.encode()).hexdigest()[:16]}.smt2").write_text(text, "utf-8")
+        return UNSAT
+
+    def may_happen(self, ended: CompletedPath) -> bool:
+        """Return whether a path has a result, and z3 finds no contradiction in its condition."""
+        return not ended.error and self.ask_z3(*ended.path.facts, *ended.path.rules) != UNSAT
+
+    def ask_z3(self, *facts: Any) -> str:
         self.queries += 1
         self.solver.push()
         self.solver.add(*facts)
@@ -265,10 +309,16 @@ class Proof:
 
 
 def options_of(profile: str) -> Any:
-    """Return the options of a profile; ``any`` makes those in ``SYMBOLIC_OPTIONS`` symbolic."""
+    """Return the options of a profile; with ``any``, all are symbolic that are not fixed."""
     if profile != "any":
         return PROFILES[profile]
-    return Record(Options, {name: either(name) for name in SYMBOLIC_OPTIONS})
+    return symbolic(Options, check_quorum=either(str(CHECK_QUORUM)))
+
+
+@cache
+def gaps_of(subject: Subject) -> list[str]:
+    """Return the parts of the subject's rules that the proof would miss."""
+    return gaps(subject.profile, find(subject.mutant) if subject.mutant else None)
 
 
 proof_of = lru_cache(2)(Proof)
@@ -278,13 +328,15 @@ def explore(
     subject: Subject, event: str, paths: list[Decisions], seconds: float
 ) -> tuple[Found, list[Decisions]]:
     """Check these paths of an event for some seconds; return the results and remaining paths."""
+    if missed := gaps_of(subject):
+        return Found(event, open=list(missed), unsupported=len(missed)), []
     proof, found, begun = proof_of(subject), Found(event), time.process_time()
-    explorer = proof.explorer(event)
+    explorer, proof.event = proof.explorer(event), event
     before = proof.queries
     for ended in explorer.paths(paths, seconds):
         found.paths += 1
         found.checked += ended.path.share
-        found.happens = found.happens or (not ended.error and not proof.proves(ended, NEVER))
+        found.happens = found.happens or proof.may_happen(ended)
         if obligations := proof.failed_obligations(ended):
             failure = ended.error if is_unsupported(ended.error) else None
             if failure:  # concrete values may still refute the path

@@ -21,6 +21,7 @@ from model_check.proof.symbolic.builtin import symbolic_len
 from model_check.proof.symbolic.executor import Unsupported, path
 from model_check.proof.symbolic.pending_reads import ASKER, Earlier, Requests
 from model_check.proof.symbolic.records import Record
+from model_check.proof.symbolic.schema import symbolic
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
@@ -57,8 +58,8 @@ ME, SOURCE, SUCCESSOR = z3.Consts("me source heir", SERVER)
 MESSAGE = z3.Const("message", z3.DeclareSort("Request"))
 """The incoming AppendEntries or snapshot, as an abstract request."""
 FIRST, IN_FORCE = z3.Consts("first_configuration configuration", CONFIGURATION)
-CONFIGURATION_INDEX, DURABLE_INDEX = z3.Ints("configuration_index durable_index")
-TARGET, LEARNERS, WANTED = z3.Consts("target learners wanted", SET)
+CONFIGURATION_INDEX, DURABLE_INDEX = z3.Ints("index_in_force durable_index")
+TARGET, LEARNERS = z3.Consts("target learners", SET)
 NEXT_INDEX = z3.Function("next_index", SERVER, INT)
 IN_TABLES = z3.Function("in_tables", SERVER, TRUTH)
 """The servers for which a leader has a next_index and a match_index."""
@@ -66,13 +67,12 @@ ROUND, ANY_ROUND, ANY_TERM = z3.Ints("read_round any_round any_term")
 MESSAGE_ROUND = z3.Int("round_said")
 CONFIRMED_BY = z3.Const("confirmed_by", SET)
 CONFIRMED_EARLIER = z3.Const("confirmed_earlier", SET)
-AN_EARLIER_ROUND: Any = Record(
+AN_EARLIER_ROUND = symbolic(
     Reads,
-    {
-        "round": Num(z3.Int("earlier_round")),
-        "confirming": Requests.named("an earlier round"),
-        "confirmed_by": Set.known_as(CONFIRMED_EARLIER),
-    },
+    "earlier.",
+    confirming=Requests.named("an earlier round"),
+    confirmed_by=Set.known_as(CONFIRMED_EARLIER),
+    waiting=Requests.named("the round after it"),
 )
 round_of = z3.Function("round_of", INT, INT, S.read_begun.domain(0))
 """Maps a term and a heartbeat round number to an abstract read."""
@@ -125,16 +125,6 @@ CHANGES = z3.Bool("changes")
 """Whether the leader has a pending membership change."""
 
 
-def number(name: str) -> Num:
-    """Return a symbolic number."""
-    return Num(z3.Int(name))
-
-
-def either(name: str) -> Callable[[], bool]:
-    """Return a lazy symbolic boolean, which branches when it is read."""
-    return lambda: path().decide(z3.Bool(name))
-
-
 PROVED = {lemma.holds for lemma in (*WHOLE.lemmas, *WHOLE.consequences)}
 
 
@@ -160,31 +150,36 @@ SERVER_LEMMAS = (
 
 def a_server() -> Any:
     """Return a symbolic server, which is ``ME`` in the abstract state."""
-    now, last = path(), S.last_index(ME)
+    now = path()
     now.assume(*(by_lemma(lemma, ME) for lemma in SERVER_LEMMAS))
-    now.assume(*(each != ME for each in (ANY_SERVER, SOURCE, SUCCESSOR, ASKER)))
-    keeps_configurations(last)
+    now.assume(*(each != ME for each in (SOURCE, SUCCESSOR, ASKER)))
+    keeps_configurations(S.last_index(ME))
     now.define(KNOWS_THE_FIRST)
     now.define(HAS_ITS_TERMS)
-    server: Any = Record(
-        Server,
-        {
-            "server_id": Id(ME),
-            "first_configuration": Members(FIRST),
-            "configuration": Members(IN_FORCE),
-            "configuration_index": Num(CONFIGURATION_INDEX),
-            "current_term": Num(S.current_term(ME)),
-            "voted_for": lambda: Id(S.voted_for(ME)) if path().decide(S.has_voted(ME)) else None,
-            "log": log_of(ME, "data"),
-            "commit_index": Num(S.commit_index(ME)),
-            "durable_index": Num(DURABLE_INDEX),
-            "role": a_role(),
-        },
-    )
+    server = any_server()
+    if isinstance(server.role, Candidate):
+        now.define(HAS_OLDER_ENTRIES)
     now.assume(*assumptions_about(server))
     for rule in round_assumptions(server):
         now.define(rule)
     return server
+
+
+def any_server() -> Any:
+    """Return a symbolic server that may violate the invariant, as one does within a step."""
+    return symbolic(
+        Server,
+        server_id=Id(ME),
+        first_configuration=Members(FIRST),
+        configuration=Members(IN_FORCE),
+        configuration_index=Num(CONFIGURATION_INDEX),
+        current_term=Num(S.current_term(ME)),
+        voted_for=lambda: Id(S.voted_for(ME)) if path().decide(S.has_voted(ME)) else None,
+        log=log_of(ME, "data"),
+        commit_index=Num(S.commit_index(ME)),
+        durable_index=Num(DURABLE_INDEX),
+        role=a_role(),
+    )
 
 
 def log_of(n: Term, data: str) -> Any:
@@ -307,41 +302,32 @@ def a_role() -> Any:
     now = path()
     if now.decide(S.is_leader(ME)):
         now.assume(z3.Not(S.is_candidate(ME)))
-        return Record(
-            Leader,
-            {
-                "next_index": Table(IN_TABLES, NEXT_INDEX),
-                "match_index": Table(IN_TABLES, lambda k: S.match_index(ME, k)),
-                "target": lambda: None if path().decide(z3.Not(CHANGES)) else Set.known_as(TARGET),
-                "round_end": Num(z3.Int("round_end")),
-                "learners": Set.known_as(LEARNERS),
-                "reads": Record(
-                    Reads,
-                    {
-                        "round": Num(ROUND),
-                        "confirming": Requests.named("the round"),
-                        "confirmed_by": Set.known_as(CONFIRMED_BY),
-                        "waiting": Requests.named("the next round"),
-                    },
-                ),
-                "answered": lambda: (
-                    Set.known_as(z3.Const("answered", SET)) if path().decide(COUNTS) else None
-                ),
-                "missed": Num(z3.Int("missed")),
-                "earlier": Earlier(AN_EARLIER_ROUND),
-                "transferring_to": lambda: (
-                    Id(SUCCESSOR) if path().decide(z3.Bool("transfers")) else None
-                ),
-            },
-        )
-    pre_votes = Set.known_as(z3.Const("pre_votes", SET))
+        return a_leader()
     if now.decide(S.is_candidate(ME)):
-        now.define(HAS_OLDER_ENTRIES)
-        votes = Set(lambda k: S.votes_granted(ME, k))
-        parts = {"votes_granted": votes, "pre_votes": pre_votes, "transfer": either("transfer")}
-        return Record(Candidate, parts)
-    heard = {"leader_heard": either("leader_heard"), "missed": Num(z3.Int("missed"))}
-    return Record(Follower, {"pre_votes": pre_votes, **heard})
+        return symbolic(Candidate, votes_granted=Set(lambda k: S.votes_granted(ME, k)))
+    return symbolic(Follower)
+
+
+def a_leader() -> Any:
+    """Return the symbolic role of a leader."""
+    reads = symbolic(
+        Reads,
+        round=Num(ROUND),
+        confirming=Requests.named("the round"),
+        confirmed_by=Set.known_as(CONFIRMED_BY),
+        waiting=Requests.named("the next round"),
+    )
+    return symbolic(
+        Leader,
+        next_index=Table(IN_TABLES, NEXT_INDEX),
+        match_index=Table(IN_TABLES, lambda k: S.match_index(ME, k)),
+        target=lambda: None if path().decide(z3.Not(CHANGES)) else Set.known_as(TARGET),
+        learners=Set.known_as(LEARNERS),
+        reads=reads,
+        answered=lambda: Set.known_as(z3.Const("answered", SET)) if path().decide(COUNTS) else None,
+        earlier=Earlier(AN_EARLIER_ROUND),
+        transferring_to=lambda: Id(SUCCESSOR) if path().decide(z3.Bool("transfers")) else None,
+    )
 
 
 COUNTS, CHECK_QUORUM = z3.Bool("answers_are_counted"), z3.Bool("check_quorum")
@@ -470,7 +456,7 @@ def is_changing(role: Any) -> Term:
 def counts_answers(role: Any) -> Term:
     """Return whether the leader tracks which servers have responded to it.
 
-    The helper rules that are proved separately never change this.
+    The helper rules that hide this field are proved not to change that.
     """
     answered = inspect.unwrap(part_of(role, "answered"))
     return COUNTS if type(answered) is FunctionType else z3.BoolVal(answered is not None)

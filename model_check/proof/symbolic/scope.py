@@ -1,0 +1,114 @@
+"""The scope of the code proof: everything that it fixes, excludes or assumes on purpose.
+
+``LIMITS`` is the only such list, and ``prove --code`` prints it. Whatever else the proof cannot
+cover is a gap (``gaps``), which leaves it open.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from spec.options import Options
+from spec.state import Reads
+
+
+@dataclass(frozen=True)
+class Limit:
+    """Something that the proof does not show."""
+
+    name: str
+    statement: str
+    fixed: Mapping[tuple[type, str], object] = field(default_factory=dict)
+    """The fields that have one value in the proof, by record and name. No step may change them."""
+    not_executed: Mapping[str, str] = field(default_factory=dict)
+    """The modules and definitions that the proof replaces, each with the digest of its source.
+
+    The statement is about that source. After an edit, check that it still holds, and update the
+    digest.
+    """
+
+
+LIMITS = (
+    Limit(
+        "leases",
+        "Options.leases is off, and Reads.lease_runs is None",
+        fixed={(Options, "leases"): False, (Reads, "lease_runs"): None},
+    ),
+    Limit(
+        "single-server changes",
+        "Options.single_server_changes is off",
+        fixed={(Options, "single_server_changes"): False},
+    ),
+    Limit(
+        "rules outside step",
+        "only what spec.raft.step and recover call is executed: not disk, sessions, clients, "
+        "identity, fencing or replacement",
+    ),
+    Limit("termination", "a step is proved correct if it ends"),
+    Limit(
+        "first configuration",
+        "each server starts with the cluster's first configuration, or with an empty one",
+    ),
+    Limit(
+        "messages",
+        "a message or a forwarded read arrives as it was sent, and never from the server itself",
+    ),
+    Limit(
+        "events",
+        "fields have their declared types, a ClientRequest has a command, a TakeSnapshot covers "
+        "only committed entries, and each read has a new ID",
+    ),
+    Limit(
+        "earlier rounds",
+        "one arbitrary earlier heartbeat round stands for all, and is the one that holds the "
+        "tracked read if any does",
+    ),
+    Limit(
+        "advisory effects",
+        "timers, HeardFromLeader, SteppedDown, TransferAborted, TransferStarted.to, "
+        "CommittedUpTo.counted_by and reasons are checked only as far as progress needs them",
+    ),
+    Limit(
+        "properties",
+        "the properties of effects and of progress are taken as written in spec/properties, with "
+        "the functions of spec that they call; covers and can_decide are replaced by formulas",
+    ),
+    Limit(
+        "first_of_term",
+        "is not executed, and is assumed to return some number",
+        not_executed={"spec.log.first_of_term": "5eb653077c45"},
+    ),
+    Limit(
+        "successors",
+        "is not executed, and is assumed to return another server first",
+        not_executed={"spec.transfer.successors": "5560a83398c7"},
+    ),
+    Limit(
+        "agreed_index",
+        "its contract is proved for a leader between steps, and is also assumed within a step",
+    ),
+    Limit(
+        "skipped rules",
+        "a rule passes on the effects of one that is proved separately, and does not examine them",
+    ),
+    Limit(
+        "containers",
+        "IndexOf, Entries and replace are not executed, and are assumed to behave like a dict, a "
+        "tuple and dataclasses.replace",
+        not_executed={
+            "spec.state.IndexOf": "e0670a50697b",
+            "spec.persistent_sequence": "bee20de7db96",
+            "spec.fast_replace": "d24ed3e9c9c2",
+        },
+    ),
+)
+
+FIXED = {place: value for limit in LIMITS for place, value in limit.fixed.items()}
+NOT_EXECUTED = {name: digest for limit in LIMITS for name, digest in limit.not_executed.items()}
+
+
+def excluded_by(options: Options) -> list[str]:
+    """Return the names of the options whose values the proof does not cover."""
+    fixed = {name: value for (kind, name), value in FIXED.items() if kind is Options}
+    return [name for name, value in fixed.items() if getattr(options, name) is not value]

@@ -1,0 +1,164 @@
+"""The source of the rules being proved, and which definitions a step may use."""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import inspect
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from functools import cache
+from hashlib import sha256
+from types import ModuleType
+
+from model_check.raft.mutants import Mutant, patched
+
+DISPATCHERS = ("step", "receive", "receive_extension")
+"""The functions that choose a rule by matching on the event or the message."""
+
+
+def source_of(module: str, mutant: Mutant | None = None) -> str:
+    """Return the source of a module of ``spec``, as the mutant has it."""
+    return patched(mutant, module) if mutant else inspect.getsource(importlib.import_module(module))
+
+
+@cache
+def rule_modules() -> tuple[str, ...]:
+    """Return ``spec.raft`` and the modules of ``spec`` that it uses, directly or not."""
+    found = ["spec.raft"]
+    for module in found:
+        for value in vars(importlib.import_module(module)).values():
+            is_module = isinstance(value, ModuleType)
+            home = value.__name__ if is_module else str(getattr(value, "__module__", ""))
+            if home.startswith("spec.") and home not in found:
+                found.append(home)
+    return tuple(found)
+
+
+def names_bound_by(statement: ast.stmt) -> list[str]:
+    """Return the names that a module-level statement defines; none if it does anything else."""
+    match statement:
+        case ast.FunctionDef(name=name) | ast.ClassDef(name=name):
+            return [name]
+        case ast.Assign(targets=[ast.Name(id=name)]) | ast.AnnAssign(target=ast.Name(id=name)):
+            return [name]
+        case ast.Import(names=aliases) | ast.ImportFrom(names=aliases):
+            return [alias.asname or alias.name.partition(".")[0] for alias in aliases]
+        case _:
+            return []
+
+
+def is_docstring(node: ast.AST) -> bool:
+    return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
+
+
+def digest(name: str, mutant: Mutant | None = None) -> str:
+    """Return a digest of a module or a definition, without docstrings and comment lines."""
+    module, _, definition = name.rpartition(".") if name.count(".") > 1 else (name, "", "")
+    source = source_of(module, mutant)
+    tree, numbers = ast.parse(source), set[int]()
+    for statement in tree.body:
+        if not definition or definition in names_bound_by(statement):
+            for part in (statement, *getattr(statement, "decorator_list", ())):
+                numbers.update(_lines_of(part))
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Expr) and is_docstring(node):
+            numbers.difference_update(_lines_of(node))
+    lines = [line for number, line in enumerate(source.split("\n"), 1) if number in numbers]
+    code = [line for line in lines if line.strip() and not line.strip().startswith("#")]
+    return sha256("\n".join(code).encode()).hexdigest()[:12]
+
+
+def _lines_of(node: ast.stmt | ast.expr) -> range:
+    return range(node.lineno, (node.end_lineno or node.lineno) + 1)
+
+
+@cache
+def definitions() -> dict[str, list[ast.stmt]]:
+    """Return the module-level statements of the rules, by the name that they define."""
+    found = defaultdict(list)
+    for module in rule_modules():
+        for statement in ast.parse(source_of(module)).body:
+            for name in names_bound_by(statement):
+                found[name].append(statement)
+    return dict(found)
+
+
+def changed_by(mutant: Mutant) -> set[str] | None:
+    """Return the names whose definitions a mutant changes; ``None`` if it may change any."""
+    changed: set[str] = set()
+    for module in {patch.module for patch in mutant.patches} & set(rule_modules()):
+        old, new = (
+            {ast.dump(part): part for part in ast.parse(source_of(module, of)).body}
+            for of in (None, mutant)
+        )
+        for text in old.keys() ^ new.keys():
+            statement = (old | new)[text]
+            if not (names_bound_by(statement) or is_docstring(statement)):
+                return None
+            changed.update(names_bound_by(statement))
+    return changed
+
+
+def used_by(roots: Iterable[str], kinds: Iterable[type], skipped: Iterable[str]) -> set[str]:
+    """Return the names that the roots may use, other than through the skipped ones.
+
+    ``kinds`` are the classes of the event and its message: the dispatchers' cases for other classes
+    are left out. Otherwise every mention of a name counts as a use.
+    """
+    classes = {base.__name__ for kind in kinds for base in kind.__mro__}
+    found, pending, skipped = set[str](), list(roots), set(skipped)
+    while pending:
+        name = pending.pop()
+        if name not in found:
+            found.add(name)
+            for statement in definitions().get(name, ()):
+                mentioned = _mentioned(statement, name, classes if name in DISPATCHERS else None)
+                pending += [each for each in mentioned if each not in skipped]
+    return found
+
+
+def _mentioned(node: ast.AST, defined: str, classes: set[str] | None) -> Iterator[str]:
+    """Yield the names in a definition; with ``classes``, only in the cases that may match them."""
+    children = list(ast.iter_child_nodes(node))
+    match node:
+        case ast.Name(id=name):
+            yield name
+        case ast.Attribute(value=owner, attr=name) if _may_be_module(owner):
+            yield name
+        case ast.alias(name=name, asname=alias) if alias == defined:
+            yield name
+        case ast.Match(subject=ast.Name(id="event" | "message"), cases=cases) if classes:
+            children = list(_reachable(cases, classes))
+    for child in children:
+        yield from _mentioned(child, defined, classes)
+
+
+def _may_be_module(node: ast.expr) -> bool:
+    """Return whether an expression begins with a module-level name, such as that of a module."""
+    while isinstance(node, ast.Attribute):
+        node = node.value
+    return isinstance(node, ast.Name) and node.id in definitions()
+
+
+def _reachable(cases: list[ast.match_case], classes: set[str]) -> Iterator[ast.match_case]:
+    """Yield the cases that may run for an object of these classes."""
+    for case in cases:
+        matches = _matches(case.pattern, classes)
+        if matches is not False:
+            yield case
+        if matches and case.guard is None:
+            return
+
+
+def _matches(pattern: ast.pattern, classes: set[str]) -> bool | None:
+    """Return whether a pattern matches an object of these classes; ``None`` if that depends."""
+    match pattern:
+        case ast.MatchClass(cls=ast.Name(id=name) | ast.Attribute(attr=name)) if name in classes:
+            parts = [*pattern.patterns, *pattern.kwd_patterns]
+            return all(isinstance(p, ast.MatchAs) and not p.pattern for p in parts) or None
+        case ast.MatchClass(cls=ast.Name(id=name) | ast.Attribute(attr=name)):
+            is_class = any(isinstance(each, ast.ClassDef) for each in definitions().get(name, ()))
+            return False if is_class else None
+        case _:
+            return None
