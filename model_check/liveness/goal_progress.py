@@ -38,43 +38,68 @@ def states_in(tuples: Words) -> Words:
     return np.flatnonzero(np.bincount(tuples.reshape(-1) - np.int64(DOWN))[1:])
 
 
-def progress_values(
-    goal: Goal, numbers: Numbers, tuples: Words, poll: Callable[[], None], sets: Words | None = None
-) -> tuple[list[Any], Words, Words]:
-    """Return the sorted progress values, and the ranks of each tuple's ``asked`` and ``reached``.
+class GoalEvaluator:
+    """Evaluates a goal, once for all tuples of process states that have the same views."""
 
-    The goal is evaluated once for all tuples with the same views. ``sets`` has a column for each
-    further argument of a liveness property.
-    """
-    views = Numbering[Any]()
-    if goal.view is not itself:
-        states = states_in(tuples)
-        view_of = np.full(states.max(initial=0) + 2, DOWN)  # the last entry is for DOWN
-        for number, state in zip(states, numbers.states_of(states.tolist()), strict=True):
-            poll()
-            view_of[number] = views.of(goal.ask(goal.view, state))
-        tuples = view_of[tuples]
-    which, first = distinct(tuples if sets is None else np.column_stack([tuples, sets]))
-    found: tuple[list[Any], list[Any]] = [], []
-    for begin in range(0, len(first), AT_ONCE):
-        poll()
-        rows = tuples[first[begin : begin + AT_ONCE]]
-        running = rows[rows != DOWN].tolist()
-        values = [views.all[n] for n in running] if views.all else numbers.states_of(running)
-        seen = np.full(rows.shape, None)
-        seen[rows != DOWN] = np.fromiter(values, object)
-        arguments = [[*map(tuple, seen.tolist())]]
-        if sets is not None and isinstance(goal, Eventually):
-            more = Combinations(goal.over[1:], numbers, None)
-            arguments += map(
-                list, zip(*more.values(sets[first[begin : begin + AT_ONCE]]), strict=True)
-            )
-        for progress, function in zip(found, (goal.asked, goal.reached), strict=True):
-            progress += goal.ask(list, map(function, *arguments))
-    progress = _ordered(goal, [*found[0], *found[1]])
-    rank = {None: NOTHING, False: NOTHING} | {value: i for i, value in enumerate(progress)}
-    asked, reached = (np.array([*map(rank.__getitem__, some)])[which] for some in found)
-    return progress, asked, reached
+    def __init__(self, goal: Goal, numbers: Numbers, poll: Callable[[], None]) -> None:
+        """``poll`` is called from time to time, and may raise."""
+        self._goal, self._numbers, self._poll = goal, numbers, poll
+        self._views = Numbering[Any]()
+        self._view_of: dict[int, int] = {}
+
+    def views(self, tuples: Words) -> Words:
+        """Replace each process state by the number of its view; ``DOWN`` stays."""
+        goal, known = self._goal, self._view_of
+        if goal.view is itself:
+            return tuples
+        states = states_in(tuples).tolist()
+        new = [number for number in states if number not in known]
+        for number, state in zip(new, self._numbers.states_of(new), strict=True):
+            self._poll()
+            known[number] = self._views.of(goal.ask(goal.view, state))
+        table = np.full(max(states, default=0) + 2, DOWN, np.int32)  # the last entry is for DOWN
+        table[states] = [known[number] for number in states]
+        return table[tuples]
+
+    def values(self, views: Words, sets: Words | None = None) -> tuple[list[Any], list[Any]]:
+        """Return ``asked`` and ``reached`` for each tuple of views."""
+        goal = self._goal
+        found: tuple[list[Any], list[Any]] = [], []
+        for begin in range(0, len(views), AT_ONCE):
+            self._poll()
+            arguments = [self._arguments(views[begin : begin + AT_ONCE])]
+            if sets is not None and isinstance(goal, Eventually):
+                more = Combinations(goal.over[1:], self._numbers, None)
+                arguments += map(
+                    list, zip(*more.values(sets[begin : begin + AT_ONCE]), strict=True)
+                )
+            for progress, function in zip(found, (goal.asked, goal.reached), strict=True):
+                progress += goal.ask(list, map(function, *arguments))
+        return found
+
+    def ranks(self, tuples: Words, sets: Words | None = None) -> tuple[list[Any], Words, Words]:
+        """Return the sorted progress values, and the ranks of ``asked`` and ``reached`` by tuple.
+
+        ``sets`` has a column for each further argument of a liveness property.
+        """
+        views = self.views(tuples)
+        which, first = distinct(views if sets is None else np.column_stack([views, sets]))
+        found = self.values(views[first], None if sets is None else sets[first])
+        progress = _ordered(self._goal, [*found[0], *found[1]])
+        rank = {None: NOTHING, False: NOTHING} | {value: i for i, value in enumerate(progress)}
+        asked, reached = (np.array([*map(rank.__getitem__, some)])[which] for some in found)
+        return progress, asked, reached
+
+    def _arguments(self, views: Words) -> list[tuple[Any, ...]]:
+        """Return the views that the numbers stand for; ``None`` for a process that is down."""
+        running = views[views != DOWN].tolist()
+        if self._goal.view is itself:
+            values = self._numbers.states_of(running)
+        else:
+            values = [self._views.all[number] for number in running]
+        seen = np.full(views.shape, None)
+        seen[views != DOWN] = np.fromiter(values, object)
+        return [*map(tuple, seen.tolist())]
 
 
 def _ordered(goal: Goal, values: list[Any]) -> list[Any]:

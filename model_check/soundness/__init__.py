@@ -1,7 +1,8 @@
 """Verify what the reductions assume about a model, on everything that a search has found.
 
 ``side_conditions`` attaches the verification to a search. ``symmetry`` verifies that permuting
-processes changes nothing, and ``obsolete_messages`` that dropping obsolete messages and past facts
-loses no behaviour; ``read_set_cache`` lets it skip calls that must have the same result. ``purity``
-verifies that steps are functions of their arguments. docs/reductions.md has the proofs.
+processes changes nothing, on the whole ``orbits`` of all values. ``obsolete_messages`` verifies
+that dropping obsolete messages and past facts loses no behaviour; ``read_set_cache`` lets it skip
+calls that must have the same result. ``purity`` verifies that steps are functions of their
+arguments. docs/reductions.md has the proofs.
 """

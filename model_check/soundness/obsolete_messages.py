@@ -153,18 +153,27 @@ class RelevanceCheck:
             for number in range(len(transitions.renamings)):
                 cells = np.ix_(images[states[p], number], names[self._messages(p), number])
                 table[cells] = np.where(kept == OBSOLETE, OBSOLETE, names[kept, number])
-        self._compare(states, found, table)
+        self._compare_with_renamings(table, images, names)
+        self._compare_with_search(table)
         return table
 
-    def _compare(self, states: list[list[int]], found: list[list[list[int]]], table: Words) -> None:
-        """Report each message that was dropped or merged differently in two symmetric states."""
+    def _compare_with_renamings(self, table: Words, images: Words, names: Words) -> None:
+        """Report a message that a state treats otherwise after a renaming that fixes the state.
+
+        All other rows of the table are renamings of the rows that are compared here.
+        """
+        is_first = images.min(axis=1) == np.arange(len(images))
+        for number in range(1, images.shape[1]):
+            states = np.flatnonzero(is_first & (images[:, number] == images[:, 0]))
+            kept = table[states]
+            renamed = np.where(kept == OBSOLETE, OBSOLETE, names[kept, number])
+            for i, message in np.argwhere(kept[:, names[:, number]] != renamed)[:1].tolist():
+                failure = SideConditionFailure("obsolete", RENAMED, int(states[i]), message)
+                self.transitions.failures.append(failure)
+
+    def _compare_with_search(self, table: Words) -> None:
+        """Report each message that the search has dropped or merged otherwise than the table."""
         transitions = self.transitions
-        for p, columns in enumerate(found):
-            for message, column in zip(self._messages(p), columns, strict=True):
-                for i in np.flatnonzero(table[states[p], message] != column).tolist():
-                    transitions.failures.append(
-                        SideConditionFailure("obsolete", RENAMED, states[p][i], message)
-                    )
         used, asked, kept = self._asked[np.isin(self._asked[:, 1], self._all_messages())].T
         for i in np.flatnonzero(
             table[used, asked] != np.where(kept == NONE, OBSOLETE, kept)
@@ -267,7 +276,7 @@ class RelevanceCheck:
         if not facts:
             return
         column = {fact: j for j, fact in enumerate(facts)}
-        past = self._past(facts, column)
+        past, is_asymmetric = self._past(facts, column)
         self.pairs += past.size
 
         def failures(condition: str, violated: Words) -> Iterator[SideConditionFailure]:
@@ -277,7 +286,8 @@ class RelevanceCheck:
         used = np.zeros_like(past)
         for state, fact, kept in self._asked[np.isin(self._asked[:, 1], facts)].tolist():
             used[state, column[fact]] = past[state, column[fact]] != (kept == NONE)
-        yield from failures("past facts are the same after renaming the processes", used)
+        condition = "past facts are the same after renaming the processes"
+        yield from failures(condition, used | is_asymmetric)
         if not past.any():
             return
         violations = self._conflicts(facts)
@@ -294,24 +304,25 @@ class RelevanceCheck:
         violated = self._state_conflicts(facts, past)
         yield from failures("no state violates a property with a past fact", violated)
 
-    def _past(self, facts: list[int], column: dict[int, int]) -> Words:
+    def _past(self, facts: list[int], column: dict[int, int]) -> tuple[Words, Words]:
         """Return a table of whether the model lets each state forget each history record (fact).
 
-        The model is called for only one renaming of each state.
+        The model is called for only one renaming of each state. A second table marks the answers
+        that differ under a renaming that fixes the state.
         """
         transitions = self.transitions
         images, names = transitions.state_orbits.images(), transitions.token_orbits.images()
-        renamings = range(len(transitions.renamings))
-        columns = [[column[fact] for fact in names[facts, number].tolist()] for number in renamings]
+        columns = np.array([[column[fact] for fact in some] for some in names[facts].T.tolist()])
         past = np.zeros((len(images), len(facts)), bool)
+        is_asymmetric = np.zeros_like(past)
         for state in np.flatnonzero(images.min(axis=1) == np.arange(len(images))).tolist():
             self._poll()
             if transitions.state(state) is STOPPED:
                 continue
-            answers = [transitions.is_past(state, fact) for fact in facts]
-            for image, renamed in zip(images[state].tolist(), columns, strict=True):
-                past[image, renamed] = answers
-        return past
+            answers = np.array([transitions.is_past(state, fact) for fact in facts])
+            past[images[state, :, None], columns] = answers
+            is_asymmetric[state] = (answers[columns[images[state] == state]] != answers).any(axis=0)
+        return past, is_asymmetric
 
     def _conflicts(self, facts: list[int]) -> Words:
         """Return [fact, other fact] -> whether the pair violates a property, in either order."""

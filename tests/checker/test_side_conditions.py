@@ -15,7 +15,6 @@ from model_check import AnyFact, AnyState, AnyStep, Channel, Goal, Model, Outcom
 from model_check.core.transitions import Transitions
 from model_check.model import AllStates, AllWhere
 from model_check.soundness.obsolete_messages import RelevanceCheck
-from model_check.soundness.symmetry import Symmetry
 
 
 def never(shape, predicate):
@@ -473,7 +472,7 @@ def ignore_failures_of(prop, monkeypatch):
 
     monkeypatch.setattr(Transitions, "__init__", filtered_init)
     if prop == GOAL:
-        monkeypatch.setattr(Symmetry, "renamings", lambda *_: ())
+        monkeypatch.setattr("model_check.liveness.goals.asymmetric_state", lambda *_: None)
     monkeypatch.setattr(
         RelevanceCheck, "failures", lambda self: (f for f in failures(self) if f.claim != prop)
     )

@@ -34,6 +34,7 @@ from model_check import (
     Shared,
     StepGroup,
     Threads,
+    Witness,
 )
 
 PHASES, KINDS, ACTIONS = (0, 1, 2), (0, 1), ("a", "b")
@@ -514,6 +515,80 @@ def unreduced(model):
     return ChannelModel(**dict(model.arguments()))
 
 
+@dataclass(repr=False, eq=False, kw_only=True)
+class Crowd(Printable, Model):
+    """Interchangeable processes that each take one step; a predicate singles out some of them.
+
+    It is false, or as a witness true, on just one member of an orbit. With many processes,
+    few renamings of a state lead to that member.
+    """
+
+    size: int
+    over: tuple[str, ...]
+    chosen: tuple[int, ...]
+    """Some distinct processes, which the predicate is about."""
+    role: str = "property"
+    """Or "witness", or "goal", for which ``over`` is ignored."""
+    colours: int = 1
+    """The number of states that the step of a process may lead to."""
+    asleep: tuple[int, ...] = ()
+    """Processes that start in a state without steps, so that the initial state is asymmetric."""
+
+    def __post_init__(self):
+        self.processes = tuple(range(self.size))
+
+    def initial_states(self):
+        return [tuple(Value(-1 if p in self.asleep else 0, p) for p in self.processes)]
+
+    def actions(self, process, state):
+        return range(1, self.colours + 1) if state.label == 0 else []
+
+    def act(self, process, state, action):
+        after = Value(action, process)
+        has_facts = any(name.startswith("AnyFact") for name in self.over)
+        return Outcome(state=after, facts=(after,) * has_facts, step=(after,))
+
+    def interchangeable(self):
+        return [self.processes]
+
+    def rename_state(self, renaming, value):
+        return replace(value, peer=renaming[value.peer])
+
+    rename_fact = rename_state
+
+    def _is_special(self, *values):
+        """Return whether just the chosen processes have taken their last possible step."""
+        singles = [value for value in values if isinstance(value, Value)]
+        for value in values:
+            if isinstance(value, tuple):
+                value = frozenset(p for p, s in enumerate(value) if s.label == self.colours)
+            if isinstance(value, frozenset) and value != {*self.chosen}:
+                return False
+        return singles == [Value(self.colours, p) for p in self.chosen[: len(singles)]]
+
+    def _stated(self, kind, predicate):
+        over = quantifiers(self.over, lambda _, state: state.label == self.colours)
+        return [kind(name="special", over=over, predicate=predicate)]
+
+    def properties(self):
+        if self.role != "property":
+            return []
+        return self._stated(Property, lambda *values: not self._is_special(*values))
+
+    def witnesses(self):
+        return self._stated(Witness, self._is_special) if self.role == "witness" else []
+
+    def goals(self):
+        goal = Goal(name="special", asked=self._is_special, reached=lambda _: False)
+        return [goal] if self.role == "goal" else []
+
+    @property
+    def is_reachable(self):
+        """Return whether some run reaches the values that the predicate singles out."""
+        is_of_all = self.role == "goal" or {"AllStates", "AllWhere"} & {*self.over}
+        return {*self.asleep}.isdisjoint(self.chosen[: None if is_of_all else len(self.over)])
+
+
 # --- Strategies -----------------------------------------------------------------------------------
 
 
@@ -695,6 +770,23 @@ def safety_models(draw, *, with_channels=False, is_general=False):
     A general one has steps with several outcomes or none, and properties of every shape.
     """
     return Draw(draw).safety_model(with_channels, is_general)
+
+
+@st.composite
+def crowds(draw):
+    """Draw up to seven interchangeable processes with an asymmetric property, witness or goal."""
+    d = Draw(draw)
+    size, shape = d.one_of(3, 4, 5, 6, 6, 7), d.one_of(*SHAPES)
+    rest = [*range(size)]
+    chosen = tuple(rest.pop(d.one_of(*range(len(rest)))) for _ in range(d.one_of(2, 3)))
+    return Crowd(
+        size=size,
+        over=tuple(f"{q} Value" if q == "AnyFact" else q for q in shape),
+        chosen=chosen,
+        role=d.one_of("property", "witness", "goal"),
+        colours=d.one_of(1, 2),
+        asleep=d.some_of(range(size), 2 * d.rarely(3)),
+    )
 
 
 @st.composite
