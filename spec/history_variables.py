@@ -1,8 +1,8 @@
 """The initial cluster, and the history variables that properties refer to.
 
 A *fact* is a history variable. It records an event that stays true once it has happened: a server
-was elected, an entry was committed. Servers do not know facts: the checker and the tests collect
-them from steps.
+was elected, an entry was committed or applied. Servers do not know facts: the checker and the tests
+collect them from steps. They are derived from how the state changes, whichever rule changes it.
 """
 
 from __future__ import annotations
@@ -53,14 +53,25 @@ class Committed:
     configuration: Configuration
 
 
-def holds(log: Log, commit: Committed) -> bool:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Applied:
+    """Some server, in any role, raised its commit index over ``entry``, and so may apply it.
+
+    It names no server and no term, so all servers that apply the same entry record one fact.
+    """
+
+    index: Index
+    entry: Entry
+
+
+def holds(log: Log, commit: Committed | Applied) -> bool:
     """Return whether the log has the committed entry at its index, or a snapshot that covers it."""
     if commit.index <= base_index(log):
         return agrees_at(log, commit.index, commit.entry.term)
     return entry_at(log, commit.index) == commit.entry
 
 
-Fact = Elected | Committed
+Fact = Elected | Committed | Applied
 C_OLD_NEW, C_NEW = b"C_old,new", b"C_new"
 """The tokens for configurations in ``remembered``; they omit server IDs to preserve symmetry."""
 
@@ -113,13 +124,10 @@ def _token(entry: Entry) -> bytes:
 
 
 def facts(before: Server, after: Server, effects: Effects) -> tuple[Fact, ...]:
-    """Return the elections and commits of a step, which invariants read as history variables."""
-    elected = tuple(
-        Elected(term=effect.term, leader_id=after.server_id, log=after.log)
-        for effect in effects
-        if isinstance(effect, BecameLeader)
-    )
-    return elected + _committed(before, after, effects)
+    """Return the facts of a step, which invariants read as history variables."""
+    applied = _applied(before, after)
+    committed = _committed(after, effects, applied) if applied and led(before, after) else ()
+    return (*_elected(before, after, effects), *committed, *applied)
 
 
 def led(before: Server, after: Server) -> bool:
@@ -148,22 +156,37 @@ def leads_on(before: Server, after: Server) -> bool:
     )
 
 
-def _committed(before: Server, after: Server, effects: Effects) -> tuple[Committed, ...]:
-    if after.commit_index == before.commit_index or not led(before, after):
-        return ()
-    committed = []
-    for index in range(before.commit_index + 1, after.commit_index + 1):
-        entry = entry_at(after.log, Index(index))
+def _elected(before: Server, after: Server, effects: Effects) -> list[Elected]:
+    """Return the elections that a step announces, and one if it begins to lead unannounced."""
+    terms = [effect.term for effect in effects if isinstance(effect, BecameLeader)]
+    begins_to_lead = isinstance(after.role, Leader) and not leads_on(before, after)
+    if begins_to_lead and after.current_term not in terms:
+        terms.append(after.current_term)
+    return [Elected(term=term, leader_id=after.server_id, log=after.log) for term in terms]
+
+
+def _applied(before: Server, after: Server) -> list[Applied]:
+    """Return the entries that the commit index passes, except those that a snapshot covers."""
+    applied: list[Applied] = []
+    if after.commit_index <= before.commit_index:
+        return applied
+    for index in range(max(before.commit_index, base_index(after.log)), after.commit_index):
+        entry = entry_at(after.log, Index(index + 1))
         if entry is not None:
-            committed.append(
-                Committed(
-                    term=after.current_term,
-                    index=Index(index),
-                    entry=entry,
-                    configuration=_counted_by(effects, Index(index)) or after.configuration,
-                )
-            )
-    return tuple(committed)
+            applied.append(Applied(index=Index(index + 1), entry=entry))
+    return applied
+
+
+def _committed(leader: Server, effects: Effects, applied: list[Applied]) -> tuple[Committed, ...]:
+    return tuple(
+        Committed(
+            term=leader.current_term,
+            index=each.index,
+            entry=each.entry,
+            configuration=_counted_by(effects, each.index) or leader.configuration,
+        )
+        for each in applied
+    )
 
 
 def _counted_by(effects: Effects, index: Index) -> Configuration | None:

@@ -12,7 +12,7 @@ from typing import assert_never
 from spec.check_quorum import forget_leader, reset_answers
 from spec.events import ElectionTimeout, Event, Receive
 from spec.fast_replace import replace
-from spec.history_variables import Committed, Elected, Fact
+from spec.history_variables import Applied, Committed, Elected, Fact
 from spec.membership import is_outside
 from spec.messages import (
     AppendEntries,
@@ -144,7 +144,7 @@ def is_past(server: Server, fact: Fact) -> bool:
         case Elected(term=term):
             candidate = isinstance(server.role, Candidate)
             return term < server.current_term or (term == server.current_term and not candidate)
-        case Committed():
+        case Committed() | Applied():
             return False  # any log, and any later leader, might lack the entry
         case _:
             assert_never(fact)

@@ -11,10 +11,10 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from inspect import signature
-from typing import TYPE_CHECKING, Annotated, Any, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, get_args, get_origin, get_type_hints
 
 from spec.events import Receive
-from spec.history_variables import Committed, Elected, Fact, facts
+from spec.history_variables import Applied, Committed, Elected, Fact, facts
 from spec.identity import ClusterId
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
@@ -46,9 +46,10 @@ def shape_of(prop: SpecProperty) -> Shape:
     kinds = parameter_kinds(prop)
     if kinds == (Step,):
         return Shape.STEP
-    if not {Elected, Committed} & set(kinds):
+    history = set(get_args(Fact))
+    if not history & set(kinds):
         return Shape.PRESENT
-    return Shape.HISTORY if set(kinds) <= {Elected, Committed} else Shape.PRESENT_AND_HISTORY
+    return Shape.HISTORY if set(kinds) <= history else Shape.PRESENT_AND_HISTORY
 
 
 KINDS = {prop.name: parameter_kinds(prop) for prop in PROPERTIES + WITNESSES}
@@ -107,7 +108,7 @@ class _Observed:
     servers: dict[ServerId, Server] = field(default_factory=dict)
     """The latest state of each server. That of a lost disk stays, like a server that is down."""
     history: dict[tuple[object, ...], Fact] = field(default_factory=dict)
-    """All elections, and each term's latest commit, which implies its earlier ones."""
+    """All elections, and each term's latest commit and applied entry, which imply earlier ones."""
     is_checked: bool = True
 
 
@@ -155,6 +156,11 @@ class Monitor:
     def _record(self, cluster: _Observed, step: Step) -> None:
         cluster.servers[step.after.server_id], cluster.is_checked = step.after, False
         for fact in facts(step.before, step.after, step.effects):
+            if isinstance(fact, Applied):
+                latest = cluster.history.setdefault((Applied, fact.entry.term), fact)
+                if isinstance(latest, Applied) and latest.index < fact.index:
+                    cluster.history[Applied, fact.entry.term] = fact
+                continue
             cluster.history[type(fact), fact.term, step.after.server_id] = fact
             if isinstance(fact, Committed):
                 payload = fact.entry.payload
@@ -184,5 +190,7 @@ def _describe(value: object) -> str:
             return f"server {value.leader_id} elected in term {value.term}"
         case Committed():
             return f"index {value.index} committed in term {value.term}"
+        case Applied():
+            return f"index {value.index} applied with an entry of term {value.entry.term}"
         case _:
             return repr(value)

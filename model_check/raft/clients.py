@@ -33,7 +33,7 @@ from spec.clients import (
     new_client,
 )
 from spec.events import ClientRequest, ClientRequestAccepted, Effects, Event, ReadReady, ReadRequest
-from spec.history_variables import Committed, Fact, led
+from spec.history_variables import Applied, Committed, Fact, led
 from spec.leases import holds_lease
 from spec.messages import Message, ReadIndexRequest
 from spec.sessions import ClientCommand
@@ -146,7 +146,7 @@ class Clients(Part[Client]):
 
     def is_past(self, process: int, state: Client, fact: Facts) -> bool:
         """Return whether a client lets the search drop a history record: any but a commit."""
-        return not isinstance(fact, Committed)
+        return not isinstance(fact, Committed | Applied)
 
     def within_bounds(self, state: Client) -> bool:
         return state.reads <= self.bounds.reads and state.commands <= self.bounds.commands

@@ -31,7 +31,7 @@ from spec.clients import Client, ClientFact
 from spec.disk import ServerOnDisk, WriteCompletes, recovered
 from spec.events import Restart
 from spec.fast_replace import maker
-from spec.history_variables import Committed, Fact, remembers
+from spec.history_variables import Applied, Fact, remembers
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import DURABLY
@@ -81,7 +81,7 @@ VIEWS: dict[type, Callable[[object], object]] = {
 """For each parameter type, the view of a process state. It returns ``None`` to skip a process."""
 
 
-def snapshots_remember(commit: Committed, state: object) -> bool | None:
+def snapshots_remember(commit: Applied, state: object) -> bool | None:
     """Check that a snapshot was made of the committed entries, each at its index (§7).
 
     It applies where snapshots list the applied entries (``spec.history_variables.remembered``).
@@ -95,7 +95,7 @@ def snapshots_remember(commit: Committed, state: object) -> bool | None:
 
 SNAPSHOTS_REMEMBER = Property(
     name="snapshots_remember",
-    over=(AnyFact(Committed), AnyState()),
+    over=(AnyFact(Applied), AnyState()),
     predicate=snapshots_remember,
     title="Snapshots match the committed log",
     sentence="A snapshot was made of the entries that were committed, each at its index.",

@@ -1,4 +1,4 @@
-"""Check the properties about history: past elections and committed entries.
+"""Check the properties about history: past elections, and committed and applied entries.
 
 A step is checked only against the commits at the log indices that it changed.
 """
@@ -13,7 +13,7 @@ from typing import Any
 from model_check.model import AllWhere, AnyFact, AnyState, Property
 from model_check.reporting.trace_step import Violation
 from model_check.runs.step_evaluation import violation_of
-from spec.history_variables import Committed, Elected, Fact
+from spec.history_variables import Applied, Committed, Elected, Fact
 from spec.log import agreement, base_index, last_index
 from spec.properties.commitment import has_committed_entry
 from spec.state import Index, Server, ServerId
@@ -32,6 +32,7 @@ class History:
             self._shapes[shape].append(prop)
         self._elections: list[Elected] = []
         self._commits: defaultdict[Index, list[Committed]] = defaultdict(list)
+        self._applied: defaultdict[Index, list[Applied]] = defaultdict(list)
         self._lacking: dict[ServerId, dict[int, Committed]] = {i: {} for i in servers}
         """The commits that each server lacks in its log, keyed by object identity."""
 
@@ -40,6 +41,9 @@ class History:
         for fact in new:
             if isinstance(fact, Elected):
                 self._elections.append(fact)
+            elif isinstance(fact, Applied):
+                if fact not in self._applied[fact.index]:
+                    self._applied[fact.index].append(fact)
             elif fact not in self._commits[fact.index]:
                 self._commits[fact.index].append(fact)
 
@@ -63,16 +67,29 @@ class History:
         """Yield the violations of history properties that a step causes."""
         has_other_log, is_longer = after.log is not before.log, False
         if has_other_log or after.commit_index != before.commit_index:
-            for commit in self._affected_commits(before, after):
-                yield from self._violations_of(commit, [after])
+            for index in _affected_indices(before, after):
+                for applied in self._applied.get(index, ()):
+                    yield from self._check_shape((Applied, AnyState), applied, after)
+                for commit in self._commits.get(index, ()):
+                    yield from self._violations_of(commit, [after])
         for fact in new:
-            is_longer = True
-            yield from self._add(fact)
+            if isinstance(fact, Applied):
+                yield from self._add_applied(fact)
+            else:
+                is_longer = True
+                yield from self._add(fact)
         if is_longer or has_other_log or after.configuration != before.configuration:
             for server in self._servers.values():
                 yield from self._violations_of_candidate(server)
 
-    def _add(self, fact: Fact) -> Iterator[Violation]:
+    def _add_applied(self, fact: Applied) -> Iterator[Violation]:
+        """Record an applied entry, and yield its conflicts with the servers."""
+        if fact not in self._applied[fact.index]:
+            self._applied[fact.index].append(fact)
+            for server in self._servers.values():
+                yield from self._check_shape((Applied, AnyState), fact, server)
+
+    def _add(self, fact: Elected | Committed) -> Iterator[Violation]:
         """Record an election or a commit, and yield its conflicts with earlier ones.
 
         Commits at different indices never conflict.
@@ -97,23 +114,13 @@ class History:
         self._commits[fact.index].append(fact)
         yield from self._violations_of(fact, self._servers.values())
 
-    def _affected_commits(self, before: Server, after: Server) -> Iterator[Committed]:
-        """Yield the commits at indices that a step changed, or that its commit index crossed."""
-        same = agreement(before.log, after.log)
-        if base_index(after.log) < base_index(before.log):  # no rule shrinks a snapshot
-            same = base_index(after.log)
-        end = max(last_index(before.log), last_index(after.log))
-        known = sorted((before.commit_index, after.commit_index))
-        for index in {*range(same + 1, end + 1), *range(known[0] + 1, known[1] + 1)}:
-            yield from self._commits.get(Index(index), ())
-
     def _violations_of(self, commit: Committed, changed: Iterable[Server]) -> Iterator[Violation]:
         """Yield the violations of properties that compare a committed entry with the servers.
 
-        They concern one of the ``changed`` servers, or the set of servers that hold the entry.
+        They concern the set of servers that hold the entry, which the ``changed`` ones may have
+        joined or left.
         """
         for server in changed:
-            yield from self._check_shape((Committed, AnyState), commit, server)
             if has_committed_entry(commit, server):
                 self._lacking[server.server_id].pop(id(commit), None)
             else:
@@ -139,6 +146,16 @@ class History:
 
     def _check_shape(self, shape: tuple[Any, ...], *values: object) -> Iterator[Violation]:
         return check_each(self._shapes[shape], *values)
+
+
+def _affected_indices(before: Server, after: Server) -> Iterable[Index]:
+    """Return the log indices that a step changed, or that its commit index crossed."""
+    same = agreement(before.log, after.log)
+    if base_index(after.log) < base_index(before.log):  # no rule shrinks a snapshot
+        same = base_index(after.log)
+    end = max(last_index(before.log), last_index(after.log))
+    known = sorted((before.commit_index, after.commit_index))
+    return map(Index, {*range(same + 1, end + 1), *range(known[0] + 1, known[1] + 1)})
 
 
 def check_each(properties: Iterable[Property], *values: object) -> Iterator[Violation]:

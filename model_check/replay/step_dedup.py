@@ -23,7 +23,7 @@ from typing import Any, get_type_hints
 
 from model_check.replay.merge import ReplayedStep
 from spec.events import ClientRequest, ReadRequest
-from spec.history_variables import Elected, Fact
+from spec.history_variables import Applied, Elected, Fact
 from spec.log import agreement, base_index, entries_from, last_index, last_term
 from spec.state import (
     NO_ROUND,
@@ -155,6 +155,8 @@ class StepDedup:
         if stable_fields(before) != stable_fields(after):
             return False
         for fact in new:
+            if isinstance(fact, Applied):  # the form has the commit index, and all logs agree
+                continue
             if isinstance(fact, Elected) or after.server_id != self._counted_by:
                 self._counted_by = after.server_id
                 return False

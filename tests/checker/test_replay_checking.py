@@ -30,7 +30,7 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
-from spec.history_variables import Committed, Elected, facts, initial_server
+from spec.history_variables import Applied, Committed, Elected, facts, initial_server
 from spec.log import base_index
 from spec.persistent_sequence import Entries
 from spec.properties.base import Step
@@ -141,7 +141,7 @@ def test_replay_supports_the_quantifiers_of_every_property():
         (Elected, Elected),
         (Committed, Committed),
         (Committed, Elected),
-        (Committed, AnyState),
+        (Applied, AnyState),
         (Committed, AllWhere),
         (Committed, AnyState, AllWhere),
     }

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from spec.fencing import Evidence
-from spec.history_variables import Committed, Elected
+from spec.history_variables import Applied, Committed, Elected
 from spec.identity import ClusterId, Identity, Introduction
 from spec.log import base_index, last_index
 from spec.messages import Message
@@ -162,6 +162,18 @@ class CommittedIn:
 
     cluster: ClusterId
     commit: Committed
+
+
+@dataclass(frozen=True, slots=True)
+class AppliedIn:
+    """An entry that a server has applied, in the cluster with this ID."""
+
+    cluster: ClusterId
+    commit: Applied
+
+
+IN_CLUSTER: dict[type, type] = {Elected: ElectedIn, Committed: CommittedIn, Applied: AppliedIn}
+"""For each kind of fact, the kind that also names its cluster."""
 
 
 class Transition(NamedTuple):

@@ -1,0 +1,86 @@
+"""The properties of Figure 3 see elections and commits, whichever rule causes them."""
+
+from __future__ import annotations
+
+import pytest
+
+from impl.testing.properties import KINDS, cases
+from model_check import check
+from model_check.raft.flags import parse_setup
+from model_check.raft.model import RaftModel
+from model_check.raft.mutants import Mutant, Patch, load
+from model_check.replay.history_properties import History
+from spec.fast_replace import replace
+from spec.history_variables import facts, initial_server
+from spec.invariants import state_machine_safety
+from spec.state import Command, Entry, Log
+
+NOBODY_COUNTS = Patch(
+    old="    return commit_up_to(server, agreed, counted_by=server.configuration)",
+    new="    return server, ()",
+)
+CANDIDATES_COMMIT = Patch(
+    old="        case events.RetryTimeout():\n",
+    new="        case events.RetryTimeout() if isinstance(server.role, Candidate):\n"
+    "            return commit_up_to(server, last_index(server.log))\n"
+    "        case events.RetryTimeout():\n",
+)
+FOLLOWERS_COMMIT_ANY_TERM = Patch(
+    old="    stored_index = ",
+    new="    server, more = commit_up_to(server, index_of_last_new_entry)\n"
+    "    committed += more\n    stored_index = ",
+)
+UNANNOUNCED = Patch(old="(BecameLeader(term=server.current_term), *timer)", new="timer")
+VOTES_AGAIN = Patch(
+    old="    granted = ", new="    server = replace(server, voted_for=None)\n    granted = "
+)
+
+
+def violated(name, bounds, *patches):
+    mutant = Mutant(name="edit", title="", seen_in="", harmless="unknown", patches=patches)
+    result = check(RaftModel(parse_setup(bounds), load(mutant)), only=[name])
+    return result.trace and result.trace.violation.property.name
+
+
+def test_state_machine_safety_sees_what_candidates_commit():
+    name, bounds = "state_machine_safety", "--servers 3 --terms 3 --log-length 1"
+    assert violated(name, bounds, NOBODY_COUNTS, CANDIDATES_COMMIT) == name
+
+
+@pytest.mark.slow
+def test_state_machine_safety_sees_what_followers_commit():
+    name, bounds = "state_machine_safety", "--servers 3 --terms 4 --log-length 1"
+    assert violated(name, bounds, FOLLOWERS_COMMIT_ANY_TERM) == name
+
+
+def test_election_safety_sees_a_leader_that_does_not_announce_itself():
+    name, bounds = "election_safety", "--servers 2 --terms 1 --log-length 0"
+    assert violated(name, bounds, UNANNOUNCED, VOTES_AGAIN) == name
+
+
+def commits_of_two_followers():
+    """Yield the steps in which two followers commit different entries, with a crash between."""
+    for server_id in (1, 2):
+        log = Log(entries=(Entry(term=server_id, payload=Command(data=b"x")),))
+        before = replace(initial_server(server_id, (1, 2, 3)), current_term=2, log=log)
+        after = replace(before, commit_index=1)
+        yield before, after
+        if server_id == 1:
+            yield after, before
+
+
+def test_replay_compares_the_commits_of_followers():
+    servers = {i: initial_server(i, (1, 2, 3)) for i in (1, 2, 3)}
+    history = History(RaftModel(parse_setup("--servers 3")).properties(), servers)
+    found = []
+    for before, after in commits_of_two_followers():
+        servers[after.server_id] = after
+        found += history.violations(before, after, facts(before, after, ()))
+    assert {violation.property.name for violation in found} == {"state_machine_safety"}
+
+
+def test_the_simulator_compares_the_commits_of_followers():
+    steps = [*commits_of_two_followers()]
+    history = [fact for before, after in steps for fact in facts(before, after, ())]
+    every = cases(KINDS["state_machine_safety"], [steps[-1][1]], history)
+    assert False in [state_machine_safety(*case) for case in every]
