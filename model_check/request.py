@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
+from model_check.core.search_loop import Extension
 from model_check.core.state_space import StateSpace
 from model_check.core.transitions import Transitions
 from model_check.model import (
@@ -37,6 +38,8 @@ class Request:
     workers: int
     expand: Expand | None
     monitor: Monitor
+    extensions: Sequence[Extension] = ()
+    """What each search gets besides the monitor."""
 
     def goals_of(self, model: AnyModel) -> list[Goal]:
         """Return the goals that are to be checked."""

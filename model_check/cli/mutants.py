@@ -12,7 +12,7 @@ from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, every, load, load_lost_disk
 from model_check.raft.setup import Setup
-from model_check.reporting.result import EXIT_MUTANTS, EXIT_OK
+from model_check.reporting.result import EXIT_MUTANTS, EXIT_OK, EXIT_STOPPED
 
 HEADER = (
     "| mutant | bug | result | killed by | servers / terms / log | steps | states | s |\n"
@@ -52,6 +52,10 @@ def run(mutant: Mutant, workers: int) -> Row:
     else:
         model, bounds = RaftModel(mutant.setup, load(mutant)), format_bounds(mutant.setup)
     result = check_after(model, mutant.schedule, workers=workers, only=mutant.only)
+    if result.result == "interrupted":
+        raise KeyboardInterrupt
+    if result.exit_code == EXIT_STOPPED:
+        return Row(mutant=mutant, as_expected=False, ends=str(result), bounds=bounds)
     found = ", ".join(result.missing_witnesses)
     ends = "killed: the witness is not reached"
     if result.trace and result.trace.violation:

@@ -50,13 +50,21 @@ def check_after(model: AnyModel, scenario: str, **options: Any) -> Result:
         description=partial(str, f"{unreduced.description()}, after {scenario}"),
     )
     found = check(rest, **options)
-    if found.trace is None:
-        return found
-    steps = run.steps + found.trace.steps
-    combined = replace(found.trace, model=unreduced, initial=run.initial, steps=steps)
-    if combined.asked_after is not None:
-        combined = replace(combined, asked_after=len(run.steps) + combined.asked_after)
-    return replace(found, trace=combined, depth=combined.length)
+    if found.unconfirmed:
+        found = replace(found, unconfirmed=_joined(run, found.unconfirmed))
+    if found.trace:
+        trace = _joined(run, found.trace)
+        found = replace(found, trace=trace, depth=trace.length)
+    return found
+
+
+def _joined(scenario: Trace, rest: Trace) -> Trace:
+    """Return a run that began at the end of a scenario, with the scenario's steps before it."""
+    steps = scenario.steps + rest.steps
+    asked = None if rest.asked_after is None else len(scenario.steps) + rest.asked_after
+    return replace(
+        rest, model=scenario.model, initial=scenario.initial, steps=steps, asked_after=asked
+    )
 
 
 def shortest_to(model: AnyModel, name: str) -> Trace | None:
@@ -67,7 +75,12 @@ def shortest_to(model: AnyModel, name: str) -> Trace | None:
     never = copy(model)
     prop = _never(known[name])
     setattr(never, "properties", lambda: [prop])  # noqa: B010 (mypy refuses to assign a method)
-    return check(never, only=[prop.name], with_goals=False).trace
+    result = check(never, only=[prop.name], with_goals=False)
+    if result.result == "interrupted":
+        raise KeyboardInterrupt
+    if result.result == "stopped":
+        raise ModelError(f"the search for {name} was {result}")
+    return result.trace
 
 
 def _never(witness: Witness) -> Property:

@@ -139,6 +139,8 @@ class Result:
     dead_end: DeadEnd | None = None
     trace: Trace | None = None
     """The run that leads to the violation or the dead end."""
+    unconfirmed: Trace | None = None
+    """A counterexample that may be due to a shortcut or a hint: the search ended before it knew."""
     last: tuple[object, ...] = ()
     """If the run was stopped, the process states found last: they show what grows without bound."""
     under_way: int = 0
@@ -152,6 +154,9 @@ class Result:
     def __str__(self) -> str:
         """Return the verdict in one line; a stopped run never looks like a pass."""
         remark = f"; {self.reason}" if self.reason else ""
+        incomplete = "the search is incomplete"
+        if self.unconfirmed:
+            incomplete += ", and has found a counterexample that it could not confirm"
         match self.result:
             case "exhausted":
                 return self._exhausted() + self.scope.remarks
@@ -173,9 +178,9 @@ class Result:
                     )
                 return f"dead end: {goal.full_name}: the goal is no longer reachable{remark}"
             case "interrupted":
-                return f"{self.reason}: the search is incomplete"
+                return f"{self.reason}: {incomplete}"
             case _:
-                return f"stopped at {self.reason}: the search is incomplete"
+                return f"stopped at {self.reason}: {incomplete}"
 
     def _exhausted(self) -> str:
         """Return the verdict of an exhausted search, claiming no more than its scope."""

@@ -2,5 +2,6 @@
 
 ``step_evaluation`` defines a step and a violation, and ``stepper`` takes a run step by step.
 ``trace_reconstruction`` follows a path of the search with reductions, and ``shrinking`` replays and
-shortens a run. ``simulation`` takes random walks.
+shortens a run. ``confirmation`` repeats a run without a model's shortcuts. ``simulation`` takes
+random walks.
 """

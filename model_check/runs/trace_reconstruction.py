@@ -21,13 +21,21 @@ from model_check.runs.stepper import Path
 
 
 def trace_to(
-    model: AnyModel, space: StateSpace, node: int, prop: Property | None = None
+    model: AnyModel,
+    space: StateSpace,
+    node: int,
+    prop: Property | None = None,
+    length: int | None = None,
 ) -> Trace | None:
     """Rebuild a concrete run to a state that the search stored; ``None`` if the model has none.
 
-    With a property, the run violates it: at the latest in that node, or by a step from there.
+    With a property, the run violates it within ``length`` steps that change a process: at the
+    latest in that node, or by a step from there. The search's tables are only read, since Ctrl-C
+    may have interrupted a change to them.
     """
-    tuples, tried, checked = space.path_to(node), set[Content](), [prop] if prop else []
+    tuples = [space.renamings_of(number) for number in space.path_to(node)]
+    number_of, last = space.transitions.table.numbering.find, len(tuples) - 1
+    tried, checked = set[Content](), [prop] if prop else []
     stack: list[Iterator[Path]] = [(Path(model, s, checked) for s in model.initial_states())]
     taken: list[list[TraceStep]] = []
     """The steps at each depth. A path holds only its own, so that a copy of it stays small."""
@@ -37,14 +45,14 @@ def trace_to(
             stack.pop()
             continue
         if not path.violation:
-            if depth == len(tuples) or space.tuple_of(path.states) != tuples[depth]:
+            if depth > last or tuple(map(number_of, path.states)) not in tuples[depth]:
                 continue
             _saturate(path, prop)
         taken[depth:], path.steps = [path.steps], []
-        if path.violation or (prop is None and depth == len(tuples) - 1):
+        if path.violation or (prop is None and depth == last):
             path.steps = [*chain(*taken)]
             return _trimmed(path, prop)
-        if (key := Content((depth, path.content()))) not in tried:
+        if depth != length and (key := Content((depth, path.content()))) not in tried:
             tried.add(key)
             moves = [step for step, _ in path.choices() if step.moves]
             stack.append(map(path.after, moves))
