@@ -106,14 +106,18 @@ DECISIONS = {
         --model --set --mutant --all-mutants --refinement --clocks-jump model directories
         Model.initial_states Model.initial_messages Model.initial_facts Model.actions Model.act
         Model.deliver Model.channel Model.may_end Model.need_not_happen Model.properties
-        Model.witnesses Model.goals
+        Model.witnesses Model.goals Witness.over Witness.predicate Witness.expected
+        Eventually.allows Eventually.asked Eventually.reached Eventually.view Eventually.down
+        Eventually.fair Eventually.strongly_fair Eventually.fair_channels Eventually.for_good
+        Eventually.once Eventually.over
     """,
     "changes only speed or output": """
         --workers --cluster --shards --checkpoint --resume --json --trace --details --quiet --help
         --version --list-mutants workers checkpoints report expand options
         Model.rank Model.weight Model.kinds Model.name Model.notation Model.name_of Model.show
         Model.kind_of_action Model.kind_of_message Model.description Model.look Model.label
-        Model.changes Model.is_crash Model.parts
+        Model.changes Model.is_crash Model.parts Witness.name Witness.title Witness.sentence
+        Eventually.name Eventually.title Eventually.sentence
     """,
 }
 FEATURES_DECIDED = """
@@ -130,7 +134,8 @@ def inputs():
             yield (action.option_strings or [action.dest])[-1]
     for function in (check, check_after, simulate, replay):
         yield from inspect.signature(function).parameters
-    for kind in (Limits, Reductions, AnyState):
+    # ``Witness`` has all fields of a property, and ``Eventually`` all those of a goal.
+    for kind in (Limits, Reductions, AnyState, Witness, Eventually):
         yield from (f"{kind.__name__}.{field.name}" for field in fields(kind))
     yield from (f"Model.{name}" for name in dir(Model) if not name.startswith("_"))
 
