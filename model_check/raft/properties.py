@@ -186,6 +186,8 @@ def of_steps(predicate: Predicate, kind: type = Step) -> Predicate:
         last, made = _last_batch
         if last is not steps:
             _, made = _last_batch[:] = steps, [*map(_server_step, steps)]
+        if all(made):  # the usual case, and this loop runs millions of times
+            return [*map(predicate, made)]
         return [None if step is None else predicate(step) for step in made]
 
     vars(apply)["at_once"] = at_once

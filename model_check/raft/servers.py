@@ -19,6 +19,7 @@ from model_check.raft.setup import Membership, Setup, Snapshots
 from spec.check_quorum import forget_leader, hears_leader
 from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
+    BecameLeader,
     ChangeLearners,
     ChangeMembership,
     ClientRequest,
@@ -221,10 +222,12 @@ class Servers(Part[Server]):
         if after is state and not (effects or replies or client_facts):
             return make_outcome(state, (), (), (state, action, state, ()))
         sent = tuple([(e.to, e.message) for e in effects if isinstance(e, Send)])
+        # ``facts`` reads fields that the rule may not have read, which defeats the read-set cache.
+        is_eventful = after is not state or BecameLeader in map(type, effects)
         return make_outcome(
             after_timeout(after) if self.early_timeouts and after is not state else after,
             (*sent, *replies),
-            (*facts(state, after, effects), *client_facts),
+            (*facts(state, after, effects), *client_facts) if is_eventful else client_facts,
             (state, action, after, effects),
         )
 
