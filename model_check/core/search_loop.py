@@ -58,7 +58,7 @@ class Statistics(NamedTuple):
 
 
 class Stopwatch:
-    """Measures elapsed seconds by activity."""
+    """Measures elapsed seconds by activity. A subclass may end an activity that takes too long."""
 
     def __init__(self) -> None:
         self.spent: defaultdict[str, float] = defaultdict(float)
@@ -98,6 +98,7 @@ class Loop(ABC):
         self.stopwatch, self.extensions = stopwatch, list[Extension]()
         self.finding: Finding | None = None
         self.is_between_chunks = False
+        self._is_checking = False
 
     @abstractmethod
     def expand(self, count: int) -> None:
@@ -124,18 +125,19 @@ class Loop(ABC):
 
     def run(self) -> None:
         """Search until ``is_finished``."""
+        self.is_between_chunks = True
         while True:
             if not any(extension.checks_elsewhere(self) for extension in self.extensions):
                 self.check_new()
             if self.is_finished():
                 return
-            self.is_between_chunks = True
             for extension in self.extensions:
                 extension.before_chunk(self)
             self.is_between_chunks = False
             try:
                 with self.stopwatch.timing("expanding states and evaluating steps"):
                     self.expand(min(32 + self.counters.expanded // 2, CHUNK))
+                self.is_between_chunks = True
             except ModelError:  # it may come from a state that violates a property
                 self.check_new()
                 if not self.finding:
@@ -143,12 +145,24 @@ class Loop(ABC):
                 self.counters.queued = 0
 
     def check_new(self) -> None:
-        """Check the new states and steps, and keep the nearest violation."""
+        """Check the new states and steps, then let the extensions verify what they assume."""
         with self.stopwatch.timing("checking properties"):
-            found = [self.finding] if self.finding else []
-            self.finding = min(found + self.find_violations(), default=None)
+            self.check_properties()
             for extension in self.extensions:
                 extension.after_check(self)
+
+    def check_properties(self) -> bool:
+        """Check the new states and steps, and keep the nearest violation.
+
+        Return false if that is impossible: a check that was interrupted cannot be continued.
+        """
+        if self._is_checking:
+            return False
+        self._is_checking = True
+        found = [self.finding] if self.finding else []
+        self.finding = min(found + self.find_violations(), default=None)
+        self._is_checking = False
+        return True
 
     def violated(self) -> Property:
         """Return the property that the search has found to be violated."""

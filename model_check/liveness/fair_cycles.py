@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from model_check.core.arrays import Words, pointer
+from model_check.core.arrays import Words, call_polling, pointer
 from model_check.liveness.fairness import FULFILS, STRONG, TRIGGERS, WEAK, Fairness
 from model_check.liveness.goals_unreduced import States
 from model_check.liveness.kernel import ffi, lib
@@ -51,7 +51,7 @@ class FairCycles:
             arrays[name] = np.zeros(size // 4, np.uint32)
         fields = {name: pointer(array) for name, array in arrays.items()}
         fields |= {"states": count, "marks_all": wanted is not None}
-        lib.find_fair_cycles(ffi.new("struct cycles *", fields))
+        call_polling(lib.find_fair_cycles, ffi.new("struct cycles *", fields), poll=states.poll)
         self.leads = arrays["leads"]
         """[state] -> whether such a run starts there."""
 

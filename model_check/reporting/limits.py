@@ -1,4 +1,9 @@
-"""The progress of a check, the limits that end it early, and where its time goes."""
+"""The progress of a check, the limits that end it early, and where its time goes.
+
+A search tests its limits between two chunks of states, where it can be saved and resumed. Other
+work need not come to such a point soon, or ever: a saturation, a slow predicate, the search for a
+goal. So a timer also tests the limits, and ends an activity that overruns one, as Ctrl-C would.
+"""
 
 from __future__ import annotations
 
@@ -6,20 +11,31 @@ import gc
 import resource
 import sys
 import time
+import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
 from model_check.core.search_loop import Extension, Loop, Stopwatch
+from model_check.core.transitions import Transitions
+from model_check.model import Model
 from model_check.reporting.result import Sharing
+from model_check.reporting.timer import every
 
 ESTIMATE_AFTER = 1 << 15
 """The time left is estimated once this many states are expanded."""
+POLL_S, GRACE_S = 0.1, 0.5
+"""How often the limits are tested within an activity, and for how long it may overrun one."""
+LONG_SATURATION = 256
+"""A search that stops in a saturation with this many messages and facts shows the last one."""
 
 
-class LimitReached(Exception):
-    """The search stopped before its end; the message names the limit."""
+class LimitReached(BaseException):
+    """The search stopped before its end; the message names the limit.
+
+    It may be raised inside a function of the model, where an ``Exception`` would be a violation.
+    """
 
 
 STOP_ERRORS = (LimitReached, MemoryError, KeyboardInterrupt)
@@ -28,9 +44,10 @@ STOP_ERRORS = (LimitReached, MemoryError, KeyboardInterrupt)
 
 def ending(error: BaseException) -> tuple[str, str]:
     """Return the result and the reason of a search that one of ``STOP_ERRORS`` has ended."""
+    result, reason = "stopped", "the memory limit" if isinstance(error, MemoryError) else str(error)
     if isinstance(error, KeyboardInterrupt):
-        return "interrupted", "interrupted"
-    return "stopped", "the memory limit" if isinstance(error, MemoryError) else str(error)
+        result = reason = "interrupted"
+    return result, "; ".join([reason, *getattr(error, "__notes__", ())])
 
 
 @dataclass(slots=True)
@@ -84,6 +101,65 @@ class Monitor(Stopwatch, Extension):
         super().__init__()
         self.limits, self._report = limits, report
         self.progress, self.began = Progress(), time.monotonic()
+        self.defers_interrupts = self.is_interrupted = False
+        """Whether Ctrl-C is treated like a limit, and whether it has been pressed."""
+        self.release_memory: Callable[[], object] = lambda: None
+        """Gives back the memory that need not be resident."""
+        self._transitions: Callable[[], Transitions | None] = lambda: None
+        self._next_poll = 0.0
+        self._overrun_since: float | None = None
+        self._raised: BaseException | None = None
+
+    def watch(self, transitions: Transitions) -> None:
+        """Enforce the limits within the saturations of the searches that use these transitions."""
+        self._transitions, transitions.poll = weakref.ref(transitions), self.poll
+
+    @contextmanager
+    def timing(self, activity: str) -> Iterator[None]:
+        """Measure an activity, and end it by an exception if it overruns a limit."""
+        self._overrun_since = self._raised = None
+        is_limited = self.defers_interrupts or self.limits != Limits()
+        timer = every(POLL_S, self.poll) if is_limited else nullcontext()
+        try:
+            try:
+                with super().timing(activity), timer:
+                    yield
+            finally:
+                if self._raised:  # also if the model has caught it, and so spoilt a result
+                    raise self._raised
+        except STOP_ERRORS as error:
+            if note := _endless_saturation(self._transitions()):
+                error.__notes__ = [note]
+            raise
+
+    def poll(self) -> None:
+        """Raise if the present activity has overrun a limit by ``GRACE_S``. This is cheap."""
+        if (now := time.monotonic()) < self._next_poll:
+            return
+        self._next_poll = now + POLL_S / 2
+        if not (error := self._overrun()):
+            self._overrun_since = None
+        elif self._overrun_since is None:
+            self._overrun_since = now
+        elif now - self._overrun_since >= GRACE_S:
+            self._raised = error
+            raise error
+
+    def _overrun(self) -> BaseException | None:
+        """Return the exception for a limit that is reached.
+
+        A chunk adds a bounded number of states. In a saturation, each message stands for a state.
+        """
+        if self.is_interrupted:
+            return KeyboardInterrupt()
+        self.release_memory()
+        transitions = self._transitions()
+        states = transitions.struct.saturating if transitions else -1
+        try:
+            self.limits.enforce(Progress(states=states or -1, seconds=self.elapsed()))
+        except LimitReached as error:
+            return error
+        return None
 
     def before_chunk(self, search: Loop) -> None:
         """Report the progress of a search, and enforce the limits."""
@@ -109,9 +185,23 @@ class Monitor(Stopwatch, Extension):
         self.limits.enforce(self.progress)
 
     def enforce_time(self) -> None:
-        """Enforce the time limit alone, in work that adds no states."""
+        """Enforce the time limit at once, and the others as ``poll`` does."""
+        self.poll()
         if self.limits.seconds is not None:
             Limits(seconds=self.limits.seconds).enforce(Progress(seconds=self.elapsed()))
+
+
+def _endless_saturation(transitions: Transitions | None) -> str:
+    """Describe the saturation that a search has stopped in, if it is a long one."""
+    if not transitions or (count := transitions.struct.saturating) < LONG_SATURATION:
+        return ""
+    model, (*positions, value) = transitions.model, transitions.tokens[-1]
+    assert isinstance(model, Model)
+    last = f"the fact {model.show(value):.200}"
+    if len(positions) > 1:
+        source, target = (model.name_of(transitions.processes[p]) for p in positions)
+        last = f"{model.show(value):.200} from {source} to {target}"
+    return f"steps that change no process had added {count:,} messages or facts, the last {last}"
 
 
 def memory_bytes() -> int:

@@ -16,6 +16,9 @@ And for every fact f ever recorded, if p in s is past f:
 * p stays past f along every step, and no fact that p records on it conflicts with f;
 * s does not conflict with f, and no property quantifies over f and more than one other value;
 * all this commutes with renaming.
+
+A witness that is true of a dropped message or fact may be *hidden*. That matters only if the search
+has not reached it otherwise, so it is recorded for the caller.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ import numpy as np
 
 from model_check.core.arrays import Words, unique, view
 from model_check.core.model_calls import outcomes_of
-from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property
+from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property, Witness
 from model_check.core.reductions import SideConditionFailure
 from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
 from model_check.core.values import Content, Numbering, same
@@ -68,6 +71,8 @@ class RelevanceCheck:
         """Steps that the search skips are checked in one out of this many states."""
         self.pairs = 0
         """The number of (state, message) and (step, message) pairs that were verified."""
+        self.hidden: dict[str, SideConditionFailure] = {}
+        """For each witness that may be hidden, the condition that fails if it was not reached."""
 
     def _all_steps(self) -> Words:
         """Return each step under each process permutation, as (before, after, recorded facts)."""
@@ -210,33 +215,44 @@ class RelevanceCheck:
 
     def _violated_condition(self, state: int, message: int, kept: int, cache: ReadSetCache) -> str:
         """Return the condition violated if ``kept`` replaces a message, or an empty string."""
-        effects = self._effects(state, message)
+        effects, reached = self._effects(state, message)
+        same_effects, also_reached = list[object](), set[str]()
+        if kept != OBSOLETE:
+            same_effects, also_reached = cache.once(self._effects, state, kept)
+        for name in reached - also_reached:
+            condition = f"no dropped or merged message reaches the witness {name}"
+            self.hidden.setdefault(
+                name, SideConditionFailure("obsolete", condition, state, message)
+            )
         if kept == OBSOLETE:
             return "an obsolete message has no effect" if effects else ""
-        if not _are_same_sets(cache.once(self._effects, state, kept), effects):
+        if also_reached - reached or not _are_same_sets(same_effects, effects):
             return "a message and its representative have the same effect"
         return ""
 
-    def _effects(self, state: int, message: int) -> list[object]:
-        """Return the effects of a delivery, except outcomes that do nothing.
+    def _effects(self, state: int, message: int) -> tuple[list[object], set[str]]:
+        """Return the effects of a delivery, and the witnesses that it reaches.
 
-        Each is the next state, the messages sent, the facts recorded, and the violated properties.
+        An effect is the next state, the messages sent, the facts recorded, and the violated
+        properties. Outcomes that do nothing are left out.
         """
-        effects: list[object] = []
+        effects, reached = list[object](), set[str]()
         transitions = self.transitions
         (p, before), (source, _, value) = transitions.states[state], transitions.tokens[message]
         call = transitions.table.call_of(p, before, source, value)
         outcomes = outcomes_of(transitions.processes, *call)
         if isinstance(outcomes, str):
-            return [outcomes]
+            return [outcomes], reached
         for outcome in outcomes:
             sends, facts = outcome.sends, outcome.facts if transitions.table.with_facts else ()
             checked = self.of_steps if outcome.step and state % self.stride == 0 else ()
-            violated = (*(c.name for c in checked if c.verdict(*outcome.step) is False),)
+            verdicts = [(prop, prop.verdict(*outcome.step)) for prop in checked]
+            violated = (*(prop.name for prop, verdict in verdicts if verdict is False),)
+            reached |= {p.name for p, verdict in verdicts if verdict and isinstance(p, Witness)}
             if sends or facts or violated or not same(outcome.state, transitions.state(state)):
                 added = (frozenset(map(Content, values)) for values in (sends, facts))
                 effects.append((outcome.state, *added, violated))
-        return effects
+        return effects, reached
 
     def _verify_steps(
         self,
@@ -290,19 +306,19 @@ class RelevanceCheck:
         yield from failures(condition, used | is_asymmetric)
         if not past.any():
             return
-        violations = self._conflicts(facts)
-        before, after, recorded = self._taken.T
-        violated = np.zeros_like(past)
+        before, after, _ = self._taken.T
         lost = np.zeros_like(past)
         np.logical_or.at(lost, before, past[before] & ~past[after])
-        for fact_set in unique(recorded).tolist():
-            states = before[recorded == fact_set]
-            for fact in self._sets.all[fact_set]:
-                violated[states] |= past[states] & violations[:, column[fact]]
         yield from failures("a fact that is past stays past", lost)
+        violated = self._fact_conflicts(self.properties, False, facts, past)
         yield from failures("no recorded fact violates a property with a past one", violated)
-        violated = self._state_conflicts(facts, past)
+        violated = self._state_conflicts(self.properties, False, facts, past)
         yield from failures("no state violates a property with a past fact", violated)
+        for witness in (prop for prop in self.properties if isinstance(prop, Witness)):
+            needed = self._fact_conflicts([witness], True, facts, past)
+            needed |= self._state_conflicts([witness], True, facts, past)
+            for failure in failures(f"the witness {witness.name} needs no past fact", needed):
+                self.hidden[witness.name] = failure
 
     def _past(self, facts: list[int], column: dict[int, int]) -> tuple[Words, Words]:
         """Return a table of whether the model lets each state forget each history record (fact).
@@ -324,26 +340,41 @@ class RelevanceCheck:
             is_asymmetric[state] = (answers[columns[images[state] == state]] != answers).any(axis=0)
         return past, is_asymmetric
 
-    def _conflicts(self, facts: list[int]) -> Words:
-        """Return [fact, other fact] -> whether the pair violates a property, in either order."""
+    def _fact_conflicts(
+        self, properties: list[Property], wanted: bool, facts: list[int], past: Words
+    ) -> Words:
+        """Return [state, past fact] -> whether it has the verdict with a fact of the next step."""
+        conflicts, found = self._conflicts(properties, wanted, facts), np.zeros_like(past)
+        before, _, recorded = self._taken.T
+        column = {fact: j for j, fact in enumerate(facts)}
+        for fact_set in unique(recorded).tolist() if conflicts.any() else ():
+            states = before[recorded == fact_set]
+            for fact in self._sets.all[fact_set]:
+                found[states] |= past[states] & conflicts[:, column[fact]]
+        return found
+
+    def _conflicts(self, properties: list[Property], wanted: bool, facts: list[int]) -> Words:
+        """Return [fact, other fact] -> whether the pair has the verdict, in either order."""
         violations, values = (
             np.zeros((len(facts), len(facts)), bool),
             self.transitions.values_of(facts),
         )
-        for prop in self.properties:
+        for prop in properties:
             match prop.over:
                 case AnyFact() as first, AnyFact() as second:
                     for (i, f), (j, g) in permutations(enumerate(values), 2):
                         self._poll()
                         if first.takes(f) and second.takes(g):
                             self.pairs += 1
-                            violations[i, j] |= prop.verdict(f, g) is False
+                            violations[i, j] |= prop.verdict(f, g) is wanted
         return violations | violations.T
 
-    def _state_conflicts(self, facts: list[int], past: Words) -> Words:
-        """Return a table of whether a state may forget a fact needed to detect a violation."""
+    def _state_conflicts(
+        self, properties: list[Property], wanted: bool, facts: list[int], past: Words
+    ) -> Words:
+        """Return [state, past fact] -> whether the two may have the verdict together."""
         violated, values = np.zeros_like(past), self.transitions.values_of(facts)
-        for prop in self.properties:
+        for prop in properties:
             kinds = tuple(q.kind for q in prop.over if isinstance(q, AnyFact))
             about = past & [isinstance(value, kinds) for value in values]
             match prop.over:
@@ -353,7 +384,7 @@ class RelevanceCheck:
                     for state, j in np.argwhere(about).tolist():
                         self.pairs += 1
                         verdict = prop.verdict(values[j], self.transitions.state(state))
-                        violated[state, j] |= verdict is False
+                        violated[state, j] |= verdict is wanted
                 case _:
                     violated |= about
         return violated

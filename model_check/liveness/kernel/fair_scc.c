@@ -41,6 +41,7 @@ static void split(struct cycles *g, word begin, word end)
         uint32_t next = g->order[i];
         while (depth || !low[next]) {
             if (!low[next]) {
+                tick(g->poll);
                 low[next] = ++visited;
                 g->path[depth++] = (struct frame){next, g->first[next], visited};
             }
@@ -86,6 +87,7 @@ static bool is_inner(const struct cycles *g, uint32_t state, word edge)
 static bool record(struct cycles *g, uint32_t state)
 {
     bool has_edge = false;
+    tick(g->poll);
     for (word edge = g->first[state]; edge < g->first[state + 1]; edge++) {
         bool inner = is_inner(g, state, edge);
         has_edge |= inner;
@@ -177,8 +179,10 @@ static bool reaches_fair_cycle(const struct cycles *g, word begin, word end)
 
 /* Set `leads` for the states of the region, and `on_cycle` for some or, with `marks_all`, for all
    states on fair cycles. */
-API void find_fair_cycles(struct cycles *g)
+API int find_fair_cycles(struct cycles *g, poll_function poll)
 {
+    CATCH_FAILURE();
+    g->poll = poll;
     word count = 0;
     for (word state = 0; state < g->states; state++) {
         g->component[state] = OUTSIDE;
@@ -196,4 +200,5 @@ API void find_fair_cycles(struct cycles *g)
             g->leads[g->order[i]] = leads;
         found |= leads;
     }
+    return 0;
 }

@@ -29,11 +29,12 @@ static void share_path(struct search *s, const struct goal *goal, const struct c
 
 /* Search breadth first from a tuple for one whose `best` value is enough. If there is one, give
    its value to the start, with the length of the whole path, and return true. */
-static bool search_from(struct search *s, const struct goal *goal, id start)
+static bool search_from(struct search *s, const struct goal *goal, id start, poll_function poll)
 {
     forget_nodes(s);
     emit_initial(s, tuple_at(s, start), NULL, 0);
     for (;;) {
+        tick(poll);
         for (size_t i = 0; i < s->starts.count; i++) {
             const struct candidate *found = candidate_at(s, i);
             if (found->tuple < goal->tuples && goal->best[found->tuple] >= goal->asked[start]) {
@@ -53,11 +54,12 @@ static bool search_from(struct search *s, const struct goal *goal, id start)
 }
 
 /* Search from each of these tuples. Return how many precede the first dead end. */
-API int search_from_each(void *search, const struct goal *goal, const id *starts, int count)
+API int search_from_each(void *search, const struct goal *goal, const id *starts, int count,
+                         poll_function poll)
 {
     CATCH_FAILURE();
     int done = 0;
-    while (done < count && search_from(search, goal, starts[done]))
+    while (done < count && search_from(search, goal, starts[done], poll))
         done++;
     return done;
 }

@@ -2,6 +2,9 @@
 
 typedef int64_t word;
 
+/* Each function below calls Python from time to time, and returns FAILED if that returns false. */
+typedef _Bool (*poll_function)(void);
+
 /* Progress values by their rank, for each tuple from which a goal is checked. */
 struct goal {
     size_t tuples;
@@ -11,10 +14,12 @@ struct goal {
 };
 
 /* `search` is a `struct search` of the core. */
-int search_from_each(void *search, const struct goal *goal, const uint32_t *starts, int count);
+int search_from_each(void *search, const struct goal *goal, const uint32_t *starts, int count,
+                     poll_function poll);
 
-void find_distances(word edges, const uint32_t *source, const uint32_t *target, const _Bool *allowed,
-                    uint32_t *last, uint32_t *earlier, word *distances, uint32_t *queue, word count);
+int find_distances(word edges, const uint32_t *source, const uint32_t *target, const _Bool *allowed,
+                   uint32_t *last, uint32_t *earlier, word *distances, uint32_t *queue, word count,
+                   poll_function poll);
 
 /* --- Fair cycles ------------------------------------------------------------------------------ */
 
@@ -51,6 +56,7 @@ struct cycles {
     struct frame *path;
     struct condition *conditions;
     word round; /* how many components were examined */
+    poll_function poll;
 };
 
-void find_fair_cycles(struct cycles *g);
+int find_fair_cycles(struct cycles *g, poll_function poll);
