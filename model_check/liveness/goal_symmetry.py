@@ -47,7 +47,7 @@ def asymmetric_state(
         for r in generators:
             yield renamed[r][rows[:, transitions.inverse[r]]]
 
-    check = OrbitCheck(evaluate, rename, len(transitions.renamings))
+    check = OrbitCheck(rename, len(transitions.renamings))
     rows = class_of[tuples]
-    check.values(rows[distinct(rows)[1]])
+    check.values(evaluate, rows[distinct(rows)[1]])
     return max(int(member[check.mismatch[1]].max()), 0) if check.mismatch else None

@@ -20,35 +20,30 @@ MOST_CACHED = 1 << 23
 
 
 class OrbitCheck:
-    """A function of rows of numbers, evaluated on the whole orbit of each row that it is given."""
+    """Evaluates one function of rows of numbers on the whole orbit of each row."""
 
-    def __init__(
-        self,
-        function: Callable[[Words], Words],
-        images: Callable[[Words], Iterable[Words]],
-        group_size: int,
-    ) -> None:
-        """Check ``function``, which maps rows to rows; ``images`` applies each generator."""
-        self._function, self._images = function, images
-        self._cache = RowCache(function)
+    def __init__(self, images: Callable[[Words], Iterable[Words]], group_size: int) -> None:
+        """Prepare the check; ``images`` renames some rows by each generator."""
+        self._images = images
+        self._cache = RowCache()
         self._at_once = max(ROWS_AT_ONCE // group_size, 1)
         self.mismatch: tuple[int, Words] | None = None
         """The first column of values that a renaming has changed, and the row that was renamed."""
 
-    def values(self, rows: Words) -> Words:
+    def values(self, function: Callable[[Words], Words], rows: Words) -> Words:
         """Return the values of some rows, and set ``mismatch`` if a renaming changes one."""
-        begins = range(0, len(rows), self._at_once)
-        return np.concatenate([self._complete(rows[i : i + self._at_once]) for i in begins])
+        batches = (rows[i : i + self._at_once] for i in range(0, len(rows), self._at_once))
+        return np.concatenate([self._complete(function, batch) for batch in batches])
 
-    def _complete(self, rows: Words) -> Words:
+    def _complete(self, function: Callable[[Words], Words], rows: Words) -> Words:
         """Return the values of the rows, after comparing those of the new rows' orbits."""
         if len(self._cache) > MOST_CACHED:
-            self._cache = RowCache(self._function)
-        result, new = self._cache.look_up(rows)
+            self._cache = RowCache()
+        result, new = self._cache.look_up(function, rows)
         frontier, expected = rows[new], result[new]
         while len(frontier) and not self.mismatch:
             images = np.concatenate([*self._images(frontier)])
-            found, new = self._cache.look_up(images)
+            found, new = self._cache.look_up(function, images)
             differs = found.reshape(-1, *expected.shape) != expected
             if differs.any():
                 _, row, column = np.argwhere(differs)[0].tolist()
