@@ -17,7 +17,8 @@ from model_check.proof.symbolic.covered_events import events_touched_by, must_be
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.obligations import client_requests
 from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
-from model_check.proof.symbolic.server import ME, S, part_of
+from model_check.proof.symbolic.server import S, part_of
+from model_check.proof.symbolic.values import ME
 from model_check.raft.mutants import Mutant, Patch, find
 from spec.state import Leader
 from tests.proof.test_refinement import REFUSED

@@ -4,10 +4,11 @@ Reading order:
 
 1. ``executor``: the symbolic executor: branches, path conditions and path merging
 2. ``values``: symbolic numbers, servers, configurations and sets
-3. ``sequences``: symbolic sequences, generators over them, and per-server tables
-4. ``builtin``: symbolic versions of the built-in functions that the rules use
-5. ``records``, ``pending_reads``: records with lazy fields; the reads that wait at a leader
-6. ``lift``: the functions of ``spec``, the same code objects, with these built-in functions
+3. ``sequences``: symbolic sequences, and per-server tables
+4. ``records``, ``pending_reads``: records with lazy fields; the reads that wait at a leader
+5. ``subset``: the Python that rules may use, and what it means on these values
+6. ``lift``: the rules and the checking functions on symbolic values; ``builtin``: the built-ins of
+   the latter; ``merging``: one decision for all paths of a function
 7. ``scope``: what the proof fixes, excludes or assumes on purpose
 8. ``schema``: symbolic records, derived from the types of ``spec``
 9. ``server``: a symbolic server, constrained only by the invariant

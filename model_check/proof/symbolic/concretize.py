@@ -37,7 +37,6 @@ from model_check.proof.symbolic.server import (
     IN_FORCE,
     IN_TABLES,
     LEARNERS,
-    ME,
     MESSAGE,
     MESSAGE_ROUND,
     NEXT_INDEX,
@@ -52,6 +51,8 @@ from model_check.proof.symbolic.server import (
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
     BLANK,
+    ME,
+    ONE_ID_EACH,
     SERVER,
     SET,
     Data,
@@ -62,6 +63,7 @@ from model_check.proof.symbolic.values import (
     Set,
     Term,
     common,
+    id_of,
     is_joint,
     made,
     old,
@@ -74,7 +76,10 @@ from spec.properties.base import Step
 from spec.state import Command, Configuration, IndexOf, NoOp, Server
 
 CLUSTER = (ME, *z3.Consts("second third", SERVER))
-"""Servers 1, 2 and 3."""
+"""The servers of an example."""
+USUAL_IDS = z3.And([id_of(k) == number for number, k in enumerate(CLUSTER, 1)])
+SMALL_IDS = z3.And([z3.And(id_of(k) >= 0, id_of(k) <= len(CLUSTER)) for k in CLUSTER])
+"""The IDs of an example for rules that use them as numbers, which may need 0 or another order."""
 LARGEST = 4
 PLACES = [z3.IntVal(i) for i in range(LARGEST + 2)]
 VALUES = (S.entry_value, ME), (S.sent_value, MESSAGE)
@@ -133,9 +138,9 @@ class Values(Path):
         return kind(**{f.name: self.real(getattr(value, f.name)) for f in fields(kind)})
 
     def name(self, server: Term) -> int:
-        """Return the number of a server; 1 if the path does not mention it."""
-        numbers = {str(self.of(k)): number for number, k in enumerate(CLUSTER, 1)}
-        return numbers.get(str(self.of(server)), 1)
+        """Return the ID of a server; that of ``ME`` if the path does not mention it."""
+        is_known = self.decide(z3.Or([server == k for k in CLUSTER]))
+        return int(self.of(id_of(server if is_known else ME)).as_long())
 
     def payload(self, term: Term) -> NoOp | Command:
         """Return the concrete no-op or command that the z3 model gives a symbolic entry payload."""
@@ -153,11 +158,12 @@ def values(ended: CompletedPath, *more: Term) -> Values | None:
     rules = [expand_quantifiers(rule, small_domain) for rule in ended.path.rules]
     facts = [*ended.path.facts, *more, *rules, *ended.path.notes.get("of examples", ())]
     facts += [*realism_constraints(), *small_fields(facts)]
-    facts += expand_definitions(facts)
+    uses_ids = any(rule is ONE_ID_EACH for rule in ended.path.rules)
+    facts += [*expand_definitions(facts), SMALL_IDS if uses_ids else USUAL_IDS]
     solver, found = z3.Solver(), None
     solver.set("rlimit", resource_limit(60))
     solver.add(*facts)
-    for preference in (z3.BoolVal(True), *preferences()):
+    for preference in (z3.BoolVal(True), *preferences(), *[USUAL_IDS] * uses_ids):
         solver.push()
         solver.add(preference)
         if solver.check() == z3.sat:

@@ -18,25 +18,18 @@ from model_check.proof import lemmas
 from model_check.proof.logic import member
 from model_check.proof.symbolic.events import EVENTS, delivery, receive, round_invariant
 from model_check.proof.symbolic.executor import Unsupported, path
-from model_check.proof.symbolic.lift import unless_idle
+from model_check.proof.symbolic.merging import unless_idle
 from model_check.proof.symbolic.records import Record, replace
 from model_check.proof.symbolic.schema import declared, symbolic, unreadable
-from model_check.proof.symbolic.sequences import HIGHEST, HOW_MANY
-from model_check.proof.symbolic.server import (
-    ME,
-    MESSAGE_ROUND,
-    SOURCE,
-    S,
-    by_lemma,
-    end_of,
-    part_of,
-)
+from model_check.proof.symbolic.sequences import Many, Unseen
+from model_check.proof.symbolic.server import MESSAGE_ROUND, SOURCE, S, by_lemma, end_of, part_of
 from model_check.proof.symbolic.type_invariant import type_errors
 from model_check.proof.symbolic.values import (
     ANY_SERVER,
     CONFIGURATION,
     FOR_ALL,
     INT,
+    ME,
     SERVER,
     Id,
     Members,
@@ -87,16 +80,17 @@ def highest_of(reached: Any) -> Term:
 
     They include the lemmas that bound that server's match_index by the leader's log.
     """
-    first, server = HIGHEST(0), z3.Const("who has most", ANY_SERVER.sort())
+    descending, server = reached.descending(), z3.Const("who has most", ANY_SERVER.sort())
+    first, has_any = z(descending.item(z3.IntVal(0))), descending.count > 0
     inside = member(ANY_SERVER, holders(reached.end, reached))
-    is_higher = z3.Implies(inside, z3.And(HOW_MANY > 0, reached.at(ANY_SERVER) <= first))
+    is_higher = z3.Implies(inside, z3.And(has_any, reached.at(ANY_SERVER) <= first))
     is_known = (
         by_lemma(lemmas.match_index_was_acknowledged, ME, server),
         by_lemma(lemmas.acknowledged_is_in_the_log_of_the_term, server, S.current_term(ME)),
     )
     return z3.And(
         z3.ForAll([ANY_SERVER], is_higher, patterns=[inside]),
-        z3.Implies(HOW_MANY > 0, z3.And(reached.has(server), reached.at(server) == first)),
+        z3.Implies(has_any, z3.And(reached.has(server), reached.at(server) == first)),
         *is_known,
     )
 
@@ -142,7 +136,7 @@ def any_successors(server: Any) -> Any:
     assert isinstance(server.role, Leader), "only a leader has successors"
     first = z3.Const("first successor", SERVER)
     path().assume(first != ME)
-    return [Id(first)]
+    return Many([Id(first)], Unseen.RESULTS, has_items=True, placed=1).of_class(list)
 
 
 PARAMETERS: dict[str, dict[str, Any]] = {
@@ -207,7 +201,7 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
         server, *more = given.values()
         rest = SkippedCall(name, server, changed(server, name), tuple(more))
         notes.setdefault("ends with", []).append(rest)
-        return rest.left, (rest,)
+        return rest.left, Many((rest,), Unseen.RESULTS, has_items=False)
 
     return called
 

@@ -10,8 +10,8 @@ from typing import Any, TypeAlias
 
 import z3
 
-from model_check.proof.symbolic.server import ME, S
-from model_check.proof.symbolic.values import Term, z
+from model_check.proof.symbolic.server import S
+from model_check.proof.symbolic.values import ME, Term, z
 from spec import events
 from spec.events import DurableUpTo, PersistEntries, Receive, Send
 from spec.messages import InstallSnapshot, ReadIndexRequest

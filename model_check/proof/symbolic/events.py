@@ -18,7 +18,6 @@ from model_check.proof.symbolic.pending_reads import NEW, ONE
 from model_check.proof.symbolic.schema import ARRIVING, number, symbolic
 from model_check.proof.symbolic.sequences import Seq
 from model_check.proof.symbolic.server import (
-    ME,
     MESSAGE,
     SOURCE,
     S,
@@ -31,6 +30,7 @@ from model_check.proof.symbolic.server import (
 from model_check.proof.symbolic.values import (
     CONTENT,
     INT,
+    ME,
     Id,
     Num,
     Payload,

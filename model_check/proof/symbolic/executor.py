@@ -20,7 +20,7 @@ from typing import Any, TypeAlias
 import z3
 
 Decisions: TypeAlias = tuple[bool, ...]
-RULE_ERRORS = (AssertionError, KeyError, IndexError)
+RULE_ERRORS = (AssertionError, KeyError, IndexError, ValueError)
 """Exceptions that a rule may raise only on an infeasible path."""
 
 

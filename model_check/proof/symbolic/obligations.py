@@ -21,15 +21,14 @@ from model_check.proof import actions as act
 from model_check.proof import membership as joint
 from model_check.proof import reads as reading
 from model_check.proof.refinement_mapping import Call, StepAdapter
-from model_check.proof.symbolic.builtin import truth
 from model_check.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
 from model_check.proof.symbolic.driver_obligations import reported, same_data, written
 from model_check.proof.symbolic.events import EVENTS, is_request, message_invariants
 from model_check.proof.symbolic.executor import Unmerged, Unsupported, path
+from model_check.proof.symbolic.merging import truth
 from model_check.proof.symbolic.pending_reads import ASKER, IS_ASKED_HERE, ONE, Earlier, Requests
-from model_check.proof.symbolic.sequences import Seq
+from model_check.proof.symbolic.sequences import Many, Seq
 from model_check.proof.symbolic.server import (
-    ME,
     MESSAGE,
     VALUE,
     S,
@@ -46,7 +45,17 @@ from model_check.proof.symbolic.server import (
     round_of,
 )
 from model_check.proof.symbolic.type_invariant import type_errors
-from model_check.proof.symbolic.values import ANY_SERVER, SET, Num, Payload, Set, Term, term_of, z
+from model_check.proof.symbolic.values import (
+    ANY_SERVER,
+    ME,
+    SET,
+    Num,
+    Payload,
+    Set,
+    Term,
+    term_of,
+    z,
+)
 from spec.events import (
     Effects,
     Event,
@@ -104,6 +113,8 @@ def execute_step(
 ) -> SymbolicStep:
     """Execute a step and its abstract actions, and collect the proof obligations."""
     after, asked = step()
+    if asked.__class__ is not tuple or type(asked) not in (tuple, Many):
+        raise Unsupported("a step returns effects that are not a tuple of effects")
     about = path().notes.get("is about")
     others = path().notes.get("ends with", [])
     for rest in reversed(others):

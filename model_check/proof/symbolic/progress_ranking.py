@@ -16,16 +16,15 @@ import z3
 
 from model_check.proof import lemmas, snapshots
 from model_check.proof.prover import is_lower
-from model_check.proof.symbolic.builtin import truth
 from model_check.proof.symbolic.events import EVENTS
 from model_check.proof.symbolic.executor import Unsupported, path
+from model_check.proof.symbolic.merging import truth
 from model_check.proof.symbolic.obligations import PROVED, Obligation, SymbolicStep
 from model_check.proof.symbolic.records import replace
 from model_check.proof.symbolic.schema import number, symbolic
 from model_check.proof.symbolic.sequences import Seq, Table
 from model_check.proof.symbolic.server import (
     IN_TABLES,
-    ME,
     SOURCE,
     S,
     a_server,
@@ -36,6 +35,7 @@ from model_check.proof.symbolic.server import (
 from model_check.proof.symbolic.values import (
     FOR_ALL,
     INT,
+    ME,
     SERVER,
     SET,
     Id,

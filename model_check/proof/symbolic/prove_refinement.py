@@ -42,10 +42,8 @@ from model_check.proof.symbolic.obligations import (
 from model_check.proof.symbolic.progress_ranking import EXCHANGES
 from model_check.proof.symbolic.records import replace
 from model_check.proof.symbolic.schema import either, symbolic
-from model_check.proof.symbolic.sequences import HIGHEST
 from model_check.proof.symbolic.server import (
     CHECK_QUORUM,
-    ME,
     S,
     a_server,
     any_server,
@@ -53,7 +51,7 @@ from model_check.proof.symbolic.server import (
     set_axioms,
 )
 from model_check.proof.symbolic.unsupported import explain, is_unsupported
-from model_check.proof.symbolic.values import Num, Set, z
+from model_check.proof.symbolic.values import ME, Num, Set, z
 from model_check.raft.mutants import find, modules
 from model_check.raft.setup import PROFILES
 from spec import history_variables
@@ -235,7 +233,8 @@ class Proof:
         index = self.rules[name](configuration, reached)
         at = z(index)  # branch on whether this commits
         path().decide(z3.And(S.entry_term(ME, at) == S.current_term(ME), at > S.commit_index(ME)))
-        for upto, found in (at, index), (reached.end, Num(HIGHEST(0))):
+        highest = reached.descending().item(z3.IntVal(0))
+        for upto, found in (at, index), (reached.end, highest):
             counted = Set.known_as(holders(upto, reached))
             path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
         agreed = has_agreed(at, reached, configuration)

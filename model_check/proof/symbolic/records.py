@@ -15,9 +15,9 @@ class Record:
     """A record of ``spec`` with lazy fields, which branch only when a rule reads them."""
 
     def __init__(self, kind: type, parts: Mapping[str, Any]) -> None:
-        """Create a record. A function in ``parts`` is a lazy field; missing fields get defaults."""
+        """Create a record from all of its fields. A function in ``parts`` is a lazy field."""
         self.kind = kind
-        self.parts = {f.name: parts.get(f.name, f.default) for f in fields(kind)}
+        self.parts = {f.name: parts[f.name] for f in fields(kind)}
 
     __class__ = property(lambda self: self.kind)
 

@@ -45,6 +45,7 @@ LIMITS = (
         "only what spec.raft.step and recover call is executed: not disk, sessions, clients, "
         "identity, fencing or replacement",
     ),
+    Limit("constants", "the constants of spec have the values that they have in this run"),
     Limit("termination", "a step is proved correct if it ends"),
     Limit(
         "first configuration",
@@ -87,10 +88,6 @@ LIMITS = (
     Limit(
         "agreed_index",
         "its contract is proved for a leader between steps, and is also assumed within a step",
-    ),
-    Limit(
-        "skipped rules",
-        "a rule passes on the effects of one that is proved separately, and does not examine them",
     ),
     Limit(
         "containers",

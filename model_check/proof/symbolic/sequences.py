@@ -1,11 +1,11 @@
-"""Symbolic sequences, generators over them, and per-server tables."""
+"""Symbolic sequences, and per-server tables."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, fields
-from types import CellType, FunctionType, GeneratorType
-from typing import Any
+from enum import Flag, auto
+from typing import Any, Self
 
 import z3
 
@@ -53,6 +53,8 @@ class Seq:
         """Convert a sequence to a symbolic one."""
         if type(items) is Seq:
             return items
+        if type(items) is not tuple:
+            raise Unsupported("entries that are not a tuple, or that a loop over servers made")
         known = items or (made(Entry, term=Num(0), payload=NoOp()),)  # never read
 
         def item(at: Term) -> Any:
@@ -119,6 +121,53 @@ class Seq:
     def written_out(self) -> tuple[Any, ...]:
         return tuple(self.item(z3.IntVal(i)) for i in range(self.count.as_long()))
 
+    def in_reverse(self) -> Self:
+        """Return the items from the last to the first."""
+        return type(self)(self.count, lambda i: self.item(z3.simplify(self.count - 1 - i)))
+
+
+class Numbers(Seq):
+    """A list of numbers of unknown length, as ``sorted`` returns it."""
+
+
+class Unseen(Flag):
+    """The items of a collection that a path does not see."""
+
+    SERVERS = auto()
+    """Those made for servers other than the representative."""
+    READS = auto()
+    """Those made for reads other than the tracked one."""
+    ROUNDS = auto()
+    """Those made for other earlier heartbeat rounds."""
+    RESULTS = auto()
+    """The result of a rule that is not executed here. No item represents them."""
+
+
+class Many(tuple[Any, ...]):
+    """A tuple or list of unknown length, of which this tuple has the items that the path sees."""
+
+    unseen: Unseen
+    has_items: bool
+    """Whether it is known not to be empty."""
+    placed: int
+    """How many of the first items are known to be the first."""
+    kind: type = tuple
+    __class__ = property(lambda self: self.kind)
+
+    def __new__(
+        cls, items: Iterable[Any], unseen: Unseen, *, has_items: bool, placed: int = 0
+    ) -> Self:
+        """Create a tuple that has these items, and maybe others."""
+        many = super().__new__(cls, items)
+        many.unseen, many.has_items, many.placed = unseen, has_items, placed
+        return many
+
+    def of_class(self, kind: type) -> Many:
+        """Return the same items as a ``tuple`` or a ``list``."""
+        same = Many(self, self.unseen, has_items=self.has_items, placed=self.placed)
+        same.kind = kind
+        return same
+
 
 def has_same_structure(one: Any, other: Any) -> bool:
     """Return whether two sequences were built by the same operations on the same operands."""
@@ -180,31 +229,12 @@ class Items:
         return item if self.start is None else (Num(index), item)
 
 
-def on_items(generator: Any) -> tuple[Items, Callable[[Any], list[Any]]] | None:
-    """Split a generator expression into its symbolic sequence and a function of one item.
-
-    Return ``None`` if it does not iterate over a symbolic sequence.
-    """
-    frame: Any = generator.gi_frame if type(generator) is GeneratorType else None
-    source = frame.f_locals.get(".0") if frame else None
-    if type(source) is not Items:
-        return None
-    code, seen = generator.gi_code, frame.f_locals
-    cells = tuple(CellType(seen[name]) for name in code.co_freevars)
-    again = FunctionType(code, frame.f_globals, code.co_name, None, cells)
-    return source, lambda item: [*again(iter((item,)))]
-
-
 class Table:
     """A symbolic ``IndexOf``: an index for each server of a set."""
 
     def __init__(self, has: Callable[[Term], Term], at: Callable[[Term], Term]) -> None:
         """Create a table that maps each server that satisfies ``has`` to the index ``at``."""
         self.has, self.at = has, at
-
-    @staticmethod
-    def of(indices: Table) -> Table:
-        return indices
 
     def __contains__(self, server: Id) -> bool:
         return path().decide(self.has(server.term))
@@ -233,12 +263,11 @@ class Table:
         each = Id(FOR_ALL[-1])
         return [(each, self[each])] if each in self else []
 
-    def values(self) -> Seq:
-        """Return the indices, which are unconstrained until they are sorted."""
-        some = z3.Function("some_index", INT, INT)
-        return Seq(HOW_MANY, lambda i: Num(some(i)))
-
-
-HOW_MANY = z3.Int("how_many")
-HIGHEST = z3.Function("highest", INT, INT)
-"""The indices of a table in descending order, constrained by ``contracts.highest_of``."""
+    def descending(self) -> Numbers:
+        """Return the indices, highest first. See ``contracts.highest_of`` for what is known."""
+        known = path().read
+        if self not in known:
+            count = path().fresh("how many", INT)
+            highest = z3.Function(f"highest of {count}", INT, INT)
+            known[self] = Numbers(count, lambda i: Num(highest(i)))
+        return known[self]  # type: ignore[no-any-return]

@@ -28,6 +28,7 @@ from model_check.proof.symbolic.values import (
     CONFIGURATION,
     CONTENT,
     INT,
+    ME,
     SERVER,
     SET,
     TRUTH,
@@ -54,7 +55,7 @@ from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, S
 
 S: Any = prover.symbolic_state(WHOLE)
 """The abstract state before the step."""
-ME, SOURCE, SUCCESSOR = z3.Consts("me source heir", SERVER)
+SOURCE, SUCCESSOR = z3.Consts("source heir", SERVER)
 MESSAGE = z3.Const("message", z3.DeclareSort("Request"))
 """The incoming AppendEntries or snapshot, as an abstract request."""
 FIRST, IN_FORCE = z3.Consts("first_configuration configuration", CONFIGURATION)

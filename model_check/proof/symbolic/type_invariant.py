@@ -15,7 +15,7 @@ from typing import Any, get_args, get_origin
 from model_check.proof.symbolic.records import Record
 from model_check.proof.symbolic.schema import alternatives, declared, shown, underlying
 from model_check.proof.symbolic.scope import FIXED
-from model_check.proof.symbolic.sequences import Table
+from model_check.proof.symbolic.sequences import Many, Table
 from model_check.proof.symbolic.server import part_of
 from model_check.proof.symbolic.values import Id, Payload
 from spec.state import Configuration, IndexOf, ServerId
@@ -32,7 +32,7 @@ def type_errors(value: Any, annotation: Any, place: str) -> Iterator[tuple[str, 
     allowed = _by_class(annotation)
     if kind not in allowed:
         yield place, f"has its declared type, not {shown(kind)}"
-    elif type(value) in (tuple, frozenset):
+    elif type(value) in (tuple, frozenset, Many):
         yield from _item_errors(value, allowed[kind], place)
     elif type(value) in (Record, kind) and is_dataclass(kind):
         for name, field_type in declared(kind).items():
@@ -46,8 +46,7 @@ def type_errors(value: Any, annotation: Any, place: str) -> Iterator[tuple[str, 
 def _item_errors(items: Any, annotation: Any, place: str) -> Iterator[tuple[str, str]]:
     item_type = get_args(annotation)[0]
     for item in items:
-        is_unpacked = type(items) is frozenset and item.__class__ is frozenset  # {*servers}
-        yield from type_errors(item, annotation if is_unpacked else item_type, place)
+        yield from type_errors(item, item_type, place)
 
 
 @cache

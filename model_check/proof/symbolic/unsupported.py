@@ -5,14 +5,9 @@ from __future__ import annotations
 import traceback
 
 from model_check.proof.abstraction import NotRefined
-from model_check.proof.symbolic.builtin import BUILTINS
 from model_check.proof.symbolic.concretize import Line
 from model_check.proof.symbolic.executor import RULE_ERRORS, Infeasible, Unsupported
-
-OPERATIONS = (
-    "on numbers use + - * and comparisons; on sets of servers use in | & - == and len(), so "
-    "`not b - a` for `a >= b`; bytes can only be copied and compared with =="
-)
+from model_check.proof.symbolic.subset.names import Refused
 
 
 def is_unsupported(error: BaseException | None) -> bool:
@@ -23,20 +18,15 @@ def is_unsupported(error: BaseException | None) -> bool:
 def explain(error: BaseException) -> list[str]:
     """Return what is not supported, the innermost line of ``spec``, and what to write instead."""
     problem, instead = f"{type(error).__name__}: {error}", ""
-    match error:
-        case Unsupported():
-            problem, instead = str(error), error.instead
-        case NameError():
-            problem = f"the built-in {error.name}()"
-            names = sorted(name for name in BUILTINS if name.islower() and name[0] != "_")
-            instead = f"use only these built-ins: {', '.join(names)}"
-        case TypeError() | AttributeError():
-            instead = OPERATIONS
+    if isinstance(error, Unsupported):
+        problem, instead = str(error), error.instead
     lines = [
         Line(frame.f_code.co_filename, number, frame.f_code.co_name)
         for frame, number in traceback.walk_tb(error.__traceback__)
         if frame.f_globals.get("__name__", "").startswith("spec.")
     ]
+    if isinstance(error, Refused):
+        lines.append(Line(*error.location))
     return [
         f"the executor does not support this: {problem}",
         *(f"line    {line}" for line in lines[-1:]),

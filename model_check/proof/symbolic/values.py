@@ -1,31 +1,35 @@
 """Symbolic numbers, servers, configurations and sets for the rules of ``spec``.
 
-Each class impersonates a concrete type through ``__class__``, so ``isinstance`` and ``match`` work.
 A comparison branches at once (``executor``), so there is no symbolic boolean that Python could
-mistake for true. A loop over a set runs for one arbitrary server, which represents all. An
-operation that needs several servers at once raises ``Unsupported``.
+mistake for true. A loop over a set runs for one arbitrary server, which represents all.
+
+The classes have only the operators that the proof needs, and impersonate a concrete type through
+``__class__``. That is enough for the functions that check a step. The rules reach these values
+only through ``subset``, which refuses every use that is not right.
 """
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
-from dis import opmap
+from contextlib import contextmanager
 from typing import Any, TypeAlias
 
 import z3
 
 from model_check.proof.logic import member
-from model_check.proof.symbolic.executor import Unsupported, path
+from model_check.proof.symbolic.executor import Unmerged, Unsupported, path
 from spec.state import Command, Configuration, NoOp
 
-SET_UPDATE = opmap["SET_UPDATE"]
 INT, TRUTH = z3.IntSort(), z3.BoolSort()
 SORTS = "Server", "ServerSet", "Configuration", "Payload"
 SERVER, SET, CONFIGURATION, CONTENT = map(z3.DeclareSort, SORTS)
 ANY_SERVER = z3.Const("any_server", SERVER)
 FOR_ALL = [ANY_SERVER]
 """A stack of arbitrary servers; the last one represents every member of a set."""
+ME, OTHER_SERVER = z3.Consts("me other_server", SERVER)
+"""The server that takes the step, and a name that occurs in no formula."""
+VARIABLES: list[Any] = []
+"""The servers and indices that stand for many, while the body of a loop is executed."""
 size = z3.Function("size", SET, INT)
 common = z3.Function("in_both", SET, SET, SET)
 in_one_alone = z3.Function("in_one_alone", SET, SET, SERVER)
@@ -39,6 +43,26 @@ new = z3.Function("new_servers", CONFIGURATION, SET)
 is_joint = z3.Function("is_joint", CONFIGURATION, TRUTH)
 joined = z3.Function("joined", SET, TRUTH, SET, CONFIGURATION)
 """Builds a configuration from its old servers, joint flag and new servers."""
+
+
+id_of = z3.Function("id_of", SERVER, INT)
+with_id = z3.Function("with_id", INT, SERVER)
+ANY_ID = z3.Int("any_id")
+ONE_ID_EACH = z3.And(
+    z3.ForAll([ANY_SERVER], with_id(id_of(ANY_SERVER)) == ANY_SERVER, patterns=[id_of(ANY_SERVER)]),
+    z3.ForAll([ANY_ID], id_of(with_id(ANY_ID)) == ANY_ID, patterns=[with_id(ANY_ID)]),
+)
+"""Servers and integers correspond one to one. Only rules that use an ID as a number need this."""
+
+
+@contextmanager
+def standing_for_many(variable: Term) -> Iterator[None]:
+    """Execute the body of a loop, in which this server or index stands for all items."""
+    VARIABLES.append(variable)
+    try:
+        yield
+    finally:
+        VARIABLES.pop()
 
 
 def z(value: Any) -> Term:
@@ -106,6 +130,20 @@ class Id(Symbolic):
 
     __class__ = property(lambda self: int)
 
+    @staticmethod
+    def of(server: Any) -> Id:
+        """Return the server that an ID or a number denotes."""
+        if type(server) is Id:
+            return server
+        path().define(ONE_ID_EACH)
+        return Id(with_id(z(server)))
+
+    @property
+    def number(self) -> Num:
+        """Return the ID as an integer, for its order and its truth."""
+        path().define(ONE_ID_EACH)
+        return Num(id_of(self.term))
+
 
 class Data(Symbolic):
     """Symbolic bytes, which no rule inspects."""
@@ -163,6 +201,7 @@ class Payload(Members):
     """A log entry's symbolic payload: a configuration if ``brings`` holds, else opaque content."""
 
     __class__ = property(lambda self: Configuration if path().decide(self.brings) else Command)
+    """Enough for the checking functions, which ask only for configurations; see ``is_a``."""
 
     def __init__(self, content: Term, brings: Term = False, configuration: Term = None) -> None:
         self.content, self.brings = content, brings if z3.is_expr(brings) else z3.BoolVal(brings)
@@ -175,7 +214,20 @@ class Payload(Members):
             return payload
         if type(payload) is NoOp:
             return Payload(BLANK)
+        if type(payload) not in (Members, Configuration):
+            raise Unsupported(f"a rule creates an entry with a new {type(payload).__name__}")
         return Payload(BLANK, True, term_of(payload))
+
+    def is_a(self, kind: type) -> Term:
+        """Return whether this is a ``Configuration``, a ``NoOp`` or a ``Command``."""
+        if kind is Configuration:
+            return self.brings
+        return z3.And(z3.Not(self.brings), (self.content == BLANK) == (kind is NoOp))
+
+    @property
+    def data(self) -> Data:
+        """Return the bytes of a command."""
+        return Data(self.content)
 
     def same_as(self, other: Any) -> Term:
         """Return whether both are the same configuration, or have the same content."""
@@ -192,11 +244,19 @@ class Payload(Members):
 class Set:
     """A symbolic set of servers, represented by its membership condition."""
 
-    __class__ = property(lambda self: frozenset)
+    __class__ = property(lambda self: self.kind)
+    kind: type = frozenset
+    """The class of the real value. A tuple or a list has each server once, in an unknown order."""
 
     def __init__(self, has: Callable[[Term], Term], term: Term = None) -> None:
         """Create the set of servers that satisfy ``has``; ``term`` is its z3 term, if any."""
         self.has, self.known = has, term
+
+    def of_class(self, kind: type) -> Set:
+        """Return the same servers as a ``frozenset``, ``set``, ``tuple`` or ``list``."""
+        same = Set(self.has, self.known)
+        same.kind = kind
+        return same
 
     @staticmethod
     def known_as(term: Term) -> Set:
@@ -211,14 +271,14 @@ class Set:
         if any(type(k) is Id and z3.eq(k.term, each) for k in servers for each in FOR_ALL):
             instead = "combine sets with | & and -"
             raise Unsupported("a symbolic set of servers is built one by one", instead)
-        unpacked = [each for each in servers if type(each) is Set]
-        named = [z(each) for each in servers if type(each) is not Set]
-        return Set(lambda k: z3.Or([*(k == n for n in named), *(each.has(k) for each in unpacked)]))
+        named = [Id.of(each).term for each in servers]
+        return Set(lambda k: z3.Or([k == n for n in named]))
 
     @property
     def term(self) -> Term:
         """Return the set's z3 term. The same condition always gives the same term."""
         if self.known is None:
+            self.require_no_variable()
             condition = z3.simplify(self.has(ANY_SERVER))
             sets = path().explorer.sets
             if condition.get_id() not in sets:
@@ -231,15 +291,22 @@ class Set:
             path().define(rule)
         return self.known
 
+    def require_no_variable(self) -> None:
+        """Refuse a set that differs between the items of a loop: one term cannot name them all."""
+        condition = self.has(OTHER_SERVER) if VARIABLES else None
+        for variable in VARIABLES:
+            another = z3.FreshConst(variable.sort())
+            if z3.eq(z3.substitute(condition, (variable, another)), condition):
+                continue
+            if path().outer is not None:
+                raise Unmerged
+            raise Unsupported("a set of servers that depends on the item of a loop is counted")
+
     def __contains__(self, server: Id) -> bool:
         return path().decide(self.has(server.term))
 
     def __iter__(self) -> Iterator[Any]:
-        """Yield one representative server; ``{*servers, ...}`` gets the set itself instead."""
-        frame = sys._getframe(1)
-        if frame.f_code.co_code[frame.f_lasti] == SET_UPDATE:
-            yield self
-            return
+        """Yield the representative server, if it is in the set."""
         if path().follows(Set, self.has(FOR_ALL[-1])):
             yield Id(FOR_ALL[-1])
 
