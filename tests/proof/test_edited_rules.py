@@ -49,19 +49,13 @@ RULE_EDITS = {
         "durable_index follows the disk",
         ("parallel_writes", "    if options.parallel_write:", "    if not options.no_op:"),
     ),
-    "a snapshot covers more than its data": (
+    "a new snapshot keeps the data of the old one": (
         "TakeSnapshot",
         "the snapshot's data is unchanged",
-        ("snapshot", "can_compact(server, event.last_included_index)", "can_compact(server, end)"),
         (
             "snapshot",
-            "(server, event.last_included_index, event.data)",
-            "(server, end, event.data)",
-        ),
-        (
-            "snapshot",
-            "    if not can_compact(",
-            "    end = server.commit_index\n    if not can_compact(",
+            "data=data,",
+            "data=server.log.snapshot.data if server.log.snapshot else data,",
         ),
     ),
     "a leader reports another term": (
