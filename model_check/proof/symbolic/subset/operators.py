@@ -76,7 +76,7 @@ def is_equal(a: Any, b: Any) -> bool:
     if kinds <= SEQUENCES:
         return len(kinds) == 1 and len(a) == len(b) and all(map(is_equal, a, b))
     if kinds <= {Seq, tuple} and are_entries(a) and are_entries(b):
-        return Seq.of(a) == b
+        return bool(Seq.of(a) == b)
     if is_set(a) and is_set(b):
         return are_equal_sets(a, b)
     if is_record(a) and is_record(b):
