@@ -319,7 +319,8 @@ class Set:
         return z3.Or(self.term == other.term, self.has(one) != other.has(one))
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, frozenset) and path().decide(self.term == Set.of(other).term)
+        is_set = isinstance(other, frozenset | set)
+        return is_set and path().decide(self.term == Set.of(other).term)
 
     __hash__ = object.__hash__
 
