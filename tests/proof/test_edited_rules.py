@@ -68,11 +68,16 @@ RULE_EDITS = {
         "ClientRequestAccepted responds to a request",
         follower_retries("(ClientRequestAccepted(term=Term(1), first_index=Index(1)),)"),
     ),
-    "a read is forwarded before it arrives": (
-        "RetryTimeout",
+    "a follower forwards a read that is not its own": (
+        "ReadIndexRequest",
         "a forwarded read has arrived",
-        follower_retries("reads.on_read_request(server, NEXT)[1]"),
-        ("raft", "def recover(", "NEXT = RequestId(client_id=7, serial_number=7)\ndef recover("),
+        (
+            "raft",
+            "        case messages.ReadIndexRequest():\n",
+            "        case messages.ReadIndexRequest() if isinstance(server.role, Follower):\n"
+            "            return reads.on_read_request(server, message.read_id)\n"
+            "        case messages.ReadIndexRequest():\n",
+        ),
     ),
     "a pre-vote names another server": (
         "RetryTimeout",
@@ -113,6 +118,20 @@ RULE_EDITS = {
             "transfer",
             TAKES_OVER,
             f"{ELECTS}    return server, () if isinstance(server.role, Leader) else effects\n",
+        ),
+    ),
+    "a caller reorders the effects of a skipped rule": (
+        "TimeoutNow",
+        "refused durable_before_sent",
+        ("transfer", TAKES_OVER, f"{ELECTS}    return server, tuple(reversed(effects))\n"),
+    ),
+    "a caller filters the effects of a skipped rule": (
+        "TimeoutNow",
+        "refused durable_before_sent",
+        (
+            "transfer",
+            TAKES_OVER,
+            f"{ELECTS}    return server, tuple(e for e in effects if not isinstance(e, Persist))\n",
         ),
     ),
     "a skipped rule gets other options": (

@@ -68,19 +68,18 @@ def test_a_mutant_is_refuted_by_a_small_step(capsys, mutant, event, guard, line)
     assert line in next(x for x in output.splitlines() if x.strip().startswith("line "))
 
 
-@pytest.mark.parametrize(
-    ("mutant", "event", "line", "instead"),
-    [
-        ("X89", "RequestVote", "zip(candidate_last", "use only these built-ins: all, "),
-        ("L04", "become_leader", "agreed = min(", "min(a, b)"),
-    ],
-)
-def test_an_unsupported_expression_is_named_and_refutes_nothing(mutant, event, line, instead):
-    found = first_refused(Subject("server", mutant), [event])
+def test_an_unsupported_expression_is_named_and_refutes_nothing() -> None:
+    found = first_refused(Subject("server", "X89"), ["RequestVote"])
     assert (found.status, found.evidence) == ("unknown", "unsupported")
     _, where, advice = found.doubts[0].splitlines()
-    assert line in where
-    assert instead in advice
+    assert "zip(candidate_last" in where
+    assert "use only these built-ins: all, " in advice
+
+
+def test_the_minimum_of_a_table_is_executed() -> None:
+    """The mutant commits only what all servers have stored, which prevents progress."""
+    found = first_refused(Subject("server", "L04"), ["DurableUpTo"])
+    assert found.doubts[0].startswith("whole_log_is_committed is false")
 
 
 def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> None:

@@ -7,6 +7,7 @@ request, and a set records only whether it contains that request and whether it 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import fields
 from typing import Any
 
 import z3
@@ -21,8 +22,17 @@ ONE, OTHER, NEW = (RequestId(client_id=ClientId(i), serial_number=1) for i in (1
 ASKER = z3.Const("asker", SERVER)
 IS_ASKED_HERE = z3.Bool("is asked here")
 """Whether the tracked request comes from one of the leader's own clients."""
+
+
+def unknown_field() -> None:
+    """Refuse a field that an edit has added to ``Read``; ``gaps`` reports it by name."""
+    raise Unsupported("a new field of Read")
+
+
 FOLLOWED: Any = Record(
-    Read, {"read_id": ONE, "asked_by": lambda: None if path().decide(IS_ASKED_HERE) else Id(ASKER)}
+    Read,
+    {field.name: unknown_field for field in fields(Read)}
+    | {"read_id": ONE, "asked_by": lambda: None if path().decide(IS_ASKED_HERE) else Id(ASKER)},
 )
 
 
