@@ -1,7 +1,7 @@
 """Run a function on symbolic values and in Python, and compare the results.
 
 The function is explored once, on unconstrained arguments. For each concrete example, z3 is then
-told the values of those arguments, and what sets, sizes and IDs mean in a small universe.
+given the values of those arguments, and what sets, sizes and IDs mean in a small universe.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Translate the source of a rule, so that each of its operations is a call to the executor.
 
 ``a + b`` becomes ``$add(a, b)``, and ``if a:`` becomes ``if $is_true(a):``. Names that begin with
-``$`` cannot clash with those of a rule. Control flow stays Python's own, and lines keep their
+``$`` cannot be names of a rule as well. Control flow stays Python's own, and lines keep their
 numbers. Syntax that no ``case`` of this module names raises ``OutsideSubset``.
 """
 
