@@ -15,7 +15,7 @@ from spec.log import is_up_to_date, last_index, last_term
 from spec.membership import peers
 from spec.messages import PreVote, PreVoteResponse
 from spec.options import Options, Rule
-from spec.quorum import is_quorum
+from spec.quorum import is_election_quorum
 from spec.state import Candidate, Follower, Leader, Server, ServerId
 
 
@@ -92,7 +92,7 @@ def has_pre_vote_quorum(server: Server) -> bool:
     """Return whether a quorum, the server included, would vote for it."""
     match server.role:
         case Follower(pre_votes=pre_votes) | Candidate(pre_votes=pre_votes):
-            return is_quorum(server.configuration, pre_votes | {server.server_id})
+            return is_election_quorum(server.configuration, pre_votes | {server.server_id})
         case Leader():
             return False
         case _:

@@ -206,8 +206,8 @@ def test_an_edit_that_no_abstract_action_contradicts_is_not_proved(monkeypatch, 
         (
             (
                 "raft",
-                "import agreed_index, is_quorum",
-                "import agreed_index, is_member as is_quorum",
+                "import agreed_index, is_election_quorum",
+                "import agreed_index, is_member as is_election_quorum",
             ),
             "RequestVoteResponse",
         ),

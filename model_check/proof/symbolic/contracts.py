@@ -269,7 +269,7 @@ def of_any_server(covers: Callable[..., bool]) -> Callable[..., bool]:
 
 
 def as_quorum(can_decide: Callable[..., bool]) -> Callable[..., bool]:
-    """Replace ``can_decide``, the properties' majority test, by the symbolic ``quorum``.
+    """Replace one of the properties' tests for a quorum by the symbolic ``quorum``, a majority.
 
     The tests compare the two.
     """
@@ -278,7 +278,11 @@ def as_quorum(can_decide: Callable[..., bool]) -> Callable[..., bool]:
     )
 
 
-PROPERTY_CONTRACTS: dict[str, Any] = {"covers": of_any_server, "can_decide": as_quorum}
+PROPERTY_CONTRACTS: dict[str, Any] = {
+    "covers": of_any_server,
+    "can_elect": as_quorum,
+    "can_commit": as_quorum,
+}
 """Replacements for the helpers of properties that read many servers at once."""
 CONTRACTS: dict[str, Any] = {
     "agreed_index": agreed,

@@ -117,7 +117,7 @@ def election(lifted: Any) -> SymbolicStep:
         ME != SOURCE,
         truth(lambda: newest >= lifted["last_entry"](voter.log)),
         truth(lambda: RESPONDER in lifted["voters"](server.configuration)),
-        truth(lambda: not lifted["can_decide"](alone, server.configuration)),
+        truth(lambda: not lifted["can_elect"](alone, server.configuration)),
         truth(lambda: not lifted["is_no_member"](server)),
     )
     campaigns, before, term = either("it stands"), server.current_term, number("its new term")

@@ -73,7 +73,8 @@ LIMITS = (
     Limit(
         "properties",
         "the properties of effects and of progress are taken as written in spec/properties, with "
-        "the functions of spec that they call; covers and can_decide are replaced by formulas",
+        "the functions of spec that they call; covers is replaced by a formula, and can_elect and "
+        "can_commit by majorities",
     ),
     Limit(
         "first_of_term",
