@@ -52,7 +52,7 @@ from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.quorum import is_member
 from spec.replacement import newcomers, response_for_lost_partner
-from spec.state import Configuration, ServerId
+from spec.state import Configuration, Server, ServerId
 
 log = logging.getLogger(__name__)
 
@@ -103,6 +103,10 @@ class Admission:
         self._sources: dict[ServerId, ServerId] = {}
         """The server whose messages arrive from each member number."""
         self._is_storing = self._is_switching = False
+        self._introduced: tuple[Identity, Server, Introduction] | None = None
+        """The last introduction, with what it was derived from."""
+        self._checked: dict[ServerId, tuple[Introduction, Offer]] = {}
+        """The last offer of each peer whose evidence was checked, with this node's introduction."""
 
     def attach(self, node: Node) -> None:
         """Start to decide which peers are admitted, and to deliver their messages to ``node``."""
@@ -129,7 +133,11 @@ class Admission:
     @property
     def introduction(self) -> Introduction:
         """What this node tells its peers about itself in the handshake, such as its identity."""
-        return introduce(self.identity, self._node.server, may_bootstrap=self._may_bootstrap)
+        identity, server, last = self.identity, self._node.server, self._introduced
+        if last is None or last[0] is not identity or last[1] is not server:
+            own = introduce(identity, server, may_bootstrap=self._may_bootstrap)
+            last = self._introduced = identity, server, own
+        return last[2]
 
     @property
     def storage_error(self) -> str:
@@ -234,6 +242,7 @@ class Admission:
 
     def _on_connection(self, member: ServerId) -> None:
         """Treat what was in flight as lost, since a connection has opened or closed."""
+        self._checked.pop(member, None)
         if (source := self._sources.get(member)) is not None:
             self._node.disconnected(source)
         self._routes = {server: at for server, at in self._routes.items() if at != member}
@@ -243,6 +252,7 @@ class Admission:
 
     def tick(self) -> None:
         """Update, store and send the evidence that reveals lost data; call it often each second."""
+        self._checked.clear()  # this node may have committed what contradicts an earlier offer
         self._reevaluate()
         if self._records.error:
             self._choose_identity()
@@ -270,11 +280,21 @@ class Admission:
         self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
         if not self._records.error:  # after an error, only ``tick`` tries again
             self._choose_identity()
-        self._collect_evidence(offers)
+        self._collect_evidence(self._unchecked(offers))
         self._update_fence()
         self._update_routes(offers)
         if (self._node.fence, self._routes) != before:
             self._peers.offer_changes()
+
+    def _unchecked(self, offers: Mapping[ServerId, Offer]) -> Mapping[ServerId, Offer]:
+        """Return the offers whose evidence is still to be checked, and note them as checked.
+
+        Under load each peer sends an offer at each tick. Checking all offers whenever one arrives
+        would take time that is quadratic in the number of peers.
+        """
+        own, checked = self.introduction, self._checked
+        self._checked = {member: (own, offer) for member, offer in offers.items()}
+        return {m: offer for m, offer in offers.items() if checked.get(m) != (own, offer)}
 
     def _choose_identity(self) -> None:
         if self._is_storing:
