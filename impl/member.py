@@ -26,7 +26,7 @@ from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
 from impl.storage.application_marker import bind_directory
 from impl.storage.journal import PersistentState
-from impl.storage.storage import SqliteStorage, open_storage
+from impl.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.storage.writer_threads import DiskThread, SnapshotThread
 from impl.trace_recording import Recorder
 from impl.transport.links import PeerLimits, Peers, Security
@@ -55,6 +55,8 @@ class Member:
         synced: Callable[[float], None] = lambda seconds: None,
         clock: LoopClock | None = None,
         observe: Observer | None = None,
+        limits: Limits | None = None,
+        peer_limits: PeerLimits | None = None,
     ) -> None:
         """Assemble a member. Addresses in a ``WithAddresses`` machine override the settings."""
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
@@ -74,7 +76,7 @@ class Member:
             member=settings.member,
             listen=settings.peer_address,
             addresses=others,
-            limits=PeerLimits(),
+            limits=peer_limits or PeerLimits(),
             security=peer_security(settings, contexts),
             given=dict(settings.members),
             run=clock.random.getrandbits(60),
@@ -106,7 +108,7 @@ class Member:
                 heartbeat_s=settings.heartbeat,
                 request_s=settings.request_timeout,
             ),
-            limits=limits_of(settings),
+            limits=limits or limits_of(settings),
             files=self.files,
             observe=observe or self._recorder,
             probes=replace(
@@ -215,7 +217,9 @@ class Member:
         self.storage.close()
 
 
-def open_directory(settings: Settings, application: str = "") -> SqliteStorage:
+def open_directory(
+    settings: Settings, application: str = "", *, wal_bytes: int = WAL_BYTES
+) -> SqliteStorage:
     """Open or create the data directory of a server, or of an embedded ``application``."""
     bind_directory(settings.data_dir, application)
     return open_storage(
@@ -223,6 +227,7 @@ def open_directory(settings: Settings, application: str = "") -> SqliteStorage:
         cluster_id=settings.cluster,
         server_id=settings.member,
         configuration=first_members(settings),
+        wal_bytes=wal_bytes,
     )
 
 

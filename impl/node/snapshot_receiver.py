@@ -26,8 +26,6 @@ from spec.state import Server, ServerId, Snapshot
 
 log = logging.getLogger("impl.node.fetching")
 
-MAX_PIECES = 32
-"""The most pieces in flight."""
 QUEUE_S = 0.020
 """A piece that takes this much longer than the fastest one is assumed to have been queued."""
 
@@ -65,6 +63,7 @@ class SnapshotFetcher:
     finish: Callable[[SnapshotFileReceiver, Callable[[bool], None]], None]
     clock: LoopClock
     lost_after_s: float
+    max_pieces: int
     send: Callable[[ServerId, FetchSnapshot], object]
     install: Callable[[ServerId, InstallSnapshot], None]
 
@@ -139,7 +138,7 @@ class SnapshotFetcher:
             fetch.fastest_s = min(fetch.fastest_s, took_s)
             fetch.lost_after_s = max(fetch.lost_after_s, 4 * took_s)
             if took_s <= fetch.fastest_s + QUEUE_S:
-                fetch.window = min(fetch.window + 1, MAX_PIECES)
+                fetch.window = min(fetch.window + 1, self.max_pieces)
             elif fetch.window > 1:
                 fetch.window -= 1
 

@@ -29,16 +29,17 @@ from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
 from impl.health.status import PeerStatus, Status, resident_bytes, version
 from impl.health_conditions import Problem, printable
-from impl.member import Member, limits_of, open_directory
+from impl.member import Member, open_directory
 from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.membership.admission import show_cluster
 from impl.node.node import Observer, Probes
 from impl.redis.auth import VERSION
 from impl.redis.change_stream import Watchers
-from impl.redis.listener import ClientLimits, ClientListener, raise_file_limit
+from impl.redis.listener import ClientListener
 from impl.redis.scripts import WorkerPool
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import InfoSections
+from impl.server.limits import ServerLimits
 from impl.server.raft_commands import Administration
 from impl.storage.snapshots import Reference
 from impl.storage.storage import SqliteStorage
@@ -67,8 +68,10 @@ class Server:
         clock: LoopClock | None = None,
         observe: Observer | None = None,
         interpreter: WorkerPool | None = None,
+        limits: ServerLimits | None = None,
     ) -> None:
         """Assemble a server. ``clock`` gives time and randomness; ``interpreter`` runs Lua."""
+        limits = limits or ServerLimits.of(settings)
         self._settings = settings
         self._reload_settings = reload_settings
         self._loop = asyncio.get_running_loop()
@@ -77,7 +80,7 @@ class Server:
         self._unusable: dict[str, str] = {}
         """The error for each item that could not be reloaded."""
         self.metrics = Metrics()
-        self._store = store = KeyValueStore(settings.history_bytes, settings.quota)
+        self._store = store = KeyValueStore(limits.store)
         self.machine = WithAddresses(store)
         self.member = member = Member(
             settings,
@@ -93,6 +96,8 @@ class Server:
             synced=self.metrics.sync_seconds.observe,
             clock=clock,
             observe=observe,
+            limits=limits.node,
+            peer_limits=limits.peers,
         )
         self.node, self.peers = member.node, member.peers
         self._started_at = self.node.clock.now()
@@ -119,12 +124,8 @@ class Server:
         self._sentinel = Sentinel(settings.cluster, self._client_addresses)
         self.listener = ClientListener(
             node=self.node,
-            limits=ClientLimits(
-                connections=raise_file_limit(settings.max_clients),
-                value=settings.max_value,
-                memory=settings.max_client_memory,
-            ),
-            queued_bytes=limits_of(settings).queued_bytes,
+            limits=limits.clients,
+            queued_bytes=limits.node.queued_bytes,
             about=self.about,
             admin=self.administration.answer,
             watchers=Watchers(store),

@@ -3,5 +3,6 @@
 Begin with ``store``. ``database`` has the keys and the operations on them, ``revisions`` the log's
 time, revisions and changes, ``sessions`` the results of retried commands, and ``cow_map`` a
 copy-on-write map for snapshots; ``glob`` and ``floats`` behave as in Redis. The leader checks
-``preconditions`` before a command enters the log, with the help of a ``dry_run``.
+``preconditions`` before a command enters the log, with the help of a ``dry_run``. ``limits`` bounds
+the store's memory.
 """

@@ -33,7 +33,8 @@ class Cluster(ABC, Generic[N]):
         self._spare_ports = count(6001)
         self._places = {member: f"127.0.0.1:{8000 + member}" for member in range(1, size + 1)}
         """The peer address of each member."""
-        self._observer: Callable[[Node, Step], None] | None = None
+        self._setups: list[Callable[[N], None]] = []
+        self._observers: list[Callable[[Node, Step], None]] = []
         self.nodes = [self._node(member) for member in self._places]
         self.joining: set[N] = set()
         """The nodes that are not voters yet."""
@@ -47,17 +48,28 @@ class Cluster(ABC, Generic[N]):
     def _node(self, member: int, *, port: int = 0, joins: bool = False) -> N:
         node = self._create(member, port or 7000 + member)
         node.flags |= {"members": self._members(), "join": str(joins).lower(), **self.settings}
-        node.observe = self._observer
+        for setup in self._setups:
+            setup(node)
         return node
 
     def _members(self) -> str:
         return ",".join(f"{member}={place}" for member, place in self._places.items())
 
-    def observe(self, observer: Callable[[Node, Step], None]) -> None:
-        """Pass each step of all present and future nodes to an observer."""
-        self._observer = observer
+    def for_each_node(self, setup: Callable[[N], None]) -> None:
+        """Call a function for all present nodes, and for each future one before it starts."""
+        self._setups.append(setup)
         for node in self.nodes:
-            node.observe = observer
+            setup(node)
+
+    def observe(self, observer: Callable[[Node, Step], None]) -> None:
+        """Pass each step of all present and future nodes to an observer, beside earlier ones."""
+        if not self._observers:
+            self.for_each_node(lambda node: setattr(node, "observe", self._on_step))
+        self._observers.append(observer)
+
+    def _on_step(self, node: Node, step: Step) -> None:
+        for observer in self._observers:
+            observer(node, step)
 
     async def start(self) -> None:
         """Start all nodes, and wait until they follow one leader."""

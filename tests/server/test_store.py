@@ -25,6 +25,7 @@ from impl.redis.commands.data import COMMANDS
 from impl.store import cow_map, database, revisions, sessions, store
 from impl.store.cow_map import ShardedMap
 from impl.store.glob import matcher, matches
+from impl.store.limits import StoreLimits
 from impl.store.sessions import EXPIRED
 from impl.store.store import KeyValueStore
 from impl.testing.final_checks import state_of
@@ -42,7 +43,7 @@ from tests.support.redis_commands import (
     parsed,
     real_redis,
 )
-from tests.support.small_limits import shrink_store_limits
+from tests.support.small_limits import SMALL_LIMITS, shrink_store_limits
 
 pack = msgspec.msgpack.encode
 
@@ -242,11 +243,11 @@ def test_store_restored_from_a_snapshot_behaves_identically(
     shrink_store_limits(monkeypatch, events=events)
     for seed in range(40):
         random, time_ms = Random(seed), 1
-        old, new = KeyValueStore(3000), KeyValueStore(3000)
+        old, new = KeyValueStore(), KeyValueStore()
         for _ in range(15):
             time_ms += random.choice([0, 1, 40_000, 60_000])
             if random.random() < 0.3:
-                image, new = image_of(new), KeyValueStore(3000)
+                image, new = image_of(new), KeyValueStore()
                 execute(new, [(b"SET", b"z", b"is forgotten"), (b"SESSION", b"OPEN")])
                 restore_at_once(new, image)
             commands = [random_command(random) for _ in range(random.randint(0, 8))]
@@ -264,20 +265,18 @@ def test_store_restored_from_a_snapshot_behaves_identically(
 def test_snapshot_is_unaffected_by_later_writes(
     before: list[Words], meanwhile: list[list[Words]]
 ) -> None:
-    machine = KeyValueStore()
+    machine = KeyValueStore(StoreLimits(chunk_bytes=200))
     execute(machine, before)
     execute(machine, [(b"MSET", *(b"%d" % n for n in range(600)))])
     expected = image_of(machine)
     taken, chunks = machine.snapshot(), []
     execute(machine, meanwhile[0])
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(store, "_CHUNK_BYTES", 200)
-        for commands in meanwhile:
-            chunks += [chunk for chunk in [next(taken, None)] if chunk is not None]
-            execute(machine, commands)
-            execute(machine, [(b"DEL", *(b"%d" % n for n in range(0, 600, 7)))])
-        chunks += taken
-    restored = KeyValueStore()
+    for commands in meanwhile:
+        chunks += [chunk for chunk in [next(taken, None)] if chunk is not None]
+        execute(machine, commands)
+        execute(machine, [(b"DEL", *(b"%d" % n for n in range(0, 600, 7)))])
+    chunks += taken
+    restored = KeyValueStore(machine.limits)
     restore_at_once(restored, chunks)
     assert image_of(restored) == expected
 
@@ -407,7 +406,7 @@ def test_key_expires_by_log_time_not_by_the_local_clock() -> None:
 def test_many_keys_that_expire_at_once_are_removed_incrementally() -> None:
     server = Server()
     connection = server.connect()
-    for number in range(store.EXPIRED_PER_BATCH + 5):
+    for number in range(StoreLimits().expired_per_batch + 5):
         connection.call("SET", f"{number}", "v", "EX", "1")
     server.time_ms += 1000
     server.store.apply(server.time_ms, [])
@@ -468,7 +467,7 @@ def test_change_history_is_bounded_and_reports_trimming(
     most: int, max_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(revisions, "MAX_EVENTS", most)
-    machine = KeyValueStore(history_bytes=max_bytes)
+    machine = KeyValueStore(StoreLimits(history_bytes=max_bytes))
     for number in range(6):
         execute(machine, [(b"MSET", b"k", b"%d" % number * 4, b"l", b"%d" % number * 4)])
     kept = [*machine.timeline.events_after((4, 1))]
@@ -476,7 +475,7 @@ def test_change_history_is_bounded_and_reports_trimming(
     assert [(e.revision, e.key) for e in kept] == [(5, b"k"), (5, b"l"), (6, b"k"), (6, b"l")]
     assert machine.timeline.events_after((4, 0)) is None
     assert [*machine.timeline.events_after((6, 1))] == []
-    restored = KeyValueStore(history_bytes=max_bytes)
+    restored = KeyValueStore(machine.limits)
     restore_at_once(restored, image_of(machine))
     assert restored.timeline.events_after((4, 0)) is None
     assert [*restored.timeline.events_after((4, 1))] == kept
@@ -485,7 +484,7 @@ def test_change_history_is_bounded_and_reports_trimming(
 def test_a_snapshot_has_no_more_history_than_the_settings_allow() -> None:
     sizes = []
     for history_bytes in (1 << 16, 1 << 20):
-        machine = KeyValueStore(history_bytes)
+        machine = KeyValueStore(StoreLimits(history_bytes=history_bytes))
         for _ in range(200):
             execute(machine, [(b"SET", b"k", bytes(10_000))])
         sizes.append(sum(map(len, image_of(machine))))
@@ -654,7 +653,7 @@ class ReferenceSessions:
 
     def open(self, now: int) -> int:
         while self.all and (
-            len(self.all) >= sessions.MAX_SESSIONS or now - self.all[0][1] >= sessions.IDLE_MS
+            len(self.all) >= SMALL_LIMITS.sessions or now - self.all[0][1] >= sessions.IDLE_MS
         ):
             del self.all[0]
         self.opened += 1
@@ -689,7 +688,7 @@ def test_session_eviction_matches_a_reference_model(monkeypatch: pytest.MonkeyPa
     shrink_store_limits(monkeypatch)
     for seed in range(100):
         random, now = Random(seed), 0
-        ours, plain = sessions.Sessions(), ReferenceSessions()
+        ours, plain = sessions.Sessions(SMALL_LIMITS.sessions), ReferenceSessions()
         for _ in range(100):
             now += random.choice([0, 0, 0, 1, sessions.IDLE_MS // 2])
             if random.random() < 0.2:

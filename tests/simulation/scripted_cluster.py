@@ -10,12 +10,13 @@ import asyncio
 from contextlib import ExitStack
 from unittest.mock import patch
 
-import impl.member
 from impl.client_connection import encode
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
 from impl.redis.session import Session
+from impl.server.limits import ServerLimits
+from impl.store.limits import StoreLimits
 from impl.testing import Operator, ServerNode, agree, check_replicas, network, simulate
 from impl.testing.linearizability import NEVER, Operation, broken_keys
 from impl.testing.properties import Monitor
@@ -57,14 +58,17 @@ open_cluster = ExitStack()
 class ScriptedCluster:
     """A simulated cluster that has elected a leader. Methods take member numbers."""
 
-    def __init__(self, size=3, *, seed=0, limits=TINY_LIMITS, prepare=None, **settings) -> None:
+    def __init__(
+        self, size=3, *, seed=0, limits=TINY_LIMITS, store=None, prepare=None, **settings
+    ) -> None:
         """``prepare(cluster)`` is called before the servers start."""
         open_cluster.close()
         open_cluster.enter_context(patch.object(network, "LATENCY_S", (HOP_S, HOP_S)))
-        open_cluster.enter_context(patch.object(impl.member, "limits_of", lambda _: limits))
         self.simulation = open_cluster.enter_context(simulate(seed))
         self.loop = self.simulation.loop
         self.operator = Operator(*self.simulation, size, **SETTINGS | settings)
+        server_limits = ServerLimits(node=limits, store=store or StoreLimits())
+        self.operator.for_each_node(lambda node: setattr(node, "limits", server_limits))
         self.monitor = Monitor(self.loop)
         self.operator.observe(self.monitor.observe)
         self.lost = set()

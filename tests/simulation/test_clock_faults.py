@@ -8,6 +8,8 @@ from contextlib import closing
 import pytest
 
 from impl.client_connection import Connection, encode
+from impl.server.limits import ServerLimits
+from impl.store.limits import StoreLimits
 from impl.testing import agree, check_replicas
 from tests.simulation.test_lost_data import until
 
@@ -140,13 +142,12 @@ def test_key_expires_without_waiting_for_the_next_heartbeat(run_scenario) -> Non
     run_scenario(scenario, heartbeat="500ms", election_timeout_min="1s", election_timeout_max="2s")
 
 
-def test_reads_do_not_wait_for_a_backlog_of_expired_keys(run_scenario, monkeypatch) -> None:
-    monkeypatch.setattr("impl.store.store.EXPIRED_PER_BATCH", 2)
-
+def test_reads_do_not_wait_for_a_backlog_of_expired_keys(run_scenario) -> None:
     async def scenario(operator, *nodes):
         await pipeline(nodes[0], *(f"SET k{n} v EX 60" for n in range(1000)), "SET stays v")
         for node in nodes:
             node.kill()
+            node.limits = ServerLimits(store=StoreLimits(expired_per_batch=2))
         await asyncio.sleep(120)
         for node in nodes:
             node.start()

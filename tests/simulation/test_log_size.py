@@ -14,6 +14,7 @@ from impl.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
 from impl.store import database
+from impl.store.limits import StoreLimits
 from impl.store.store import KeyValueStore
 from impl.transport.wire import FetchSnapshot, SnapshotPiece
 from spec.log import base_index, last_index
@@ -58,14 +59,13 @@ def longest_log(cluster: ScriptedCluster, writes: int) -> int:
     return longest
 
 
-@pytest.fixture(autouse=True)
-def _short_history(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep snapshots small: the setting allows no less than 1 MB of history."""
-    monkeypatch.setattr("impl.server.server.KeyValueStore", lambda *_: KeyValueStore(4 * KB))
+def cluster_with(limits: Limits) -> ScriptedCluster:
+    """Start a cluster whose history is short, so that its snapshots are small."""
+    return ScriptedCluster(limits=limits, store=StoreLimits(history_bytes=4 * KB))
 
 
 def start_cluster() -> ScriptedCluster:
-    cluster = ScriptedCluster(limits=LIMITS)
+    cluster = cluster_with(LIMITS)
     return cluster
 
 
@@ -75,7 +75,7 @@ def test_overwriting_one_key_keeps_the_log_small() -> None:
 
 def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> None:
     """The spec would reject the snapshot, and the log size accounting would be wrong."""
-    cluster = ScriptedCluster(limits=LIMITS)
+    cluster = cluster_with(LIMITS)
     longest_log(cluster, 3)
     new = cluster.simulation.run(cluster.operator.add()).raft
     cluster.run(1.0)
@@ -110,7 +110,7 @@ def test_total_snapshot_bytes_are_proportional_to_the_bytes_written(
 
 def test_the_log_grows_large_without_byte_limits() -> None:
     waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, max_bytes=1 << 40)
-    cluster = ScriptedCluster(limits=Limits(compaction=waits))
+    cluster = cluster_with(Limits(compaction=waits))
     assert longest_log(cluster, 100) > 300 * KB
 
 
@@ -174,13 +174,8 @@ def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
     assert (node.applied_index, node.snapshot_failure) == (last_index(node.server.log), "")
 
 
-def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr("impl.node.snapshot_receiver.MAX_PIECES", 1)
-    cluster = ScriptedCluster(
-        limits=Limits(compaction=replace(LIMITS.compaction, piece_bytes=160)),
-    )
+def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link() -> None:
+    cluster = cluster_with(Limits(compaction=replace(LIMITS.compaction, piece_bytes=160, pieces=1)))
     leader, lagging = sorted(cluster.nodes, key=lambda server: not cluster.nodes[server].leads)[:2]
     cluster.crash(lagging)
     for number in range(200):
@@ -267,6 +262,7 @@ def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_pat
         finish=finish,
         clock=SimpleNamespace(now=lambda: 0.0),
         lost_after_s=1.0,
+        max_pieces=32,
         send=lambda to, wanted: asked.append(wanted),
         install=lambda source, message: installed.append(message.snapshot),
     )
