@@ -66,3 +66,4 @@ class StreamRead:
         self._stop_watching()
         if self._timer is not None:
             self._timer.cancel()
+        self._stop_watching, self._timer = lambda: None, None  # both refer to this object
