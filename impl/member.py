@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from impl.clock.local import LoopClock, Timing
@@ -40,6 +40,16 @@ TICK_S = 0.25
 """How often a member checks its health, its files, its evidence, and the configuration."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MemberLimits:
+    """The limits of a member's parts. Simulations make them small, in order to reach them."""
+
+    node: Limits = field(default_factory=Limits)
+    peers: PeerLimits = field(default_factory=PeerLimits)
+    wal_bytes: int = WAL_BYTES
+    """The size of the journal's write-ahead log; pass it to ``open_directory``."""
+
+
 class Member:
     """A node that runs once it is started, until it is closed."""
 
@@ -55,11 +65,11 @@ class Member:
         synced: Callable[[float], None] = lambda seconds: None,
         clock: LoopClock | None = None,
         observe: Observer | None = None,
-        limits: Limits | None = None,
-        peer_limits: PeerLimits | None = None,
+        limits: MemberLimits | None = None,
     ) -> None:
         """Assemble a member. Addresses in a ``WithAddresses`` machine override the settings."""
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
+        limits = limits or MemberLimits(node=limits_of(settings))
         stored = storage.load()
         check_first_members(settings, stored)
         self.settings, self.storage = settings, storage
@@ -76,7 +86,7 @@ class Member:
             member=settings.member,
             listen=settings.peer_address,
             addresses=others,
-            limits=peer_limits or PeerLimits(),
+            limits=limits.peers,
             security=peer_security(settings, contexts),
             given=dict(settings.members),
             run=clock.random.getrandbits(60),
@@ -108,7 +118,7 @@ class Member:
                 heartbeat_s=settings.heartbeat,
                 request_s=settings.request_timeout,
             ),
-            limits=limits or limits_of(settings),
+            limits=limits.node,
             files=self.files,
             observe=observe or self._recorder,
             probes=replace(

@@ -5,24 +5,17 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from impl.config.settings import Settings
-from impl.member import limits_of
-from impl.node.limits import Limits
+from impl.member import MemberLimits, limits_of
 from impl.redis.listener import ClientLimits, raise_file_limit
-from impl.storage.storage import WAL_BYTES
 from impl.store.limits import StoreLimits
-from impl.transport.links import PeerLimits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ServerLimits:
-    """The limits of each part of a server. Simulations make them small, in order to reach them."""
+class ServerLimits(MemberLimits):
+    """The limits of a member, and of the store and the client port around it."""
 
-    node: Limits = field(default_factory=Limits)
-    peers: PeerLimits = field(default_factory=PeerLimits)
     clients: ClientLimits = field(default_factory=ClientLimits)
     store: StoreLimits = field(default_factory=StoreLimits)
-    wal_bytes: int = WAL_BYTES
-    """The size of the journal's write-ahead log; pass it to ``open_directory``."""
 
     @classmethod
     def of(cls, settings: Settings) -> ServerLimits:

@@ -96,8 +96,7 @@ class Server:
             synced=self.metrics.sync_seconds.observe,
             clock=clock,
             observe=observe,
-            limits=limits.node,
-            peer_limits=limits.peers,
+            limits=limits,
         )
         self.node, self.peers = member.node, member.peers
         self._started_at = self.node.clock.now()
