@@ -158,6 +158,12 @@ def test_diverged_members_all_stop_and_any_dump_can_be_restored(place, tmp_path)
 # --- Programs -----------------------------------------------------------------------------------
 
 
+def complete_lines(path):
+    """Return a program's output without the line that it is writing, or was killed in."""
+    *lines, _unfinished = path.read_text().split("\n")
+    return lines
+
+
 @pytest.fixture
 def launch(tmp_path):
     """Return a function that starts a program on free ports, with its output in a file."""
@@ -171,7 +177,7 @@ def launch(tmp_path):
             words = [sys.executable, *map(str, words)]
             options = {"cwd": tmp_path, "env": ENVIRONMENT, "start_new_session": True}
             started.append(process := subprocess.Popen(words, stdout=out, **options))
-        process.lines = lambda: (tmp_path / out.name).read_text().splitlines()
+        process.lines = lambda: complete_lines(tmp_path / out.name)
         return process
 
     yield launch
