@@ -24,7 +24,6 @@ from impl.membership.reconciler import Reconciler
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
-from impl.storage.application_marker import bind_directory
 from impl.storage.journal import PersistentState
 from impl.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.storage.writer_threads import DiskThread, SnapshotThread
@@ -231,13 +230,13 @@ def open_directory(
     settings: Settings, application: str = "", *, wal_bytes: int = WAL_BYTES
 ) -> SqliteStorage:
     """Open or create the data directory of a server, or of an embedded ``application``."""
-    bind_directory(settings.data_dir, application)
     return open_storage(
         settings.data_dir,
         cluster_id=settings.cluster,
         server_id=settings.member,
         configuration=first_members(settings),
         wal_bytes=wal_bytes,
+        application=application,
     )
 
 

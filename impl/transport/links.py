@@ -427,6 +427,14 @@ class Peers:
             await self._listener.wait_closed()
         await asyncio.sleep(0)  # aborted transports close in the next turn of the loop
 
+    def descriptors(self) -> list[int]:
+        """Return the file descriptors of the listening sockets and of the open connections."""
+        sockets = list(self._listener.sockets or ()) if self._listener else []
+        for connection in *self.incoming, *(link._connection for link in self.links.values()):
+            if connection is not None and not connection.transport.is_closing():
+                sockets.append(connection.transport.get_extra_info("socket"))
+        return [each.fileno() for each in sockets if each is not None]
+
     def send(self, to: ServerId, message: PeerMessage) -> bool:
         """Queue a message; return ``False`` if it certainly will not be sent.
 
