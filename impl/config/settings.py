@@ -55,7 +55,7 @@ SIZES = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
 _with_unit = re.compile(r"(.*?)\s*([A-Za-z]*)", re.DOTALL).fullmatch
 
 
-def _parse_seconds(text: str) -> Seconds:
+def parse_seconds(text: str) -> Seconds:
     parts = _with_unit(text)
     assert parts is not None, "it matches any text"
     try:
@@ -67,7 +67,7 @@ def _parse_seconds(text: str) -> Seconds:
     return Seconds(seconds)
 
 
-def _parse_size(text: str) -> Size:
+def parse_size(text: str) -> Size:
     """Read ``64M``, which may also be written ``64MB``, ``64MiB``, ``64Mi`` or ``64 mb``."""
     parts = _with_unit(text)
     assert parts is not None, "it matches any text"
@@ -81,7 +81,7 @@ def _parse_size(text: str) -> Size:
 
 
 def _parse_large_size(text: str) -> Size:
-    size = _parse_size(text)
+    size = parse_size(text)
     if size < 1 << 20:
         raise ConfigError(f"{text[:80]!r} is too small: give at least 1M")
     return size
@@ -184,14 +184,14 @@ class Settings:
     )
 
     election_timeout_min: Seconds = setting(
-        _parse_seconds, "minimum time without a leader before an election", Seconds(0.150)
+        parse_seconds, "minimum time without a leader before an election", Seconds(0.150)
     )
     election_timeout_max: Seconds = setting(
-        _parse_seconds, "maximum time without a leader before an election", Seconds(0.300)
+        parse_seconds, "maximum time without a leader before an election", Seconds(0.300)
     )
-    heartbeat: Seconds = setting(_parse_seconds, "heartbeat interval", Seconds(0.040))
+    heartbeat: Seconds = setting(parse_seconds, "heartbeat interval", Seconds(0.040))
     request_timeout: Seconds = setting(
-        _parse_seconds, "how long a client's command may wait for the cluster", Seconds(5.0)
+        parse_seconds, "how long a client's command may wait for the cluster", Seconds(5.0)
     )
 
     cert: Path | None = setting(_parse_path, "TLS certificate of the client port (PEM)", None)
@@ -220,12 +220,12 @@ class Settings:
     )
     max_clients: int = setting(_parse_count, "maximum number of connected clients", 10_000)
     max_client_memory: Size = setting(
-        _parse_size,
+        parse_size,
         "memory limit for the pending commands and unread replies of all clients together; "
         "beyond it, the client that uses the most is disconnected",
         Size(256 << 20),
     )
-    max_value: Size = setting(_parse_size, "maximum size of a key or value", Size(8 << 20))
+    max_value: Size = setting(parse_size, "maximum size of a key or value", Size(8 << 20))
     snapshot_entries: int = setting(
         _parse_count, "minimum number of log entries before a snapshot is taken", 100_000
     )
@@ -243,7 +243,7 @@ class Settings:
         "directory in which every event is recorded, for trace validation (default: off)",
         None,
     )
-    record_size: Size = setting(_parse_size, "maximum total size of the recording", Size(64 << 20))
+    record_size: Size = setting(parse_size, "maximum total size of the recording", Size(64 << 20))
     record_values: bool = setting(
         _parse_switch, "record clients' commands instead of their checksums", False
     )
