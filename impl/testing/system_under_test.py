@@ -18,7 +18,9 @@ from impl.testing.faults import FAULTS, Nemesis
 from impl.testing.nodes import ServerNode
 from impl.testing.properties import Monitor
 from impl.testing.simulation import simulate
-from impl.testing.workloads import Cache, Lock, Pipeline
+from impl.testing.workloads.cache import Cache
+from impl.testing.workloads.lock import Lock
+from impl.testing.workloads.pipeline import Pipeline
 from spec.identity import ClusterId, is_incarnation
 from spec.log import last_index
 

@@ -20,7 +20,7 @@ from impl.store.limits import StoreLimits
 from impl.testing import Operator, ServerNode, agree, check_replicas, network, simulate
 from impl.testing.linearizability import NEVER, Operation, broken_keys
 from impl.testing.properties import Monitor
-from impl.testing.workloads import Pipeline
+from impl.testing.workloads.pipeline import Pipeline
 
 SETTINGS = {
     "election_timeout_min": "150ms",

@@ -1,0 +1,1 @@
+"""Clients whose guarantees go beyond linearizability."""
