@@ -31,6 +31,21 @@ class NotExecuted(Exception):
     """The command certainly did not take effect."""
 
 
+class OutOfMemory(NotExecuted):
+    """The quota has refused the command."""
+
+
+class SessionExpired(NotExecuted):
+    """The session of this attempt has ended."""
+
+
+REFUSALS = dict.fromkeys(NOT_DONE, NotExecuted) | {
+    "OOM": OutOfMemory,
+    "SESSIONEXPIRED": SessionExpired,
+}
+"""The exception for each error code that a valid command may get without being executed."""
+
+
 class UnknownOutcome(Exception):
     """The command may have taken effect, or may still do so."""
 
@@ -42,6 +57,8 @@ class History:
         self._now = now
         self.operations: list[Operation] = []
         self._numbers = count(1)
+        self._unchecked: set[bytes] = set()
+        """The keys with an operation that has ended since the last check."""
 
     def value(self) -> bytes:
         """Return a value that was never written before."""
@@ -63,14 +80,17 @@ class History:
         except NotExecuted:
             operation.is_void = True
             raise
+        finally:
+            self._unchecked.add(words[1])
         operation.returned, operation.returned_s = next(self._numbers), self._now()
         return operation.result
 
     def check(self) -> None:
         """Raise ``AssertionError`` with the history of the first key that is not linearizable."""
-        for key in broken_keys(self.operations):
+        for key in broken_keys([o for o in self.operations if o.words[1] in self._unchecked]):
             lines = [f"{o}" for o in self.operations if o.words[1] == key and not o.is_void]
             raise AssertionError("\n".join([f"not linearizable: key {key.decode()}", *lines]))
+        self._unchecked.clear()
 
 
 # --- Two kinds of clients ------------------------------------------------------------------------
@@ -93,8 +113,8 @@ def result_of(reply: object) -> object:
             code = str(reply).partition(" ")[0]
             if code == "UNKNOWN":
                 raise UnknownOutcome
-            if code in NOT_DONE:
-                raise NotExecuted
+            if code in REFUSALS:
+                raise REFUSALS[code]
             raise AssertionError(f"a valid command was refused: {reply}")
         case b"OK" | [b"OK", *_]:
             return "OK"
@@ -114,16 +134,12 @@ class PlainClient:
 
     async def ask(self, words: Words) -> object:
         """Return the result of an operation, or raise ``NotExecuted`` or ``UnknownOutcome``."""
-        try:
-            if len(words) > 3 and words[0] == b"SET" and self._random.random() < 0.5:
-                return await self._transact(words)
-            return await self.send(steps(words))
-        except (NotExecuted, UnknownOutcome):
-            self.close()
-            raise
+        if len(words) > 3 and words[0] == b"SET" and self._random.random() < 0.5:
+            return await self._transact(words)
+        return await self.send(steps(words))
 
     async def _transact(self, words: Words) -> object:
-        """Execute a conditional SET as a transaction. An aborted EXEC counts as a refusal."""
+        """Execute a conditional SET as a transaction."""
         try:
             value = await self.send([(b"WATCH", words[1]), (b"GET", words[1])])
         except UnknownOutcome:
@@ -132,10 +148,20 @@ class PlainClient:
         if expected(value, words)[1] is None:
             await self.send([(b"UNWATCH",)])
             return None
-        return await self.send([(b"MULTI",), words[:3], (b"EXEC",)])
+        result = await self.send([(b"MULTI",), words[:3], (b"EXEC",)])
+        if result is None and value is None:
+            raise NotExecuted  # the WATCH of a missing key also aborts if the history is trimmed
+        return result
 
     async def send(self, commands: Sequence[Words]) -> object:
-        """Send commands in one write, and return the result of the last one."""
+        """Send commands in one write, and return the last result. Disconnect if one fails."""
+        try:
+            return await self._exchange(commands)
+        except (NotExecuted, UnknownOutcome):
+            self.close()
+            raise
+
+    async def _exchange(self, commands: Sequence[Words]) -> object:
         if self._streams is None:
             try:
                 port = self._random.choice(self._ports)
@@ -183,6 +209,8 @@ class LibraryClient:
         except OutcomeUnknown:
             raise UnknownOutcome from None
         except CommandFailed as error:
+            if error.code == "OOM":
+                raise OutOfMemory from None
             raise AssertionError(f"a valid command was refused: {error}") from None
 
     async def _change(self, transaction: Transaction, words: Words) -> object:

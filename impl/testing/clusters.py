@@ -47,12 +47,13 @@ class Cluster(ABC, Generic[N]):
 
     def _node(self, member: int, *, port: int = 0, joins: bool = False) -> N:
         node = self._create(member, port or 7000 + member)
-        node.flags |= {"members": self._members(), "join": str(joins).lower(), **self.settings}
+        node.flags |= {"members": self.members(), "join": str(joins).lower(), **self.settings}
         for setup in self._setups:
             setup(node)
         return node
 
-    def _members(self) -> str:
+    def members(self) -> str:
+        """Return the ``--members`` setting for the present nodes."""
         return ",".join(f"{member}={place}" for member, place in self._places.items())
 
     def for_each_node(self, setup: Callable[[N], None]) -> None:
@@ -98,7 +99,7 @@ class Cluster(ABC, Generic[N]):
     def move(self, node: N) -> None:
         """Give a stopped node a new peer address, which only its own settings contain."""
         self._places[node.member] = next(self._spare_addresses)
-        node.flags["members"] = self._members()
+        node.flags["members"] = self.members()
 
     def twin(self, node: N) -> N:
         """Return another machine with the same member number, at other addresses."""

@@ -37,6 +37,8 @@ class Disk:
     bad_share: float = 0.5
     """The share of files that lie on a bad part of the disk."""
     tested: set[DurableFile] = field(default_factory=set)
+    crash: Callable[[str], bool] | None = None
+    """If set, it gets the path of each file operation, and says if the process ends before it."""
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run a callback as on a full disk, with a small random number of pages left to write."""
@@ -80,6 +82,15 @@ class Disks(FileSystem):
     def __init__(self, root: Path) -> None:
         super().__init__(root)
         self._patch(mmap, "mmap", Mapped)
+
+    def before_operation(self, path: str) -> None:
+        """Fail all file operations of a process that has ended in the middle of a callback."""
+        if (machine := CURRENT_MACHINE.get()) is None:
+            return
+        if machine.disk.crash and machine.disk.crash(path.removeprefix(str(self.root))):
+            machine.has_crashed = machine.is_dead = True
+        if machine.has_crashed:
+            raise OSError(errno.EIO, "Input/output error")
 
     def step(self) -> None:
         machine = CURRENT_MACHINE.get()

@@ -65,6 +65,7 @@ REPORTS = {
 }
 UNREPORTED = {
     "blackout": "no node runs that could report it",
+    "partition": "with three nodes it is the same as isolate",
     "bad_return": "it is a crash followed by a bad disk",
     "transfer": "the operator does it",
     "replace": "the operator does it",

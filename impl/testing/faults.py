@@ -106,6 +106,11 @@ def fault(
 # --- Processes and machines ----------------------------------------------------------------------
 
 
+def cut_power(node: Node, random: Random) -> None:
+    """Cut the power of a node, whose disk may keep some of the names and pages without an fsync."""
+    node.lose_power(are_names_durable=random.random() < 0.5, kept_share=random.choice([0.5, 0]))
+
+
 @fault("process")
 async def crash(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     node.kill()
@@ -115,7 +120,7 @@ async def crash(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[s
 
 @fault("process")
 async def power_loss(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    node.lose_power(are_names_durable=random.random() < 0.5)
+    cut_power(node, random)
     yield f"{node} loses power"
     nemesis.restart(node)
 
@@ -124,7 +129,7 @@ async def power_loss(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
 async def blackout(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     victims = [node, *(other for other in nemesis.idle("process") if other is not node)]
     for victim in victims:
-        victim.lose_power(are_names_durable=random.random() < 0.5)
+        cut_power(victim, random)
     yield f"{', '.join(map(str, victims))} lose power"
     for victim in victims:
         nemesis.restart(victim)
@@ -257,7 +262,7 @@ def _failing_fsyncs(nemesis: Nemesis, node: Node, random: Random) -> Iterator[No
 
     def lose_power() -> None:
         if node in nemesis.idle("process"):
-            node.lose_power(are_names_durable=random.random() < 0.5)
+            cut_power(node, random)
             node.start()
 
     def on_failure() -> None:
@@ -347,6 +352,16 @@ async def isolate(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator
     links, effect = random.choice(variants)
     with nemesis.partition(links):
         yield f"{node} {effect} its peers"
+
+
+@fault("network")
+async def partition(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    """Split the cluster in two, with the node in the largest possible minority."""
+    others = [str(other) for other in nemesis.cluster.others(node)]
+    minority = [str(node), *random.sample(others, max(0, len(others) // 2 - 1))]
+    links = {(one, other) for one in minority for other in others if other not in minority}
+    with nemesis.partition(links | {(to, source) for source, to in links}):
+        yield f"a partition separates {', '.join(minority)} from the other nodes"
 
 
 @fault("network")

@@ -2,7 +2,7 @@
 
 It is the strictest model that POSIX allows: a file has the contents of its last fsync, and a
 directory has the names of its last fsync. So a rename, a removal or a new file is lost unless the
-directory was fsynced afterwards.
+directory was fsynced afterwards. With ``write_back``, some other pages survive too.
 
 After a failed fsync, the pages that it should have written are marked clean. Reads still return
 them from the page cache, but no later fsync writes them unless they are modified again.
@@ -79,10 +79,12 @@ class FileSystem(apsw.VFS):
         rename, unlink = Path.rename, Path.unlink
 
         def watched_rename(path: Path, target: Path) -> Path:
+            self.before_operation(str(path))
             self.step()
             return rename(path, target)
 
         def watched_unlink(path: Path, missing_ok: bool = False) -> None:
+            self.before_operation(str(path))
             self.step()
             unlink(path, missing_ok)
 
@@ -93,6 +95,9 @@ class FileSystem(apsw.VFS):
     def _patch(self, owner: object, name: str, replacement: object) -> None:
         self._cleanup.callback(setattr, owner, name, getattr(owner, name))
         setattr(owner, name, replacement)
+
+    def before_operation(self, path: str) -> None:
+        """Raise ``OSError`` if the process ends before this write, fsync, rename or removal."""
 
     def step(self) -> None:
         """Count a file operation, and raise ENOSPC if it is the one that was chosen to fail."""
@@ -120,8 +125,10 @@ class FileSystem(apsw.VFS):
 
     def _fsync(self, descriptor: int) -> None:
         """Replace ``os.fsync``, which Python's files and all directories use."""
-        if not Path(os.readlink(f"/proc/self/fd/{descriptor}")).is_relative_to(self.root):
+        path = os.readlink(f"/proc/self/fd/{descriptor}")
+        if not Path(path).is_relative_to(self.root):
             return
+        self.before_operation(path)
         self.step()
         stored = self.at(f"/proc/self/fd/{descriptor}")
         if stored.is_directory:
@@ -152,6 +159,16 @@ class FileSystem(apsw.VFS):
         return _File(self, name, flags)
 
     # --- Power loss ------------------------------------------------------------------------
+
+    def write_back(self, directory: Path, is_chosen: Callable[[], bool]) -> None:
+        """Make some pages below a directory durable, as the kernel may do without an fsync."""
+        for path in sorted(filter(Path.is_file, directory.rglob("*"))):
+            stored = self.at(path)
+            for page in stored.all_pages():
+                content = stored.read(page)
+                if content != stored.pages.get(page) and is_chosen():
+                    stored.pages[page] = content
+                    stored.size = max(stored.size, page * PAGE + len(content))
 
     def cut(
         self, target: Path, source: Path | None = None, *, are_names_durable: bool = False
@@ -204,6 +221,7 @@ class _File(apsw.VFSFile):
         self._files = files
         filename = name.filename() if isinstance(name, apsw.URIFilename) else name
         super().__init__(BASE_VFS, name, flags)
+        self._path = filename or ""
         self._stored = files.at(filename) if filename else None
         is_new_log = flags[0] & apsw.SQLITE_OPEN_WAL and flags[0] & apsw.SQLITE_OPEN_CREATE
         self._directory = Path(filename).parent if is_new_log else None
@@ -211,6 +229,7 @@ class _File(apsw.VFSFile):
 
     def xWrite(self, data: Any, offset: int) -> None:
         try:
+            self._files.before_operation(self._path)
             self._files.step()
         except OSError as error:
             raise apsw.FullError("no room on the simulated disk") from error
@@ -221,8 +240,9 @@ class _File(apsw.VFSFile):
     def xSync(self, flags: int) -> None:
         if not self._stored:
             return
-        changed, self._stored.changed = self._stored.changed, set()
         try:
+            self._files.before_operation(self._path)
+            changed, self._stored.changed = self._stored.changed, set()
             self._files.sync(self._stored, changed)
         except OSError as error:
             raise apsw.IOError(str(error)) from error

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence, Set
+from itertools import compress
 
+from impl.redis.connection import Client
 from impl.storage.storage import WAL_BYTES
+from impl.testing.background import until
 from impl.testing.log_capture import Log
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import Node, ServerNode
@@ -23,6 +26,7 @@ LOCAL_ATTRIBUTES = {
     "clock_ms": "the time of this node's last query",
     "number": "0 before each command; a database's number is also its position",
     "gone": "memory that is still to be freed",
+    "limits": "settings of this node",
     "quota": "a setting of this node",
     "_sorted_keys": "an index for this node's watchers",
     "_quiet": "belongs to this node's watchers",
@@ -72,9 +76,8 @@ def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> di
                     yield from walk(item, f"{path}[{key!r}]")
             case Sequence() | Set():
                 ordered = sorted(value, key=repr) if isinstance(value, Set) else value
-                for position, item in enumerate(ordered):
-                    if item:
-                        yield from walk(item, f"{path}[{position}]")
+                for position, item in compress(enumerate(ordered), ordered):
+                    yield from walk(item, f"{path}[{position}]")
             case _ if not callable(value) and id(value) not in seen:
                 seen.add(id(value))
                 for kind in ("__struct_fields__", "__slots__", "__dict__"):
@@ -93,6 +96,24 @@ def check_resources(nodes: Sequence[ServerNode]) -> None:
         assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
         snapshots = [path.name for path in (node.data / "snapshots").iterdir()]
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
+
+
+async def check_closed_connections(loop: NetworkLoop) -> None:
+    """Check that the connections that are closed by now get freed without the cycle collector.
+
+    A server hardly ever runs a full collection, so a connection in a cycle would stay for good.
+    """
+    closed = loop.closed.copy()
+
+    def alive() -> list[str]:
+        return [
+            f"{type(protocol).__name__} at {machine.name}"
+            for protocol, machine in closed.items()
+            if not machine.is_dead and isinstance(protocol, Client)
+        ]
+
+    await until(loop, lambda: not alive(), RECOVERY_S)
+    assert not alive(), f"closed connections stay in memory: {alive()}"
 
 
 def check_logs(log: Log, *, allow_data_loss: bool = False) -> None:

@@ -6,9 +6,11 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
+from functools import cached_property
 from random import Random
 from types import SimpleNamespace
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from impl.testing.log_capture import Log
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
@@ -33,13 +35,21 @@ class NetworkLoop(Loop):
         """The directions that are partitioned."""
         self.slow_s: dict[Direction, float] = {}
         """Additional latency, by direction."""
+        self.distance_s: dict[Direction, float] = {}
+        """The same, as a lasting property of the network rather than a fault."""
+        self.split_share = 0.0
+        """The share of writes that arrive in two parts."""
         self.connections: list[Endpoint] = []
+        self.closed: WeakKeyDictionary[asyncio.Protocol, Machine] = WeakKeyDictionary()
+        """The protocols of the machines' closed connections, for as long as they are not freed."""
         self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
         self._ports = 40_000
         self.log = Log(self)
 
     def close(self) -> None:
         super().close()
+        for end in self.connections:
+            end.discard()
         self.connections.clear()
         self._listeners.clear()
 
@@ -124,8 +134,13 @@ class Endpoint(asyncio.Transport):
     # --- The transport interface ---------------------------------------------------------------
 
     def write(self, data: Any) -> None:
-        if data and not self._is_closing:
+        if data and not self._is_closing and not (self.machine and self.machine.has_crashed):
             self._unread += len(data)
+            share = self._loop.split_share
+            if share and len(data) > 1 and self._random.random() < share:
+                middle = self._random.randrange(1, len(data))
+                self.other._enqueue(bytes(data[:middle]))
+                data = data[middle:]
             self.other._enqueue(bytes(data))
             if self._unread > 2 * WINDOW and not self._is_writer_paused:
                 self._is_writer_paused = True
@@ -161,13 +176,13 @@ class Endpoint(asyncio.Transport):
         """Queue data that was sent to this end; ``None`` is the end of the stream."""
         loop, incoming = self._loop, self._incoming
         due = loop.now + LATENCY_S[0] + self._random.random() * (LATENCY_S[1] - LATENCY_S[0])
-        if loop.slow_s:
-            due += loop.slow_s.get(self._way, 0)
+        if loop.slow_s or loop.distance_s:
+            due += loop.slow_s.get(self._way, 0) + loop.distance_s.get(self._way, 0)
         incoming.append((loop.now, due, data))
         if self._timer is None:
             self._schedule()
 
-    @property
+    @cached_property
     def _way(self) -> Direction:
         return name_of(self.other.machine), name_of(self.machine)
 
@@ -212,7 +227,14 @@ class Endpoint(asyncio.Transport):
             self.close()
             self._has_ended = True
             self._loop.connections.remove(self)
-            self._loop.call_soon(self.protocol.connection_lost, None, context=self._context)
+            self._loop.call_soon(self._release_protocol, context=self._context)
+
+    def _release_protocol(self) -> None:
+        """Drop the reference to the protocol after its last call, as asyncio's transports do."""
+        self.protocol.connection_lost(None)
+        if self.machine is not None:
+            self._loop.closed[self.protocol] = self.machine
+        del self.protocol
 
     def reset_connection(self) -> None:
         """Reset the connection, and lose all data in flight except half of one write."""
@@ -222,6 +244,10 @@ class Endpoint(asyncio.Transport):
             end._incoming = deque([*cut, (now, now, None)])
             end._is_closing, end.hangs = True, False
             end._schedule()
+
+    def discard(self) -> None:
+        """Count as closed after the simulation, so that no stream warns when it is freed."""
+        self._is_closing = True
 
     def vanish(self) -> None:
         """Close the connection as the kernel does when the process at this end dies."""

@@ -6,6 +6,7 @@ shares no code with ``model_check``, so that each can expose a mistake in the ot
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, get_args, get_origin, get_type
 
 from spec.events import Receive
 from spec.history_variables import Applied, Committed, Elected, Fact, facts
-from spec.identity import ClusterId
+from spec.identity import ClusterId, is_incarnation, member_of
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.raft import SERVER, recover
@@ -178,6 +179,12 @@ class Monitor:
                         if prop.predicate(*case) is False:
                             self._report(prop, ", ".join(map(_describe, case)))
 
+    def with_node_names(self, text: str) -> str:
+        """Replace each long server ID in a text by the name of its node, such as "n2"."""
+        servers = [server for cluster in self._clusters.values() for server in cluster.servers]
+        names = {str(server): f"n{member_of(server)}" for server in filter(is_incarnation, servers)}
+        return re.sub(r"\d+", lambda number: names.get(number[0], number[0]), text)
+
     def _report(self, prop: SpecProperty, where: str) -> None:
         self._loop.errors.append(f"{prop.name} is violated ({prop.title}): {where[:400]}")
 
@@ -185,9 +192,9 @@ class Monitor:
 def _describe(value: object) -> str:
     match value:
         case Server():
-            return f"server {value.server_id} in term {value.current_term}"
+            return f"n{member_of(value.server_id)} in term {value.current_term}"
         case Elected():
-            return f"server {value.leader_id} elected in term {value.term}"
+            return f"n{member_of(value.leader_id)} elected in term {value.term}"
         case Committed():
             return f"index {value.index} committed in term {value.term}"
         case Applied():

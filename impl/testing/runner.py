@@ -40,6 +40,9 @@ class StateMachine(RuleBasedStateMachine):
     Its ``TestCase`` uses ``run``, and an ``@initialize`` rule named ``start`` precedes all others.
     """
 
+    is_replaying = False
+    """Whether the steps come from ``replay``, and not from Hypothesis."""
+
     def __init__(self) -> None:
         super().__init__()
         self._initialize_rules_to_run = _StartFirst(self._initialize_rules_to_run)

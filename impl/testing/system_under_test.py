@@ -1,73 +1,101 @@
-"""The system that the state machine drives: a cluster with clients, an operator and a nemesis."""
+"""The system that the state machine drives: a cluster with its clients, faults and monitors."""
 
 from __future__ import annotations
 
 import asyncio
-import traceback
-from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import ExitStack, closing, suppress
-from functools import partial
+import textwrap
+from collections.abc import Awaitable, Sequence
+from contextlib import ExitStack, closing
 from random import Random
-from typing import Any, Literal, TypeVar
+from typing import Literal, TypeVar
 
-from impl.membership.admission import BOOTSTRAP_WAIT_S
-from impl.testing import clients, fault_report_checks, final_checks
-from impl.testing.clients import LibraryClient, NotExecuted, PlainClient, UnknownOutcome
-from impl.testing.clusters import PROCEDURE_S, Operator
-from impl.testing.faults import FAULTS, Nemesis
-from impl.testing.nodes import ServerNode
+from impl.testing import fault_report_checks, final_checks, small_limits
+from impl.testing.background import Background, Work, until
+from impl.testing.clients import History
+from impl.testing.clusters import Operator
+from impl.testing.faults import cut_power
+from impl.testing.injection import Injector
+from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.monitors.detection import Detector
+from impl.testing.monitors.durability import DiskModel
+from impl.testing.monitors.reads import ReadMonitor
+from impl.testing.nodes import Node, ServerNode
 from impl.testing.properties import Monitor
 from impl.testing.simulation import simulate
-from impl.testing.workloads.cache import Cache
-from impl.testing.workloads.lock import Lock
-from impl.testing.workloads.pipeline import Pipeline
+from impl.testing.situations import Situations
+from impl.testing.timeline import Timeline
+from impl.testing.workloads.traffic import Traffic
 from spec.identity import ClusterId, is_incarnation
 from spec.log import last_index
+from spec.properties.base import Step
 
 T = TypeVar("T")
 NodeSelector = int | Literal["leader"]
 """The leader, or the position of a node counted from 1, modulo the number of nodes."""
-Work = Coroutine[Any, Any, object]
 
-SETTINGS = {"heartbeat": "100ms", "snapshot_entries": "12"}
-"""Idle heartbeats are most of the cost of an example, and snapshots should be frequent."""
-MAX_NODES = 5
+HEARTBEAT = "100ms"
+"""Idle heartbeats are much of the cost of an example."""
+DISTANCE_S = 0.02
+"""The extra latency of a distant node's links, by which it lags behind the others."""
 
 
 class System:
-    """A simulated cluster with its clients, faults and operator, which the stateful tests drive.
+    """A simulated cluster. The seed decides its limits, its clients, and all latencies.
 
     Methods with a ``wait`` start their work in the background, and let that much time pass.
     """
 
     def __init__(self, size: int, seed: int) -> None:
         self._stack = ExitStack()
-        simulation = self._stack.enter_context(simulate(seed))
-        self._simulation, self.loop, self._began = simulation, simulation.loop, simulation.loop.now
-        self.operator = Operator(self.loop, simulation.disks, size, **SETTINGS)
-        self.nemesis = Nemesis(self.operator)
-        self.history = clients.History(self._now)
-        self.timeline: list[str] = []
-        """What the faults and the operator have done, for the reader of a failure."""
-        self.is_healthy = True
-        """Whether no fault was injected since the start or the last ``heal``."""
-        self._random = Random(seed)
-        self._monitor = Monitor(self.loop)
-        self.operator.observe(self._monitor.observe)
-        self._tasks: list[asyncio.Task[None]] = []
-        self._healing = asyncio.Event()
-        self._is_protected = False
-        """Whether faults are suspended, because they could legitimately cause a second cluster."""
+        self._simulation = self._stack.enter_context(simulate(seed))
+        self.seed = seed
+        self._random = random = Random(seed)
+        self.loop = self._simulation.loop
+        self.timeline = Timeline(self.loop)
+        self.note = self.timeline.note
+        self.situations = Situations()
+        self.situations.listeners.append(self.timeline.note_situation)
+
+        self._drawn_limits = small_limits.draw(random)
+        self.limits = small_limits.server_limits(self._drawn_limits)
+        settings = {"heartbeat": HEARTBEAT, "request_timeout": random.choice(["1s", "2s"])}
+        self.operator = Operator(self.loop, self._simulation.disks, size, **settings)
+        self._draw_network()
+
+        self.history = History(self.timeline.now)
+        self.traffic = Traffic(self.operator, self.history, self.situations, random)
+        self._background = Background(self.loop)
+        self.injector = Injector(
+            self.operator, self._background, self.traffic, self.situations, self.timeline
+        )
+
+        self._properties = Monitor(self.loop)
+        self._monitors: dict[Node, tuple[DiskModel, ReadMonitor]] = {}
+        self.committed_log = CommittedLog(self.operator, self.limits.store)
+        Detector(self.operator, self.situations)
+        self.operator.for_each_node(self._set_up)
+        self.operator.observe(self._on_step)
         self._cluster_id: ClusterId | None = None
-        self._last_read: dict[bytes, bytes | None] = {}
-        self._pipelines: list[tuple[ServerNode, Pipeline]] = []
-        self._caches: dict[ServerNode, Cache] = {}
-        self._lock = Lock()
-        self._busy_until = 0.0
-        self._wrong_clocks: set[ServerNode] = set()
-        self._disturbances: set[str] = set()
         self._is_time_reliable = True
         self._has_checked_reports = False
+
+    def _draw_network(self) -> None:
+        self.loop.split_share = self._random.choice([0, 0.05])
+        if self._random.random() < 0.4:
+            distant = self._random.choice(self.operator.nodes)
+            self.note(f"messages to {distant} take {DISTANCE_S} s longer")
+            for other in self.operator.others(distant):
+                self.loop.distance_s[str(other), str(distant)] = DISTANCE_S
+
+    def _set_up(self, node: ServerNode) -> None:
+        node.limits = self.limits
+        disk = DiskModel(self._simulation, node, self.situations)
+        self._monitors[node] = disk, ReadMonitor(self.loop, node)
+
+    def _on_step(self, node: Node, step: Step) -> None:
+        self._properties.observe(node, step)
+        for monitor in self._monitors[node]:
+            monitor.on_step(step)
 
     # --- Running --------------------------------------------------------------------------------
 
@@ -77,140 +105,24 @@ class System:
 
     def spawn(self, work: Work, wait: float = 0) -> None:
         """Start work that ``heal`` waits for. If it raises, the current step fails."""
-
-        async def guarded() -> None:
-            try:
-                await work
-            except AssertionError as error:
-                self.loop.errors.append(str(error))
-            except Exception as error:
-                self.loop.errors.append(f"{error!r}\n{traceback.format_exc()}")
-
-        self._tasks.append(self.loop.create_task(guarded()))
+        self._background.start(work)
         self.run(asyncio.sleep(wait))
 
-    def close(self, failure: BaseException | None) -> None:
-        """End the simulation. Heal first unless the test failed; add the timeline to a failure."""
-        with self._stack:
-            try:
-                if failure is None:
-                    self.run(self.heal())
-            except Exception as error:
-                failure = error
-                raise
-            finally:
-                if failure is not None:
-                    failure.add_note(
-                        "\n".join(["\nTimeline:", *self.timeline, self._at("failure")])
-                    )
-
-    def node(self, selector: NodeSelector) -> ServerNode:
-        """Return the leader or the n-th node, as ``selector`` says; it may be down."""
-        nodes = self.operator.nodes
-        return (
-            self.operator.by_role()[0]
-            if selector == "leader"
-            else nodes[(selector - 1) % len(nodes)]
-        )
-
-    def _voters(self) -> list[ServerNode]:
-        return [node for node in self.operator.nodes if node not in self.operator.joining]
-
-    def _now(self) -> float:
-        return self.loop.now - self._began
-
-    def _at(self, text: str) -> str:
-        return f"{self._now():8.3f} s  {text}"
-
-    def note(self, text: str) -> None:
-        """Add a line to the timeline of faults and operator actions that a failure prints."""
-        self.timeline.append(self._at(text))
-
-    async def _until(self, holds: Callable[[], object], within_s: float) -> bool:
-        """Poll, often at first, and return whether the condition has become true in time."""
-        began = self.loop.now
-        while not holds():
-            if self.loop.errors or self.loop.now > began + within_s:
-                return False
-            await asyncio.sleep(max(0.004, (self.loop.now - began) / 30))
-        return True
-
-    # --- Clients --------------------------------------------------------------------------------
+    def keep_busy(self, seconds: float, wait: float) -> None:
+        """Run the steady load of clients for a time."""
+        self.traffic.keep_busy(seconds)
+        self.run(asyncio.sleep(wait))
 
     def request(self, selector: NodeSelector | None, name: str, key: str, wait: float) -> None:
         """Send one operation of ``clients.command`` to a node, or through ``impl.client``."""
-        self.spawn(
-            self._request(None if selector is None else self.node(selector), name, key), wait
-        )
-
-    async def _request(self, node: ServerNode | None, name: str, key: str) -> bool:
-        """Record one operation, and return whether it got a result."""
-        last = self._last_read.get(key.encode())
-        words = clients.command(name.encode(), key.encode(), self.history.value(), last)
-        client = self._client(node) if node else LibraryClient(self.operator.ports)
-        with closing(client), suppress(NotExecuted, UnknownOutcome):
-            result = await self.history.add(words, client.ask, str(node or "any node"))
-            if name == "GET":
-                self._last_read[key.encode()] = result if isinstance(result, bytes) else None
-            return True
-        return False
-
-    def _client(self, node: ServerNode) -> PlainClient:
-        return PlainClient([node.clients], self._random)
-
-    def keep_busy(self, seconds: float, wait: float) -> None:
-        """Run one client with random commands at each node, unless they still run."""
-        if self.loop.now > self._busy_until:
-            self._busy_until, ended = self.loop.now + seconds, asyncio.Event()
-            self.loop.call_later(seconds, ended.set)
-            for client in map(self._client, self.operator.nodes):
-                self.spawn(clients.use(client, self.history, b"", self._random, ended, 0.2))
-        self.run(asyncio.sleep(wait))
-
-    def pipeline(self, selector: NodeSelector, count: int, wait: float) -> None:
-        """Send more writes on the pipelined connection to a node, or on a new one."""
-        node = self.node(selector)
-        pipeline = next((p for at, p in self._pipelines if at is node and p.is_open), None)
-        if pipeline is None:
-            pipeline = Pipeline(node.clients, b"pipeline" + self.history.value())
-            self._pipelines.append((node, pipeline))
-        self.spawn(pipeline.send(count), wait)
-
-    def lock(self, selector: NodeSelector, ttl_s: float, wait: float) -> None:
-        """Try to take the lock at a node."""
-        self.spawn(self._lock.acquire(self._client(self.node(selector)), ttl_s), wait)
-
-    def cache(self, selector: NodeSelector, key: str, wait: float) -> None:
-        """Read a key into the cache of the client that is connected to a node."""
-        node = self.node(selector)
-        cache = self._caches.setdefault(node, Cache(node.clients))
-        self.spawn(cache.read(key.encode(), between_writes=self._random.random() < 0.5), wait)
-
-    # --- Faults ---------------------------------------------------------------------------------
+        node = None if selector is None else self.node(selector)
+        self.spawn(self.traffic.request(node, name.encode(), key.encode()), wait)
 
     def inject(
         self, name: str, selector: NodeSelector, lasts_s: float, variant: int, wait: float
     ) -> None:
         """Start a fault that ends after ``lasts_s`` or at the next ``heal``."""
-        self.spawn(self._inject(name, self.node(selector), lasts_s, Random(variant)), wait)
-
-    async def _inject(self, name: str, node: ServerNode, lasts_s: float, random: Random) -> None:
-        if self._is_protected or node not in self.nemesis.idle(FAULTS[name].part):
-            return
-        self._note_fault(name, node)
-        async with self.nemesis.inject(name, node, random) as description:
-            self.note(description)
-            with suppress(TimeoutError):
-                await asyncio.wait_for(self._healing.wait(), lasts_s)
-        self.note(f"ends: {description}")
-
-    def _note_fault(self, name: str, node: ServerNode) -> None:
-        self.is_healthy = False
-        if name.startswith("clock"):
-            self._wrong_clocks.add(node)
-        self._disturbances.add(name)
-
-    # --- The operator ---------------------------------------------------------------------------
+        self.spawn(self.injector.inject(name, self.node(selector), lasts_s, variant), wait)
 
     def operate(self, procedure: Work, wait: float) -> None:
         """Run an operator's procedure, such as a membership change, after the earlier ones."""
@@ -218,135 +130,105 @@ class System:
         async def in_turn() -> None:
             with closing(procedure):
                 async with self.operator.maintenance:
+                    self.traffic.keep_busy(0.5)
                     await procedure
 
-        self._disturbances.add("procedure")
+        self.injector.disturbances.add("procedure")
         self.spawn(in_turn(), wait)
 
-    async def grow(self, as_learner: bool) -> None:
-        """Promote the learner if there is one; otherwise add a node if there is room."""
-        if self.operator.joining:
-            (learner,) = self.operator.joining
-            await self.operator.promote(learner)
-            self.note(f"{learner} was promoted")
-        elif len(self.operator.nodes) < MAX_NODES:
-            new = await self.operator.add(as_learner=as_learner)
-            self.note(f"{new} was added as a {'learner' if as_learner else 'voter'}")
+    def close(self, failure: BaseException | None) -> None:
+        """End the example. Run the final checks unless it has failed, and explain any failure."""
+        with self._stack:
+            try:
+                if failure is None:
+                    self.run(self._finish())
+            except Exception as error:
+                failure = error
+                raise
+            finally:
+                if failure is not None:
+                    self._explain(failure)
 
-    async def remove(self, selector: NodeSelector, replace: bool) -> None:
-        """Remove or replace a voter."""
-        node = self.node(selector)
-        if node in self._voters() and len(self._voters()) > 1:
-            await (self.operator.replace if replace else self.operator.remove)(node)
-            self.note(f"{node} was removed; the voters are {', '.join(map(str, self._voters()))}")
+    def _explain(self, failure: BaseException) -> None:
+        self.note("failure")
+        if type(failure) is AssertionError:
+            failure.args = (self._properties.with_node_names(str(failure)),)
+        limits = ", ".join(f"{path}={value}" for path, value in self._drawn_limits.items())
+        failure.add_note("\n" + textwrap.fill(f"Limits: {limits}", 100, subsequent_indent="  "))
+        failure.add_note(self.timeline.report(self.operator.nodes))
 
-    async def transfer(self, selector: NodeSelector) -> None:
-        """Ask for a leadership transfer."""
-        self.note(f"{self.node(selector)} is asked to lead")
-        await self.operator.transfer(self.node(selector))
+    # --- The nodes ------------------------------------------------------------------------------
 
-    async def replace_disk(self, selector: NodeSelector, downtime_s: float) -> None:
-        """Wipe a node once all voters are ready, and wait until it is ready again."""
-        node, voters = self.node(selector), self._voters()
-        if voters == [node]:
-            return
-        self._stop_removed()  # an empty node would join a cluster that they have formed
-        if not await self._until(lambda: all(map(self._is_ready, voters)), 3):
-            return
-        if node.task is None or (node, "process") in self.nemesis.busy:
-            return
-        # A node whose --members names only itself bootstraps if no peer reaches it in time.
-        is_sole_founder = "," not in node.flags["members"]
-        self._is_protected = is_sole_founder and self.is_healthy
-        node.flags["bootstrap"] = str(self.is_healthy or not is_sole_founder).lower()
-        node.kill()
-        node.wipe()
-        await asyncio.sleep(downtime_s)
-        self.note(f"{node} restarts with an empty disk")
-        node.start()
-        if node in voters:
-            is_ready = await self._until(lambda: self._is_ready(node), PROCEDURE_S)
-            assert is_ready, f"a node with a new disk does not become ready: {node}"
-            self.note(f"{node} is ready")
-        self._is_protected = False
+    def node(self, selector: NodeSelector) -> ServerNode:
+        """Return the leader or the n-th node, as ``selector`` says; it may be down."""
+        nodes = self.operator.nodes
+        if selector == "leader":
+            return max(nodes, key=lambda node: node.raft.server.current_term if node.leads else 0)
+        return nodes[(selector - 1) % len(nodes)]
 
-    async def restart_removed(self, empty: bool) -> None:
-        """Start the removed nodes, on ports that no client knows."""
-        self._stop_removed()
-        for node in self.operator.removed:
-            self.note(f"the removed {node} restarts {'empty' if empty else 'with its data'}")
-            node.flags["listen_clients"] = f"127.0.0.1:{5000 + node.member}"
-            if empty:
-                node.wipe()
-            node.start()
-        await asyncio.sleep(BOOTSTRAP_WAIT_S + 1 if empty else 1)  # until they have campaigned
+    def voters(self) -> list[ServerNode]:
+        """Return the nodes that the operator considers voters."""
+        return [node for node in self.operator.nodes if node not in self.operator.joining]
 
-    def _stop_removed(self) -> None:
+    def stop_removed(self) -> None:
+        """Kill the nodes that run although they were removed."""
         for node in self.operator.removed:
             node.kill()
+
+    def expect_new_cluster(self, index: int, chunks: Sequence[bytes]) -> None:
+        """Accept that the nodes will form another cluster, from a snapshot up to ``index``."""
+        self._cluster_id = None
+        self.committed_log.begin(index, chunks)
+        self.injector.disturbances.add("procedure")
 
     # --- Liveness -------------------------------------------------------------------------------
 
     async def heal(self) -> None:
         """End all faults, let all work finish, and check that the cluster has recovered."""
         self.note("all faults end")
-        self._healing.set()
-        while self._tasks:
-            await self._tasks.pop()
-            self.loop.raise_errors()
-        self._healing.clear()
+        self.injector.cancel_waiting()
+        await self._background.finish()
+        await self.traffic.finish()
+        await self._check_recovered()
+        self.injector.is_healthy = True
+
+    async def _finish(self) -> None:
+        """Heal, and check that all that was acknowledged is on the disks."""
+        await self.heal()
+        self.note("all nodes lose power")
+        for node in self.operator.nodes:
+            self.injector.record("blackout", node)
+            cut_power(node, self._random)
+            node.start()
+        await self._check_recovered()
+
+    async def _check_recovered(self) -> None:
         nodes = self.operator.nodes
-        for node in self._voters():
-            await self._check_serves(node)
-        self._stop_removed()
+        await asyncio.gather(*map(self._check_serves, self.voters()))
+        self.stop_removed()
+        await self.traffic.check(self._random.choice(self.voters()))
+        self.history.check()
         await final_checks.agree(self.loop, nodes)
-        final_checks.check_replicas(nodes)
+        for node in nodes:
+            self.committed_log.check(node, node.server.machine, node.raft.applied_index)
+        await final_checks.check_closed_connections(self.loop)
         final_checks.check_logs(self.loop.log, allow_data_loss=self._has_checked_reports)
-        await self._check_clients(self._voters()[0])
         self.check_properties()
         self.check_cluster_id()
         self.check_locks()
-        self.history.check()
-        self.is_healthy = True
 
     async def _check_serves(self, node: ServerNode) -> None:
-        """Check that a node accepts a write, answers a read of each key, and is ready."""
-        deadline = self.loop.now + final_checks.RECOVERY_S
-        keys = sorted({op.words[1].decode() for op in self.history.operations} - {"healed"})
-        for name, key in (("SET", "healed"), *(("GET", key) for key in keys)):
-            while not await self._request(node, name, key):
-                assert self.loop.now < deadline, f"a node does not serve after healing: {node}"
-                await asyncio.sleep(0.2)
-        is_ready = await self._until(lambda: self._is_ready(node), final_checks.RECOVERY_S)
-        assert is_ready, f"a node is not ready after healing: {node}, {node.problems()}"
-
-    async def _check_clients(self, node: ServerNode) -> None:
-        """Check the clients' pipelined writes and cached keys against the values at a node."""
-
-        async def value(key: bytes) -> bytes | None:
-            deadline = self.loop.now + final_checks.RECOVERY_S
-            while not isinstance(reply := await node.ask("MGET", key), list):
-                assert self.loop.now < deadline, f"a node does not serve after healing: {node}"
-                await asyncio.sleep(0.2)
-            stored: bytes | None = reply[0]
-            return stored
-
-        while self._pipelines:
-            _, pipeline = self._pipelines.pop()
-            pipeline.close()
-            pipeline.check(await value(pipeline.key) or b"")
-        for at, cache in self._caches.items():
-            values = {key: await value(key) for key in list(cache.values)}
-            is_fresh = await self._until(
-                partial(cache.agrees_with, values), final_checks.RECOVERY_S
-            )
-            assert is_fresh, f"a cache is stale: at {at} it has {cache.values}, not {values}"
+        """Check that a node accepts a write, answers a read, and is ready."""
+        await self.traffic.insist(node, b"SET", b"healed")
+        await self.traffic.insist(node, b"GET", b"healed")
+        is_ready = await until(self.loop, lambda: self.is_ready(node), final_checks.RECOVERY_S)
+        assert is_ready, f"a node is not ready after healing: {node}"
 
     @property
     def may_check_reports(self) -> bool:
         """Whether to test that a lasting fault is reported; it is slow, so once per example."""
         is_plain = len(self.operator.nodes) >= 3 and not self.operator.joining
-        return is_plain and not (self._wrong_clocks or self._has_checked_reports)
+        return is_plain and not (self.injector.wrong_clocks or self._has_checked_reports)
 
     async def check_reported(self, name: str, selector: NodeSelector) -> None:
         """Heal, and check that a single lasting fault is reported."""
@@ -354,14 +236,14 @@ class System:
         if self.may_check_reports:  # a procedure may have changed the members meanwhile
             node, self._has_checked_reports = self.node(selector), True
             self.note(f"lasting fault: {name} of {node}")
-            self._note_fault(name, node)
+            self.injector.record(name, node)
             await fault_report_checks.check_reported(self.operator, name, node)
 
     # --- Safety ---------------------------------------------------------------------------------
 
     def check_properties(self) -> None:
         """Check the invariants of ``spec``."""
-        self._monitor.check()
+        self._properties.check()
         self.loop.raise_errors()
 
     def check_cluster_id(self) -> None:
@@ -376,9 +258,10 @@ class System:
         """Check that no running node reports itself ready before it is a voter."""
         for node in self.operator.nodes:
             if node.task and not self._is_voter(node):
-                self._is_ready(node)
+                self.is_ready(node)
 
-    def _is_ready(self, node: ServerNode) -> bool:
+    def is_ready(self, node: ServerNode) -> bool:
+        """Return whether ``/readyz`` answers 200, and check that it does so only for a voter."""
         if not node.is_ready:
             return False
         assert self._is_voter(node), f"/readyz answers 200 before the node is a voter: {node}"
@@ -386,12 +269,13 @@ class System:
 
     def _is_voter(self, node: ServerNode) -> bool:
         server_id = node.raft.server.server_id
-        return not is_incarnation(server_id) or server_id in self._monitor.voters
+        return not is_incarnation(server_id) or server_id in self._properties.voters
 
     def check_locks(self) -> None:
         """Check that the clients' lock lasted for its TTL, if wrong clocks were a minority."""
-        self._is_time_reliable &= 2 * len(self._wrong_clocks) < len(self._voters())
-        if "clock_drift" in self._disturbances:  # only a majority of running nodes outvotes it
-            self._is_time_reliable &= self._disturbances == {"clock_drift"}
+        disturbances = self.injector.disturbances
+        self._is_time_reliable &= 2 * len(self.injector.wrong_clocks) < len(self.voters())
+        if "clock_drift" in disturbances:  # only a majority of running nodes outvotes it
+            self._is_time_reliable &= disturbances == {"clock_drift"}
         if self._is_time_reliable:
-            self._lock.check()
+            self.traffic.lock.check()

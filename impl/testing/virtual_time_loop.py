@@ -37,6 +37,8 @@ class Machine:
         self.loop = loop
         self.disk = disk
         self.is_dead = False
+        self.has_crashed = False
+        """Whether it has died inside a callback, the rest of which must have no effect."""
         self.jobs: defaultdict[object, deque[Job]] = defaultdict(deque)
         """The queue of each of its threads."""
         self.slept_s = 0.0
@@ -88,7 +90,7 @@ class Call:
         """For a timer, its machine's ``slept_s`` when it was set. Further sleep delays it."""
 
     def cancel(self) -> None:
-        self.function = None
+        self.function, self.arguments = None, ()
 
     def cancelled(self) -> bool:
         return self.function is None
@@ -211,7 +213,8 @@ class Loop(asyncio.BaseEventLoop):
             else:
                 call.context.run(function, *call.arguments)
         except Exception as error:
-            self._on_exception({"message": "a callback raised", "exception": error})
+            if not (machine and machine.has_crashed):
+                self._on_exception({"message": "a callback raised", "exception": error})
 
     def run_in_executor(  # type: ignore[override]
         self, executor: Any, func: Callback, *args: Any

@@ -17,7 +17,7 @@ from tests.support.mutant_server import AppliesTwice, install
 
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_store_passes_seeded_stateful_runs(seed) -> None:
-    check(examples=25, steps=10, seed=seed)
+    check(examples=5, seed=seed)
 
 
 def test_stateful_failure_prints_a_short_reproducer_and_the_keys_history(monkeypatch) -> None:

@@ -31,6 +31,11 @@ class Lock:
     def __init__(self) -> None:
         self._attempts: list[Attempt] = []
 
+    @property
+    def grants(self) -> int:
+        """How often the lock was granted."""
+        return sum(bool(attempt.is_granted) for attempt in self._attempts)
+
     async def acquire(self, client: PlainClient, ttl_s: float) -> None:
         """Try once to take the lock with ``SET NX PX``, record the result, and close the client."""
         now = asyncio.get_running_loop().time

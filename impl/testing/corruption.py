@@ -1,0 +1,105 @@
+"""Corrupt the files of a node, which must refuse them, repair them, or have lost nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from pathlib import Path
+from random import Random
+
+from impl.member import TICK_S
+from impl.storage.snapshots import Reference
+from impl.testing.background import until
+from impl.testing.final_checks import RECOVERY_S
+from impl.testing.nodes import ServerNode
+from impl.testing.situations import Situation
+from impl.testing.system_under_test import System
+
+TRIALS = 6
+"""How many kinds of corruption one stop of a node is used for."""
+
+
+async def corrupt_while_stopped(system: System, node: ServerNode, random: Random) -> None:
+    """Start a node on one corrupt file after another, and then on its intact directory.
+
+    If it accepts a directory, the model of its disk checks that it loads all that it had stored.
+    """
+    nemesis = system.injector.nemesis
+    is_idle = node in nemesis.idle("process") and node in nemesis.idle("disk")
+    if not is_idle or system.injector.is_suspended:
+        return
+    system.injector.record("corruption", node)
+    with nemesis.occupy(node, "process"), nemesis.occupy(node, "disk"):
+        await _opens(node)  # this updates a watermark that a full disk has left behind
+        intact = node.copy()
+        node.may_fail = True
+        for _ in range(TRIALS):
+            target = random.choice(sorted(node.data.rglob("*")))
+            system.note(f"{node} starts after {_corrupt(system, node, target, random)}")
+            if not await _opens(node):
+                system.situations.reach(Situation.DAMAGE_REFUSED)
+            shutil.rmtree(node.place)
+            shutil.copytree(intact, node.place)
+        node.settle()
+        node.may_fail = False
+        nemesis.restart(node)
+
+
+async def _opens(node: ServerNode) -> bool:
+    """Return whether a new process accepts the directory. It is killed before it does more."""
+    node.kill()
+    node.start()
+    await asyncio.sleep(0)
+    has_opened = node.task is not None
+    node.kill()
+    return has_opened
+
+
+async def corrupt_while_running(system: System, node: ServerNode, random: Random) -> None:
+    """Corrupt a file whose contents a healthy node has in memory, and check that it is replaced."""
+    files = [node.data / "store" / "identity", node.data / "addresses.json"]
+    if (snapshot := node.raft.server.log.snapshot) is not None:
+        files += 2 * [node.data / "snapshots" / Reference.of(snapshot.data).digest.hex()]
+    target = random.choice([file for file in files if file.exists()])
+    await asyncio.sleep(2 * TICK_S)  # until the node has first looked at a new file
+    if not target.exists():
+        return
+    node.may_fail = True
+    system.note(f"{node} runs on after {_corrupt(system, node, target, random)}")
+    node.settle()
+    if target.exists():
+        target.touch()  # another program has written it; bit rot is found only by reading
+    await asyncio.sleep(2 * TICK_S)
+    await until(system.loop, lambda: not node.process.storage.lacks_snapshot, RECOVERY_S)
+    node.may_fail = False
+    system.injector.record("power_loss", node)
+    system.note(f"{node} loses power")
+    node.lose_power()
+    node.start()
+    await asyncio.sleep(0)
+    system.situations.reach(Situation.DAMAGE_REPAIRED)
+
+
+def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> str:
+    """Delete or change a file or a folder, and describe that."""
+    name = target.relative_to(node.data)
+    if target.is_dir():
+        shutil.rmtree(target)
+        return f"{name} was deleted"
+    content = bytearray(target.read_bytes())
+    used = [offset for offset, byte in enumerate(content) if byte]
+    foreign = random.choice(system.operator.nodes).data / name
+    kind = random.choice(["delete", "truncate", "flip", "flip", "flip", "foreign"])
+    if kind == "delete" or not used:
+        target.unlink()
+        return f"{name} was deleted"
+    if kind == "foreign" and foreign != target and foreign.exists():
+        shutil.copyfile(foreign, target)
+        return f"{name} was replaced by that of another node"
+    offset = random.choice(used)
+    if kind == "truncate":
+        target.write_bytes(content[:offset])
+        return f"{name} was truncated to {offset} bytes"
+    content[offset] ^= 1 << random.randrange(8)
+    target.write_bytes(content)
+    return f"a bit of {name} was flipped at offset {offset}"

@@ -1,0 +1,101 @@
+"""Compare replicas with a store that has applied the whole log, and has never used a snapshot.
+
+Comparing the nodes with each other is not enough: after a restart, all have made the same mistake.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from impl.machine import restore_at_once
+from impl.membership.address_book import WithAddresses
+from impl.node.writes import commands_in
+from impl.store.limits import StoreLimits
+from impl.store.store import KeyValueStore
+from impl.testing.clusters import Operator
+from impl.testing.final_checks import state_of
+from impl.testing.nodes import Node
+from spec.events import RestoreStateMachine
+from spec.log import entry_at
+from spec.properties.base import Step
+from spec.state import Command, Entry, Index
+
+
+class CommittedLog:
+    """All entries that a cluster has committed, including those that its nodes have compacted."""
+
+    def __init__(self, cluster: Operator, limits: StoreLimits) -> None:
+        self._cluster, self._limits = cluster, limits
+        self._restored: dict[Node, Index] = {}
+        """The nodes that have loaded a snapshot since they were compared, with its last index."""
+        self.begin(0, ())
+        cluster.observe(self._on_step)
+
+    def begin(self, index: int, chunks: Sequence[bytes]) -> None:
+        """Begin the log of a new cluster, whose initial state is a snapshot up to ``index``."""
+        self._base_index, self._base_chunks = index, chunks
+        self._entries: list[Entry] = []
+        self._rewind()
+
+    @property
+    def commit_index(self) -> int:
+        """The highest commit index that any node has had."""
+        return self._base_index + len(self._entries)
+
+    def _on_step(self, node: Node, step: Step) -> None:
+        if node.is_stale or node not in self._cluster.nodes:
+            return
+        for index in range(self.commit_index + 1, step.after.commit_index + 1):
+            if (entry := entry_at(step.after.log, Index(index))) is None:
+                self._cluster.loop.errors.append(f"{node} has compacted an uncommitted entry")
+                return
+            self._entries.append(entry)
+        for effect in step.effects:
+            if isinstance(effect, RestoreStateMachine):
+                self._restored[node] = effect.snapshot.last_included_index
+
+    def load(self, chunks: Iterable[bytes]) -> WithAddresses:
+        """Return a new store with the state in a snapshot, or an empty one for no chunks."""
+        machine = WithAddresses(KeyValueStore(self._limits))
+        if chunks:
+            restore_at_once(machine, chunks)
+        return machine
+
+    def _rewind(self) -> None:
+        self._reference = self.load(self._base_chunks)
+        self._applied = 0
+        """How many entries the reference has applied."""
+        self._state: dict[str, object] | None = None
+
+    def _state_at(self, index: int) -> dict[str, object]:
+        count = index - self._base_index
+        if count < self._applied:
+            self._rewind()
+        for entry in self._entries[self._applied : count]:
+            if isinstance(entry.payload, Command):
+                self._reference.apply(*commands_in(entry.payload))
+        if self._state is None or count != self._applied:
+            self._applied, self._state = count, _contents(self._reference)
+        return self._state
+
+    def check(self, subject: object, machine: WithAddresses, index: int) -> None:
+        """Check that a state is the result of the committed entries up to ``index``."""
+        assert index <= self.commit_index, f"an uncommitted entry is applied: {index} by {subject}"
+        expected, found = self._state_at(index), _contents(machine)
+        paths = sorted(path for path in expected | found if expected.get(path) != found.get(path))
+        assert not paths, (
+            f"a state differs from the log: {subject} at index {index}, in {paths[:9]}"
+        )
+
+    def check_restored_nodes(self) -> None:
+        """Check the nodes that have loaded a snapshot, before later writes hide a difference."""
+        for node in self._cluster.nodes:
+            if node.task and node in self._restored and not node.is_stale:
+                if (applied := node.raft.applied_index) < self._restored[node]:
+                    continue  # it is still loading
+                del self._restored[node]
+                self.check(node, node.server.machine, applied)
+
+
+def _contents(machine: WithAddresses) -> dict[str, object]:
+    return state_of(machine.machine) | {"the address book": dict(machine.book)}

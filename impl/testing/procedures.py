@@ -1,0 +1,79 @@
+"""What the operator does to the members in a stateful test, while faults and clients go on."""
+
+from __future__ import annotations
+
+import asyncio
+
+from impl.membership.admission import BOOTSTRAP_WAIT_S
+from impl.testing.background import until
+from impl.testing.clusters import PROCEDURE_S
+from impl.testing.situations import Situation
+from impl.testing.system_under_test import NodeSelector, System
+
+MAX_NODES = 5
+
+
+async def grow(system: System, as_learner: bool) -> None:
+    """Promote the learner if there is one; otherwise add a node if there is room."""
+    operator = system.operator
+    if operator.joining:
+        (learner,) = operator.joining
+        await operator.promote(learner)
+        system.note(f"{learner} was promoted")
+    elif len(operator.nodes) < MAX_NODES:
+        new = await operator.add(as_learner=as_learner)
+        system.note(f"{new} was added as a {'learner' if as_learner else 'voter'}")
+
+
+async def remove(system: System, selector: NodeSelector, replace: bool) -> None:
+    """Remove or replace a voter."""
+    node = system.node(selector)
+    if node in system.voters() and len(system.voters()) > 1:
+        await (system.operator.replace if replace else system.operator.remove)(node)
+        system.note(f"{node} was removed; the voters are {', '.join(map(str, system.voters()))}")
+
+
+async def transfer(system: System, selector: NodeSelector) -> None:
+    """Ask for a leadership transfer."""
+    system.note(f"{system.node(selector)} is asked to lead")
+    await system.operator.transfer(system.node(selector))
+
+
+async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
+    """Wipe a node once all voters are ready, and wait until it is ready again."""
+    node, voters, injector = system.node(selector), system.voters(), system.injector
+    if voters == [node]:
+        return
+    system.stop_removed()  # an empty node would join a cluster that they have formed
+    if not await until(system.loop, lambda: all(map(system.is_ready, voters)), 3):
+        return
+    if node.task is None or (node, "process") in injector.nemesis.busy:
+        return
+    # A node whose --members names only itself bootstraps if no peer reaches it in time.
+    is_sole_founder = "," not in node.flags["members"]
+    injector.is_suspended = is_sole_founder and injector.is_healthy
+    node.flags["bootstrap"] = str(injector.is_healthy or not is_sole_founder).lower()
+    system.note(f"{node} loses its disk")
+    node.kill()
+    node.wipe()
+    await asyncio.sleep(downtime_s)
+    system.note(f"{node} restarts with an empty disk")
+    node.start()
+    if node in voters:
+        is_ready = await until(system.loop, lambda: system.is_ready(node), PROCEDURE_S)
+        assert is_ready, f"a node with a new disk does not become ready: {node}"
+        system.note(f"{node} is ready")
+        system.situations.reach(Situation.NEW_DISK)
+    injector.is_suspended = False
+
+
+async def restart_removed(system: System, empty: bool) -> None:
+    """Start the removed nodes, on ports that no client knows."""
+    system.stop_removed()
+    for node in system.operator.removed:
+        system.note(f"the removed {node} restarts {'empty' if empty else 'with its data'}")
+        node.flags["listen_clients"] = f"127.0.0.1:{5000 + node.member}"
+        if empty:
+            node.wipe()
+        node.start()
+    await asyncio.sleep(BOOTSTRAP_WAIT_S + 1 if empty else 1)  # until they have campaigned

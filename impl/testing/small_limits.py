@@ -1,0 +1,66 @@
+"""Limits that are so small that a few dozen requests reach them, drawn for each example."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from random import Random
+from typing import Any
+
+from impl.server.limits import ServerLimits
+
+ALWAYS: dict[str, list[float]] = {
+    "node.compaction.entries": [6, 20, 60],
+    "node.compaction.trailing_entries": [0, 3, 10],
+    "wal_bytes": [32 << 10, 128 << 10],
+}
+"""The values of the limits that are never as in production, by their path in ``ServerLimits``."""
+SOMETIMES: dict[str, list[float]] = {
+    "node.open_entries": [1, 2],
+    "node.batching_s": [0.001],
+    "node.unacknowledged_bytes": [1, 300],
+    "node.message_bytes": [1, 200],
+    "node.batch_commands": [1, 3],
+    "node.batch_bytes": [100],
+    "node.answer_bytes": [0, 8],
+    "node.max_applied_per_turn": [1, 3],
+    "node.queued_bytes": [100],
+    "node.compaction.bytes": [1500],
+    "node.compaction.trailing_bytes": [200],
+    "node.compaction.max_bytes": [4000],
+    "node.compaction.piece_bytes": [100, 400],
+    "node.compaction.pieces": [1, 3],
+    "node.compaction.pause_s": [0.3],
+    "node.compaction.slice_s": [0],  # virtual time stands still within a slice
+    "node.compaction.turn_s": [0.003, 0.02],
+    "node.compaction.lost_after_s": [0.02, 0.1],
+    "peers.queued_bytes": [20_000],
+    "clients.waiting_commands": [2],
+    "clients.commands_at_once": [1, 3],
+    "store.quota": [60_000],
+    "store.history_bytes": [500, 5000],
+    "store.chunk_bytes": [1, 200],
+    "store.sessions": [1, 3],
+    "store.expired_per_batch": [1],
+}
+"""Each of these keeps its usual value in half of the examples, since one limit can hide another."""
+
+
+def draw(random: Random) -> dict[str, float]:
+    """Return values for some limits, by path."""
+    chosen = {path: values for path, values in SOMETIMES.items() if random.random() < 0.5}
+    return {path: random.choice(values) for path, values in (ALWAYS | chosen).items()}
+
+
+def server_limits(drawn: Mapping[str, float]) -> ServerLimits:
+    """Return the usual limits, except for those that were drawn."""
+    limits = ServerLimits()
+    for path, value in drawn.items():
+        limits = _with_value(limits, path, value)
+    return limits
+
+
+def _with_value(limits: Any, path: str, value: float) -> Any:
+    name, _, rest = path.partition(".")
+    changed = _with_value(getattr(limits, name), rest, value) if rest else value
+    return replace(limits, **{name: changed})
