@@ -6,7 +6,8 @@ import pytest
 
 from model_check.proof.symbolic.executor import Unsupported
 from model_check.proof.symbolic.subset import syntax
-from model_check.proof.symbolic.subset.functions import BUILTINS, TABLE_METHODS
+from model_check.proof.symbolic.subset.names import BUILTINS
+from model_check.proof.symbolic.subset.tables import TABLE_METHODS
 from tests.support.subset_comparison import PARAMETERS, compare, returning
 
 OPERANDS = (

@@ -16,7 +16,7 @@ Expressions
 Global names
     Functions and modules of ``spec``, frozen dataclasses without special methods, ``NewType``,
     immutable constants, ``replace``, ``IndexOf.of``, ``assert_never``, and the built-ins of
-    ``functions.BUILTINS``. So no rule can keep state between steps.
+    ``names.BUILTINS``. So no rule can keep state between steps.
 Values
     Numbers and server IDs have ``+ - *``, ``//`` and ``%`` by a positive constant, and comparisons.
     Sets of servers have ``in | & - ^``, comparisons, ``len``, ``min`` and ``max``. The entries of a
@@ -31,7 +31,9 @@ Reading order:
 1. ``syntax``: the accepted syntax, and its translation
 2. ``operands``: how values are classified, and the error for the others
 3. ``iteration``: generators, and collections of which the executor sees only a representative
-4. ``operators``: comparisons, arithmetic, sets, subscripts, fields and classes
-5. ``functions``: the built-in functions, and the methods of tables
-6. ``names``: what the global names of a rule may denote
+4. ``operators``: comparisons, arithmetic, sets, subscripts and classes
+5. ``functions``: the built-in functions
+6. ``tables``: tables of servers, and their methods
+7. ``attributes``: the fields of records, and the names of modules
+8. ``names``: what the global names of a rule may denote
 """
