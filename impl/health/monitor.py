@@ -101,7 +101,9 @@ class Monitor:
             self._unready_since = None
         elif self._unready_since is None:
             self._unready_since = now
-        self._member.peers.is_down = self.is_down
+        peers = self._member.peers
+        peers.is_down = self.is_down
+        peers.reaches = tuple(sorted(peers.links.keys() - peers.failures().keys()))
         self._log_changes(problems, checks.check_peers(self._member))
 
     def _on_probe(self, outcome: Outcome) -> None:

@@ -209,6 +209,10 @@ class Admission:
         known = [i for i in (*servers, *self._routes) if member_of(i) in spoken]
         return {**spoken, **{i: spoken[member_of(i)] for i in known}}
 
+    def reached_by(self, server: ServerId) -> tuple[int, ...]:
+        """Return the member numbers that another server says it can reach."""
+        return self._peers.offers().get(member_of(server), Offer()).reaches
+
     def removed_by(self) -> ServerId | None:
         """Return the member number of a leader which says that this node is not a member."""
         return self._peers.removed_by()

@@ -8,6 +8,7 @@ Start with ``node``, the main loop. Each other module does one part of its work:
 - ``reads``        linearizable reads (ReadIndex)
 - ``flow_control`` what is sent to each follower, and when
 - ``persistence``  durable writes, and the messages that wait for them
+- ``commit_stall`` detects a leader whose reachable followers cannot store entries
 - ``applying``     applies committed entries to the state machine
 - ``compaction``   takes snapshots, and serves them to peers
 - ``snapshot_receiver``  receives the snapshots of other nodes

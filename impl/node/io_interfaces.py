@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from typing import Protocol
 
 from impl.storage.files import StorageError
@@ -27,6 +27,9 @@ class Network(Protocol):
 
     def failures(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
+
+    def reached_by(self, server: ServerId) -> Container[int]:
+        """Return the member numbers that another server says it can reach."""
 
     def removed_by(self) -> ServerId | None:
         """Return the member number of a leader which says that this node is not a member."""

@@ -86,6 +86,8 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether another process responds there with the receiver's member number."""
     is_down: bool = False
     """Whether the sender has been unready for a while; Sentinel replies then flag it as down."""
+    reaches: tuple[int, ...] = ()
+    """The members that the sender can reach; see ``impl.node.commit_stall``."""
     checksums: tuple[Checksum, ...] | None = None
     """The latest checksums of an embedded member."""
 

@@ -368,6 +368,7 @@ class Peers:
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """Returns this node's problems, and whether the given peer was removed."""
         self.is_down = False
+        self.reaches: tuple[int, ...] = ()
         """Whether peers should keep clients away from this node."""
         self.heard: dict[ServerId, PeerHealth] = {}
         self.newest = NEWEST
@@ -535,6 +536,7 @@ class Peers:
             run=self._run,
             is_twin=is_twin,
             is_down=self.is_down,
+            reaches=self.reaches,
             listens_at=str(self._listen),
             looks_at=str(self.links[peer].address),
         )
