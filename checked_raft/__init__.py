@@ -8,9 +8,10 @@ from impl.client import Client, CommandFailed, WatchTrimmed
 from impl.config.address import ConfigError
 from impl.embedded_offline_backup import backup_directory, restore
 from impl.embedding.blocking import Blocking, BlockingClient, BlockingLease
+from impl.embedding.commands import command, now
 from impl.embedding.lifecycle import Status
-from impl.embedding.replicated import Options, Replicated
-from impl.embedding.schema import command, now
+from impl.embedding.options import Options
+from impl.embedding.replicated import Replicated
 from impl.errors import (
     ChangeRefused,
     ClientError,

@@ -9,7 +9,7 @@ from impl.backup import restore as directories
 from impl.backup.saved_snapshots import new_file, verify
 from impl.config.address import ConfigError
 from impl.embedding.dataclass_state_machine import ObjectMachine
-from impl.embedding.lifecycle import settings_of
+from impl.embedding.options import settings_of
 from impl.embedding.schema import Schema
 from impl.machine import StateMachine
 from impl.membership.address_book import WithAddresses

@@ -3,6 +3,10 @@
 For every embedded member, also that of ``impl.replica``:
 
 ``lifecycle``                start, misuse, failure, status and shutdown
+``options``                  the keyword arguments
+``startup``                  taking a member number and its directory
+``forking``                  what a forked child must not inherit
+``replay_marker``            finding the entry that a member cannot get past
 ``base_state_machine``       the state machine around the user's code, and freezing its state
 ``checksums``                comparing the copies while they run
 ``backups``                  saving a running member (stopped: ``impl.embedded_offline_backup``)
@@ -10,10 +14,12 @@ For every embedded member, also that of ``impl.replica``:
 For a replicated dataclass:
 
 ``replicated``               the API; ``blocking`` is the same without asyncio
-``schema``                   ``@command``, and the checks of the class
-``dataclass_state_machine``  its state machine
+``commands``                 ``@command``, and calls in the log
+``schema``                   the checks of the class
+``dataclass_state_machine``  its state machine, with ``object_snapshots``
+``versions``                 admitting calls while members run different code
 ``internal_state``           leases, code versions and membership requests
 ``exactly_once_calls``       batching and retrying calls
 ``result_encoding``          the values and exceptions that calls return
-``encoding``                 a large value as MessagePack, in verified pieces
+``codec``                    the encoding of all values; ``format_1`` is its predecessor
 """

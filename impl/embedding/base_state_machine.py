@@ -9,11 +9,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from errno import EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC, EROFS
 from itertools import islice
 from typing import ClassVar
+from zlib import crc32
 
+from impl.embedding.replay_marker import ReplayMarker, how_to_skip
 from impl.machine import Result
 from impl.storage.files import StorageError
 
@@ -41,6 +44,30 @@ def describe(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}"
 
 
+@dataclass
+class Digest:
+    """What one pass over the state has found."""
+
+    checksums: dict[str, int] = field(default_factory=dict)
+    """By the name of a part of the state. Its version follows a colon."""
+    size: int = 0
+    problems: list[str] = field(default_factory=list)
+
+    def add(self, part: str, pieces: Iterable[bytes]) -> Iterator[int]:
+        """Read a part, and yield the size of each piece. A failure affects no other part."""
+        checksum = None
+        try:
+            for piece in pieces:
+                checksum = crc32(piece, checksum or 0)
+                self.size += len(piece)
+                yield len(piece)
+        except Exception as error:
+            self.problems.append(describe(error))
+        else:
+            if checksum is not None:
+                self.checksums[part] = checksum
+
+
 class Application(ABC):
     """A ``StateMachine`` around the user's code, with callbacks that its host sets."""
 
@@ -62,8 +89,13 @@ class Application(ABC):
         self.max_bytes = float("inf")
         self.version = ""
         """Results are compared only between members of one version."""
-        self.problem = ""
-        """Why the state cannot be encoded, if it cannot."""
+        self.problems: list[str] = []
+        """Why parts of the state could not be encoded at the last check."""
+        self.entry_index: Callable[[], int] = lambda: 0
+        """Returns the index of the log entry that is being applied."""
+        self.skipped: Collection[int] = ()
+        """The entries whose commands an operator has ruled out."""
+        self.marker: ReplayMarker | None = None
         self.is_isolated = False
         """Whether the chunks of a snapshot are unaffected by commands that run meanwhile."""
         self._readers: deque[Iterator[int]] = deque()
@@ -78,6 +110,10 @@ class Application(ABC):
         """Apply commands. An exception stops this member."""
 
     @abstractmethod
+    def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
+        """Answer commands with a reason, without running the user's code."""
+
+    @abstractmethod
     def _chunks(self) -> Iterator[bytes]:
         """Yield the snapshot of a frozen state."""
 
@@ -86,8 +122,8 @@ class Application(ABC):
         """Replace the state; see ``StateMachine.restore``."""
 
     @abstractmethod
-    def parts(self) -> Iterator[tuple[str, bytes]]:
-        """Yield the encoded state in pieces, each with the name of the checksum that covers it."""
+    def measure(self, digest: Digest) -> Iterator[int]:
+        """Add each part of a frozen state to ``digest``, and yield the sizes of its pieces."""
 
     def query(self, time_ms: int, query: object) -> Result:
         """Return ``None``: an embedded member reads the user's object directly, not by query."""
@@ -109,11 +145,18 @@ class Application(ABC):
         if not commands and time_ms == CHECK_TIME:
             self.on_check()
             return []
-        self.unchecked_bytes += 1 + sum(map(len, commands))
+        index = self.entry_index()
+        if index in self.skipped:
+            return self._skip(time_ms, commands, f"log entry {index} is in skip_entries")
         try:
-            return self._execute(time_ms, commands)
-        except KeyboardInterrupt as error:  # the node would apply a part of the entry again
-            self.on_failure("a command was interrupted", error)
+            if self.marker is None or index > self.marker.last_index:
+                return self._execute(time_ms, commands)
+            with self.marker.applying(index):
+                return self._execute(time_ms, commands)
+        except BaseException as error:
+            if is_local(error):
+                reason = f"entry {index} cannot be applied ({describe(error)})"
+                self.on_failure(f"{reason}: {how_to_skip(index)}", error)
             raise
 
     def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:

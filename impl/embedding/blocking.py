@@ -7,7 +7,6 @@ import atexit
 import os
 import ssl
 import threading
-import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError, Future
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -15,20 +14,15 @@ from pathlib import Path
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from impl.client import Client
-from impl.config.address import ConfigError
 from impl.embedding.lifecycle import Status
-from impl.embedding.replicated import Options, Replicated
+from impl.embedding.options import Options
+from impl.embedding.replicated import Replicated
 from impl.errors import OutcomeUnknown, Stopped
 from impl.locks import TTL_S, Lease, LockRequest, Locks, make_lock_request
-from impl.storage.files import DirectoryInUse
 
 S = TypeVar("S")
 R = TypeVar("R")
 P = ParamSpec("P")
-
-FREE_MEMBER_S = 20.0
-"""How long a process waits for one of its member numbers, as when it replaces another worker."""
-POLL_S = 0.1
 
 
 class BlockingLease(Lease):
@@ -177,11 +171,7 @@ class _Threaded:
 
 
 class Blocking(_Threaded, Generic[S]):
-    """A ``Replicated`` whose methods block. It starts at once, and any thread may use it.
-
-    If ``member`` is several numbers, the process takes the first that no other process has, and
-    keeps its data in the folder of that number in ``data_dir``.
-    """
+    """A ``Replicated`` whose methods block. It starts at once, and any thread may use it."""
 
     def __init__(
         self,
@@ -192,28 +182,8 @@ class Blocking(_Threaded, Generic[S]):
         data_dir: Path | str,
         **options: Unpack[Options],
     ) -> None:
-        async def start(number: Any, directory: Path | str) -> Replicated[S]:
-            self._inner = Replicated(
-                kind, member=number, members=members, data_dir=directory, **options
-            )
-            return await self._inner.__aenter__()
-
-        async def start_free(numbers: Sequence[int]) -> Replicated[S]:
-            deadline = time.monotonic() + FREE_MEMBER_S
-            while numbers and time.monotonic() < deadline:
-                for number in numbers:
-                    with suppress(DirectoryInUse):
-                        return await start(number, Path(data_dir, str(number)))
-                await asyncio.sleep(POLL_S)
-            raise ConfigError(
-                f"none of the members {list(numbers)} in {data_dir} is free: run as many worker "
-                "processes as there are numbers in member"
-            )
-
-        if isinstance(member, int | str):
-            super().__init__(lambda: start(member, data_dir))
-        else:
-            super().__init__(lambda: start_free(member))
+        self._inner = Replicated(kind, member=member, members=members, data_dir=data_dir, **options)
+        super().__init__(self._inner.__aenter__)
 
     def call(
         self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
@@ -221,9 +191,9 @@ class Blocking(_Threaded, Generic[S]):
         """Run a command on every member exactly once; see ``Replicated.call``."""
         return self._run(lambda: self._inner.call(method, *args, **named), OutcomeUnknown)
 
-    def read(self, query: Callable[[S], R]) -> R:
-        """Evaluate ``query`` on the object, and return a copy of its result; linearizable."""
-        return self._run(lambda: self._inner.read(query))
+    def read(self, query: Callable[[S], R], *, stale: bool = False) -> R:
+        """Evaluate ``query`` on the object, and return a copy; see ``Replicated.read``."""
+        return self._run(lambda: self._inner.read(query, stale=stale))
 
     def until(self, condition: Callable[[S], R | None], timeout_s: float | None = None) -> R:
         """Wait until ``condition`` returns a true value, and return it. Raises ``TimeoutError``."""

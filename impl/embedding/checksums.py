@@ -3,7 +3,8 @@
 After commands were applied, the leader appends a *check* to the log. Every member that applies it
 computes checksums of its state and of its results since the previous check, and sends them to its
 peers in its offer. So the comparison changes nothing that is replicated, and peers of earlier
-releases ignore it.
+releases ignore it. A member that knows of a difference, and of no majority for its own copy, is in
+*dispute*: it answers nothing until further members decide.
 
 The last checksum on which a majority agreed is kept in a file. A restart that replays the log to
 another state, as after the code of a command was changed, is detected even by a single member.
@@ -16,11 +17,10 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from zlib import crc32
 
 import msgspec
 
-from impl.embedding.base_state_machine import CHECK_TIME, Application, describe
+from impl.embedding.base_state_machine import CHECK_TIME, Application, Digest
 from impl.member import Member
 from impl.node.writes import command_of
 from impl.transport.handshake import Checksum
@@ -34,6 +34,8 @@ log = logging.getLogger(__name__)
 FILE = "checksum"
 INTERVAL_S = 1.0
 """The shortest time between two checks."""
+IDLE_INTERVAL_S = 60.0
+"""The time between checks without commands, which find a read that has changed the object."""
 PAUSE_FACTOR = 50
 """Checks are this many times further apart than one takes."""
 KEPT = 3
@@ -56,9 +58,11 @@ class DivergenceDetector:
         self.saving = 0
         self.warning = ""
         """The last difference that has not stopped this member."""
+        self.dispute = ""
+        """A difference that no majority has decided yet."""
         self._logged: set[tuple[ServerId, str]] = set()
-        self._own: dict[int, tuple[Checksum, dict[ServerId, list[str]]]] = {}
-        """The last checksums by index, each with the parts in which each peer differs."""
+        self._own: dict[int, tuple[Checksum, dict[ServerId, Checksum]]] = {}
+        """The last checksums by index, each with those of the peers."""
         self._previous = self._asked_index = 0
         self._finished_at, self._took_s = -float("inf"), 0.0
         application.on_check = self._on_check
@@ -71,7 +75,8 @@ class DivergenceDetector:
         application, since_s = self._application, self._node.clock.now() - self._finished_at
         is_due = since_s >= max(INTERVAL_S, PAUSE_FACTOR * self._took_s)
         is_due |= application.may_have_overflowed
-        if is_due and (application.unchecked_bytes or self._has_unchecked_peer()):
+        is_stale = since_s >= IDLE_INTERVAL_S and not application.RESULTS_ARE_BINDING
+        if is_due and (application.unchecked_bytes or is_stale or self._has_unchecked_peer()):
             self.request()
 
     def request(self) -> None:
@@ -116,20 +121,12 @@ class DivergenceDetector:
 
     def _compute(self, index: int, parts: dict[str, int]) -> Iterator[int]:
         application, began_at = self._application, self._node.clock.now()
-        state: dict[str, int] = {}
-        size = 0
-        try:
-            for name, piece in application.parts():
-                state[name] = crc32(piece, state.get(name, 0))
-                size += len(piece)
-                yield len(piece)
-        except Exception as error:
-            state, application.problem = {}, f"the state cannot be saved: {describe(error)}"
-        else:
-            application.size, application.problem = size, ""
+        digest = Digest(parts)
+        yield from application.measure(digest)
+        application.size, application.problems = digest.size, digest.problems
         self._finished_at = self._node.clock.now()
         self._took_s = self._finished_at - began_at
-        self._record(Checksum(index, parts | state))
+        self._record(Checksum(index, digest.checksums))
 
     def _record(self, own: Checksum) -> None:
         stored = self._stored
@@ -147,7 +144,7 @@ class DivergenceDetector:
         self._compare()
 
     def _binding(self, parts: list[str]) -> list[str]:
-        return [p for p in parts if (p == RESULTS) == self._application.RESULTS_ARE_BINDING]
+        return [p for p in parts if p.startswith(RESULTS) == self._application.RESULTS_ARE_BINDING]
 
     def _compare(self) -> None:
         if self._node.refusal is not None:
@@ -158,24 +155,37 @@ class DivergenceDetector:
             for peer, checksums in offered.items():
                 for theirs in checksums:
                     if theirs.index == own.index:
-                        peers[peer] = _differ(own, theirs)
-            others = {
-                peer: differing for peer in peers if (differing := self._binding(peers[peer]))
-            }
+                        peers[peer] = theirs
+            differences = {peer: _differ(own, theirs) for peer, theirs in peers.items()}
+            others = {p: parts for p in peers if (parts := self._binding(differences[p]))}
             if others and 2 * len(others) >= size:
                 self._on_diverged(self._explain(own, others))
                 return
-            for peer, parts in peers.items():
-                if parts and (peer, _list(parts)) not in self._logged:
-                    self._logged.add((peer, _list(parts)))
-                    self.warning = self._explain(own, {peer: parts})
-                    log.error("%s", self.warning)
-            if own.index > self.agreed_index and 2 * (1 + len(peers) - len(others)) > size:
-                self.agreed_index = own.index
-                self.saving += 1
-                self._member.files.write_in_background(
-                    partial(_save, self._path, own), self._on_saved
-                )
+            self._log(own, differences)
+            disputed = {part for parts in others.values() for part in parts}
+            supporters = [
+                peer
+                for peer, theirs in peers.items()
+                if peer not in others and disputed <= theirs.parts.keys()
+            ]
+            if 2 * (1 + len(supporters)) > size:
+                self._agree(own)
+            elif others:
+                self.dispute = self._explain(own, others)
+
+    def _log(self, own: Checksum, differences: dict[ServerId, list[str]]) -> None:
+        for peer, parts in differences.items():
+            if parts and (peer, _list(parts)) not in self._logged:
+                self._logged.add((peer, _list(parts)))
+                self.warning = self._explain(own, {peer: parts})
+                log.error("%s", self.warning)
+
+    def _agree(self, own: Checksum) -> None:
+        self.dispute = ""
+        if own.index > self.agreed_index:
+            self.agreed_index = own.index
+            self.saving += 1
+            self._member.files.write_in_background(partial(_save, self._path, own), self._on_saved)
 
     def _on_saved(self, _: bool) -> None:
         self.saving -= 1
@@ -196,12 +206,11 @@ def _differ(own: Checksum, theirs: Checksum) -> list[str]:
 
     Only parts that both have are compared. In a part's name, a version follows the colon.
     """
-    names = [name for name, value in own.parts.items() if theirs.parts.get(name, value) != value]
-    return [name.partition(":")[0] for name in names]
+    return [name for name, value in own.parts.items() if theirs.parts.get(name, value) != value]
 
 
 def _list(parts: list[str]) -> str:
-    return ", ".join(sorted(set(parts)))
+    return ", ".join(sorted({part.partition(":")[0] for part in parts}))
 
 
 def _save(path: Path, checksum: Checksum) -> None:

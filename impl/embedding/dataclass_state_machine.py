@@ -6,26 +6,28 @@ loop, under one serial number of its session. So a batch that is sent again is e
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Any
 from zlib import crc32
 
-import msgspec
-from msgspec.msgpack import Decoder, decode, encode
+from msgspec.msgpack import Decoder, encode
 
-from impl.embedding import result_encoding
-from impl.embedding.base_state_machine import SLICE_BYTES, Application, is_local
+from impl.embedding import format_1, object_snapshots, result_encoding
+from impl.embedding.base_state_machine import Application, Digest, describe, is_local
+from impl.embedding.codec import descriptions
+from impl.embedding.codec.base import ChecksumPacking, Unreadable, parse
+from impl.embedding.codec.delegated import check_nothing_dropped
+from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command, is_format_1
 from impl.embedding.internal_state import Coordination
-from impl.embedding.schema import NOW_MS, Command, Schema
+from impl.embedding.schema import Schema
+from impl.embedding.versions import Announcement, has_format_2
+from impl.errors import Unavailable
 from impl.machine import Result
-from impl.store.sessions import Packed, Sessions
+from impl.store.sessions import Sessions
 
-log = logging.getLogger(__name__)
-
-Call = tuple[str, int, bytes]
-"""The name of a command, the number of its arguments, and their encoding."""
+SPARE_BYTES = 1 << 30
+"""A process that can still allocate this much is not short of memory."""
 OPEN_SESSION = encode((0, 0, 0, []))
 BUILTIN = {f".{name}": c for name, c in Schema(Coordination).commands.items()}
 """The commands of ``Coordination``, under names that no method has."""
@@ -33,17 +35,6 @@ for _name, _command in BUILTIN.items():
     _command.name = _name
 
 _decode_batch = Decoder(tuple[int, int, int, list[Call]]).decode
-
-
-class _Head(msgspec.Struct):
-    """The part of a snapshot that precedes the fields of the object."""
-
-    time_ms: int
-    sessions: tuple[int, list[Packed]]
-    coordination: Coordination
-    changed: list[str]
-    """The fields that do not have their default, so that another version must not drop them."""
-    nested: list[str]
 
 
 class ObjectMachine(Application):
@@ -58,42 +49,65 @@ class ObjectMachine(Application):
         self.state: Any = schema.kind()
         self.coordination = Coordination()
         self.time_ms = 0
+        self.is_serving = False
         self.on_change: Callable[[], None] = lambda: None
-        signatures = sorted((n, c.versions, c.result_version) for n, c in schema.commands.items())
+        self.members: Callable[[], Iterable[int]] = lambda: self.coordination.commands
+        """Returns the current members, which only the host knows."""
+        signatures = [
+            (name, command.description, descriptions.describe(command.result))
+            for name, command in sorted(schema.commands.items())
+        ]
         self.version = f"{crc32(encode(signatures)):x}"
         self._sessions = Sessions()
         self._ran_after: dict[str, int] = {}
         """For each command, the last check before it ran."""
         self._checked_index = 0
 
-    def _execute(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
-        self.time_ms = time_ms = max(self.time_ms, time_ms)
-        outer = NOW_MS.set(time_ms)
+    def announcements(self) -> dict[int, Announcement]:
+        """Return what each current member has last announced about its code."""
+        known = self.coordination.commands
+        return {member: known[member] for member in self.members() if member in known}
+
+    @property
+    def has_format_1_member(self) -> bool:
+        return not all(map(has_format_2, self.announcements().values()))
+
+    def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
+        return self._execute(time_ms, commands, reason)
+
+    def _execute(self, time_ms: int, commands: Sequence[bytes], refusal: str = "") -> list[Result]:
+        self.time_ms = max(self.time_ms, time_ms)
+        outer = NOW_MS.set(self.time_ms)
         try:
-            replies = [
-                self._sessions.call(time_ms, session, serial, oldest, partial(self._run, calls))
-                if session
-                else self._sessions.open(time_ms)
-                for session, serial, oldest, calls in map(_decode_batch, commands)
-            ]
+            replies = [self._execute_batch(batch, refusal) for batch in commands]
         finally:
             NOW_MS.reset(outer)
         self.on_change()
         return replies
 
-    def _run(self, calls: list[Call]) -> Result:
+    def _execute_batch(self, batch: bytes, refusal: str) -> Result:
+        self.unchecked_bytes += len(batch)
+        session, serial, oldest, calls = _decode_batch(batch)
+        if not session:
+            return self._sessions.open(self.time_ms)
+        run = partial(self._run, calls, refusal)
+        return self._sessions.call(self.time_ms, session, serial, oldest, run)
+
+    def _run(self, calls: list[Call], refusal: str) -> Result:
         """Run a batch of command calls until their results reach the size limit of a reply.
 
         The caller submits the remaining calls again.
         """
         replies: list[Result] = []
         commands, size, checksum = self.schema.commands, 0, self.results or 0
-        for name, count, data in calls:
-            if (command := commands.get(name)) is not None:
+        for name, form, data in calls:
+            if name in BUILTIN:
+                reply = ObjectMachine.invoke(self, BUILTIN[name], self.coordination, form, data)
+            elif refusal:
+                reply = result_encoding.of_exception(name, form, Unavailable(refusal))
+            elif (command := commands.get(name)) is not None:
                 self._ran_after[name] = self._checked_index
-                reply = self.invoke(command, self.state, count, data)
-            elif name in BUILTIN:
-                reply = ObjectMachine.invoke(self, BUILTIN[name], self.coordination, count, data)
+                reply = self.invoke(command, self.state, form, data)
             else:
                 raise LookupError(
                     f"the log has the command {name}, which {self.schema.name} lacks in this "
@@ -103,22 +117,36 @@ class ObjectMachine(Application):
             checksum = crc32(
                 result_encoding.RAISED if reply[:1] == result_encoding.RAISED else reply, checksum
             )
-            if (size := size + len(reply)) > result_encoding.MAX_BYTES:
+            if (size := size + len(reply)) > MAX_BYTES:
                 break
         if self.results is not None:
             self.results = checksum
         return replies
 
-    def invoke(self, command: Command, target: object, count: int, data: bytes) -> bytes:
+    def invoke(self, command: Command, target: object, form: int, data: bytes) -> bytes:
         """Run one command, and return its encoded result or exception."""
-        args = command.decode(count, data)
         try:
+            args = command.decode(form, data)
+            if is_format_1(form) and self._has_other_types(command, len(args)):
+                check_nothing_dropped(parse(data), parse(encode(args)))
             value = command.run(target, args)
+        except Unreadable as error:
+            raise LookupError(
+                f"the log has a call of {command.title} from another version ({error.reason}): "
+                "run that version"
+            ) from None
         except BaseException as error:
-            if is_local(error):
+            if is_local(error) and not _is_excessive_request(error):
                 raise
-            return result_encoding.of_exception(command, error)
-        return result_encoding.of_value(command, value)
+            return result_encoding.of_exception(command.title, form, error)
+        return result_encoding.of_value(command, form, value)
+
+    def _has_other_types(self, command: Command, count: int) -> bool:
+        """Return whether a member had other parameter types at this point of the log."""
+        return any(
+            announced.get(command.name, command.versions)[:count] != command.versions[:count]
+            for announced in self.coordination.commands.values()
+        )
 
     def checked(self, index: int) -> None:
         super().checked(index)
@@ -127,47 +155,49 @@ class ObjectMachine(Application):
     def suspects(self, after: int) -> str:
         return ", ".join(sorted(name for name, index in self._ran_after.items() if index >= after))
 
-    def parts(self) -> Iterator[tuple[str, bytes]]:
-        """Yield each field's encoding by name, so code versions compare their shared fields."""
-        self.schema.check_attributes(self.state)
-        for name, version in self.schema.versions.items():
-            part = f"field {name}:{version:x}"
-            for piece in self.schema.pieces(self.state, name):
-                yield part, piece
+    def measure(self, digest: Digest) -> Iterator[int]:
+        """Add each field by itself, so that versions of the class compare what they share."""
+        schema, state = self.schema, self.state
+        try:
+            schema.check_attributes(state)
+        except TypeError as error:
+            digest.problems.append(describe(error))
+        for name, layout in schema.layouts.items():
+            pieces = schema.pieces(state, name, ChecksumPacking())
+            yield from digest.add(f"field {name}:2.{layout:x}", pieces)
+        if self.has_format_1_member:
+            earlier = Digest(digest.checksums)
+            for name, version in schema.versions.items():
+                pieces = schema.pieces(state, name, ChecksumPacking(), format_1.encode_for_checksum)
+                yield from earlier.add(f"field {name}:{version:x}", pieces if version else ())
 
     def _chunks(self) -> Iterator[bytes]:
-        """Yield one MessagePack array: the head, and a map of the fields."""
-        schema, state = self.schema, self.state
-        schema.check_attributes(state)
-        changed = [n for n in schema.fields if getattr(state, n) != getattr(schema.initial, n)]
-        head = _Head(self.time_ms, self._sessions.pack(), self.coordination, changed, schema.nested)
-        chunk = bytearray(b"\x92" + encode(head) + b"\xde" + len(schema.fields).to_bytes(2))
-        for name in schema.fields:
-            chunk += encode(name)
-            for piece in schema.pieces(state, name):
-                chunk += piece
-                if len(chunk) >= SLICE_BYTES:
-                    yield bytes(chunk)
-                    chunk.clear()
-        yield bytes(chunk)
+        head = object_snapshots.Head(self.time_ms, self._sessions.pack(), self.coordination)
+        return object_snapshots.write(
+            self.schema, self.state, head, for_format_1=self.has_format_1_member
+        )
 
-    def _restore(self, chunks: Iterable[bytes]) -> None:
-        schema, state = self.schema, self.schema.kind()
-        head, fields = decode(b"".join(chunks), type=tuple[_Head, dict[str, msgspec.Raw]])
-        if lost := [name for name in head.changed if name not in schema.fields]:
-            raise LookupError(
-                f"the snapshot has data in the field {lost[0]}, which {schema.name} lacks"
-            )
-        for path in head.nested:
-            if path not in schema.nested and path.partition(".")[0] in head.changed:
-                log.warning("%s.%s is in the snapshot, but not in this code", schema.name, path)
-        for name in fields.keys() & schema.fields.keys():
-            try:
-                object.__setattr__(state, name, decode(fields[name], type=schema.fields[name]))
-            except msgspec.ValidationError as error:
-                raise TypeError(
-                    f"{schema.name}.{name} had another type when the snapshot was taken: {error}"
-                ) from None
-        self.state, self.coordination, self.time_ms = state, head.coordination, head.time_ms
+    def _restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
+        for _ in self._read_snapshot(chunks):
+            if self.is_serving:  # a start waits for its snapshot, and raises if that is unreadable
+                yield
+
+    def _read_snapshot(self, chunks: Iterable[bytes]) -> Iterator[None]:
+        head, self.state = yield from object_snapshots.read(self.schema, b"".join(chunks))
+        self.coordination, self.time_ms = head.coordination, head.time_ms
         self._sessions.unpack(*head.sessions)
         self.on_change()
+
+
+def _is_excessive_request(error: BaseException) -> bool:
+    """Return whether a command has failed to get memory although this host has plenty.
+
+    Then the call is at fault. Should a larger host grant the request, the checksums show it.
+    """
+    if not isinstance(error, MemoryError):
+        return False
+    try:
+        bytes(SPARE_BYTES)  # its pages are never touched
+    except MemoryError:
+        return False
+    return True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from impl.embedding.schema import command, now
+from impl.embedding.commands import command, now
 
 KEPT_OUTCOMES = 16
 

@@ -5,21 +5,22 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from itertools import combinations
 from pathlib import Path
 from typing import Self
 
 from impl.clock.local import LoopClock
 from impl.config import tls
-from impl.config.address import ConfigError
-from impl.config.settings import Settings, configure, flags_from_keywords
+from impl.config.settings import Settings, parse_seconds
 from impl.embedding.backups import save_member
 from impl.embedding.base_state_machine import Application
 from impl.embedding.checksums import DivergenceDetector
+from impl.embedding.forking import withhold_from_children
+from impl.embedding.options import parse_indexes, parse_option, with_keyword_names
+from impl.embedding.replay_marker import ReplayMarker
+from impl.embedding.startup import Candidates
 from impl.errors import Stopped, Unavailable
 from impl.health.checks import reaches_quorum
 from impl.health_conditions import Problem
@@ -28,54 +29,16 @@ from impl.member import TICK_S, Member, open_directory
 from impl.node.node import Observer
 from impl.node.requests import Answer, Done, Outcome, outcome_of
 from impl.server.reconfiguration import wait_until
-from impl.storage.files import StorageError
+from impl.storage.files import StorageError, WrongOwner
 from spec.identity import numbers_in
 from spec.log import last_index
 
 log = logging.getLogger(__name__)
 
-MEMBER_SETTINGS = frozenset(
-    {
-        *("member", "members", "data_dir", "cluster", "join", "bootstrap", "listen_peers"),
-        *("election_timeout_min", "election_timeout_max", "heartbeat", "request_timeout"),
-        *("peer_cert", "peer_key", "peer_cacert", "insecure_peers"),
-        *("snapshot_entries", "snapshot_bytes", "record", "record_size", "record_values"),
-    }
-)
-"""The settings that have an effect outside of the server."""
 SHUTDOWN_STEP_S = 2.0
 """How long each step of a graceful shutdown may take."""
 LINGER_S = 1.0
 """How long a member that has diverged stays connected, so that its peers get its checksum."""
-
-
-def settings_of(given: Mapping[str, object], *, is_strict: bool) -> Settings:
-    """Parse keyword arguments. Raises ``ConfigError``.
-
-    A setting without effect is an error if ``is_strict``, and is otherwise logged.
-    """
-    try:
-        flags = flags_from_keywords(given, is_strict=is_strict)
-        for name in sorted(flags.keys() - MEMBER_SETTINGS):
-            text = f"{name} is a setting of the server, and has no effect on an embedded member"
-            if is_strict:
-                raise ConfigError(text)
-            log.warning("%s", text)
-        settings = configure({name: flags.get(name) for name in MEMBER_SETTINGS}, {}, None).settings
-        for (one, address), (other, same) in combinations(settings.members, 2):
-            if address == same and address.port:
-                raise ConfigError(f"n{one} and n{other} have the same address {address}")
-        return settings
-    except ConfigError as error:
-        raise ConfigError(with_keyword_names(str(error))) from None
-
-
-def with_keyword_names(text: str) -> str:
-    """Rewrite the flags in an error message as keyword arguments: ``--join`` as ``join=True``."""
-    text = re.sub(r"--(join|insecure-peers)\b", r"\1=True", text.replace(" (flag)", ""))
-    for name in MEMBER_SETTINGS:
-        text = re.sub(f"(--)?{name.replace('_', '-')}", name, text)
-    return text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,9 +63,23 @@ class Status:
 class Host:
     """An embedded member. Use it in ``async with``, from the tasks of one event loop."""
 
-    def __init__(self, application: Application, machine: StateMachine, settings: Settings) -> None:
+    def __init__(
+        self,
+        application: Application,
+        machine: StateMachine,
+        options: Mapping[str, object],
+        *,
+        is_strict: bool,
+    ) -> None:
         """Create an embedded member; ``machine`` is ``application``, or a wrapper around it."""
-        self._application, self._machine, self._settings = application, machine, settings
+        given = dict(options)
+        application.skipped = parse_indexes(given.pop("skip_entries", ()))
+        wait = given.pop("start_timeout", 0)
+        self._start_timeout_s = parse_option("start_timeout", wait, parse_seconds) if wait else 0.0
+        self._candidates = Candidates(given, is_strict=is_strict)
+        self._application, self._machine = application, machine
+        self._settings = self._candidates.settings[0]
+        self._timeout_s: float = self._settings.request_timeout
         self._loop: asyncio.AbstractEventLoop | None = None
         """The loop of the member, while it takes requests."""
         self._pid: int | None = None
@@ -118,7 +95,10 @@ class Host:
         """Open the data directory, and assemble the member. Simulations pass their own clock."""
         settings = self._settings
         contexts = tls.for_members(settings)
-        storage = open_directory(settings, self._application.KIND)
+        try:
+            storage = open_directory(settings, self._application.KIND)
+        except WrongOwner as error:
+            raise WrongOwner(with_keyword_names(str(error))) from None
         try:
             self._opened = Member(
                 settings,
@@ -134,17 +114,29 @@ class Host:
             raise
         return self._opened
 
+    def _open_as(self, settings: Settings) -> Member:
+        self._settings = settings
+        member = self._open()
+        withhold_from_children(member)
+        return member
+
     async def __aenter__(self) -> Self:
         """Start the member from the state in its data directory."""
         if self._pid is not None:
             name = type(self).__name__
             raise RuntimeError(f"this {name} was already started: create a new one for each start")
-        self._member = member = self._opened or self._open()
+        self._member = member = self._opened or await self._candidates.open_first_free(
+            self._open_as, self._start_timeout_s
+        )
         self._opened = None
         self.node = member.node
         self._ended = asyncio.Event()
         self._comparison = DivergenceDetector(member, self._application, self._on_diverged)
         member.health.sources.append(self._problems)
+        self._application.entry_index = lambda: self.node.applied_index + 1
+        self._application.marker = ReplayMarker(
+            self._settings.data_dir, last_index(self.node.server.log)
+        )
         self._application.on_frozen = self._read_frozen
         self._application.on_failure = self._on_exception
         try:
@@ -168,8 +160,8 @@ class Host:
         self._comparison.tick()
 
     def _problems(self) -> Iterator[Problem]:
-        if text := self._application.problem:
-            yield Problem(kind="no-snapshot", text=text)
+        if problems := "; ".join(self._application.problems):
+            yield Problem(kind="no-snapshot", text=f"the state cannot be saved: {problems}")
 
     def _read_frozen(self) -> None:
         """Pause applying while a snapshot or checksum reads the state, one slice at a time."""
@@ -193,7 +185,9 @@ class Host:
                 "process that uses it"
             )
         if self._loop is None:
-            raise self._closed(f"this {name} is closed: its `async with` has ended")
+            raise self._closed(
+                self._failure or f"this {name} is closed: its `async with` has ended"
+            )
         raise RuntimeError(
             f"this {name} belongs to another event loop: use asyncio.run_coroutine_threadsafe, or "
             "checked_raft.Blocking"
@@ -208,6 +202,20 @@ class Host:
             return await outcome_of(request)
         finally:
             self._requests -= 1
+
+    async def _await_agreement(self) -> None:
+        """Wait while no majority has decided between this copy and one that differs."""
+        comparison = self._comparison
+        if not comparison.dispute:
+            return
+        await wait_until(lambda: not comparison.dispute or self._ended.is_set(), self._timeout_s)
+        self._check_running()
+        if comparison.dispute:
+            raise Unavailable(f"{comparison.dispute}: start the other members, so that they decide")
+
+    def _check_running(self) -> None:
+        if self._ended.is_set():
+            raise self._closed(self._failure or "this member is closed")
 
     def status(self) -> Status:
         """Return the state of this member, without asking any other."""

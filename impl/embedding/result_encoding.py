@@ -1,4 +1,4 @@
-"""Encoding of a command's result or exception for the member that called it."""
+"""The reply to a call: its result or its exception, in the format of the call."""
 
 from __future__ import annotations
 
@@ -6,78 +6,109 @@ import traceback
 from pathlib import Path
 from typing import Any
 
-import msgspec
-from msgspec.msgpack import decode, encode
+from msgspec.msgpack import encode
 
-from impl.embedding.schema import Command
+from impl.embedding import format_1
+from impl.embedding.codec.base import CodecError, Refused, Unreadable, parse, serialize
+from impl.embedding.codec.exceptions import (
+    loaded_class,
+    pack_exception,
+    rebuild,
+    unpack_attributes,
+)
+from impl.embedding.commands import MAX_BYTES, Command, is_format_1
 from impl.errors import CommandRaised
 
-MAX_BYTES = 4 << 20
-"""The limit for the arguments of one call, and for its result."""
 NOTE = "raised by the command"
 RAISED = b"\xc1"
 """Precedes an exception. No MessagePack value begins with this byte."""
+NONE = encode(None)
+TEXT_LENGTH = 1000
+"""How much of the text of an exception is sent, to verify it and to stand in for it."""
 
 
-def of_value(command: Command, value: object) -> bytes:
+def of_value(command: Command, form: int, value: object) -> bytes:
     """Encode a result at once, since the next command may change what it refers to."""
+    if value is None and command.returns_none:
+        return NONE
     try:
-        data = encode(value)
+        data = encode(value) if is_format_1(form) else command.result.encode(value)
+        _check_size(data)
     except Exception as error:
-        return of_exception(command, _unusable(command, error))
-    if len(data) > MAX_BYTES:
-        return of_exception(command, _unusable(command, f"it exceeds {MAX_BYTES:,} bytes"))
+        return of_exception(command.title, form, _unusable(command, error))
     return data
 
 
-def of_exception(command: Command, error: BaseException) -> bytes:
-    """Encode the class of an exception, its arguments and attributes, and where it was raised."""
-    note = f"{NOTE} {command.title}"
+def of_exception(title: str, form: int, error: BaseException) -> bytes:
+    """Encode the class of an exception, its attributes, and where the command has raised it."""
+    note, kind = f"{NOTE} {title}", type(error)
     for frame, line in list(traceback.walk_tb(error.__traceback__))[-1:]:
         note += f" ({Path(frame.f_code.co_filename).name}, line {line})"
-    args = [_portable(argument) for argument in error.args]
-    attributes = {name: _portable(value) for name, value in vars(error).items()}
-    kind = type(error)
-    return RAISED + encode((kind.__module__, kind.__qualname__, args, attributes, note))
-
-
-def _portable(value: object) -> object:
+    names, text = (kind.__module__, kind.__qualname__), _text_of(error)
     try:
-        if len(data := encode(value)) <= MAX_BYTES // 64:
-            return msgspec.Raw(data)
-    except Exception:
-        return f"<{type(value).__name__}>"
-    return str(value)[:1000]
+        if is_format_1(form):
+            args = [format_1.pack_attribute(argument) for argument in error.args]
+            others = {name: format_1.pack_attribute(value) for name, value in vars(error).items()}
+            data = encode((*names, args, others, note))
+        else:
+            data = serialize((*names, text, pack_exception(error), note))
+        _check_size(data)
+    except Exception as why:
+        substitute = _substitute(kind.__qualname__, text, why)
+        return of_exception(title, form, substitute.with_traceback(error.__traceback__))
+    return RAISED + data
 
 
-def _unusable(command: Command, why: object) -> CommandRaised:
-    return CommandRaised(f"{command.title} has taken effect, but its result is unusable: {why}")
-
-
-def unpack(command: Command, data: bytes) -> Any:
+def unpack(command: Command, form: int, data: bytes) -> Any:
     """Return the result of a command, or raise its exception."""
-    if not data.startswith(RAISED):
-        try:
-            return command.decode_result(data)
-        except msgspec.ValidationError as error:
-            raise _unusable(command, error) from None
-    module, name, args, attributes, note = decode(data[1:])
-    if (kind := _loaded_class(module, name)) is None:
-        raised: Exception = CommandRaised(f"{name}: {', '.join(map(str, args))}")
-    else:
-        raised = kind.__new__(kind, *args)  # its __init__ may take other arguments than it stores
-        object.__setattr__(raised, "args", tuple(args))  # it may be a frozen dataclass
-        vars(raised).update(attributes)
-    vars(raised).setdefault("__notes__", []).append(note)
-    raise raised
+    if data == NONE and command.returns_none:
+        return None
+    if data.startswith(RAISED):
+        raise _exception_in(form, data[1:])
+    try:
+        return command.decode_result(form, data)
+    except Exception as error:
+        raise _unusable(command, error) from None
 
 
-def _loaded_class(module: str, name: str) -> type[Exception] | None:
-    """Find an exception class without importing anything. The module may be ``__main__`` here."""
-    kinds: list[type[Exception]] = [Exception]
-    for kind in kinds:
-        kinds += kind.__subclasses__()
-    candidates = [k for k in kinds if k.__qualname__ == name and not issubclass(k, ExceptionGroup)]
-    same = [k for k in candidates if k.__module__ == module]
-    moved = [k for k in candidates if "__main__" in (module, k.__module__)]
-    return next(reversed(same or moved), None)
+def _exception_in(form: int, data: bytes) -> Exception:
+    module, name, text, attributes, note = parse(data)
+    try:
+        if is_format_1(form):  # it has the arguments in place of the text
+            attributes["args"], text = tuple(text), ", ".join(map(str, text))
+        else:
+            attributes = unpack_attributes(attributes)
+        error = rebuild(loaded_class(module, name, BaseException), attributes)
+        is_same = sorted(_text_of(error)) == sorted(text)  # a set may be printed in another order
+        if not (is_same or is_format_1(form)):
+            raise Unreadable("its text does not follow from its attributes")
+    except Exception as why:
+        error = _substitute(name, text, why)
+    vars(error)["__notes__"] = [*getattr(error, "__notes__", ()), note]
+    return error
+
+
+def _check_size(data: bytes) -> None:
+    if len(data) > MAX_BYTES:
+        raise Refused(f"it exceeds {MAX_BYTES:,} bytes")
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)[:TEXT_LENGTH].encode(errors="replace").decode()
+    except Exception:
+        return ""
+
+
+def _explain(subject: str, why: Exception) -> str:
+    return f"{subject}{'' if isinstance(why, CodecError) else ': '}{_text_of(why)}"
+
+
+def _substitute(name: str, text: str, why: Exception) -> CommandRaised:
+    return CommandRaised(f"{name}: {text} (not raised as {_explain(name, why)})")
+
+
+def _unusable(command: Command, why: Exception) -> CommandRaised:
+    return CommandRaised(
+        f"{command.title} has taken effect, but cannot return its {_explain('result', why)}"
+    )

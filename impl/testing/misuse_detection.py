@@ -5,6 +5,7 @@ Every command runs twice: on the object, and on what its snapshot restores.
 
 from __future__ import annotations
 
+import dataclasses
 import random
 import sys
 from collections.abc import Callable, Iterator
@@ -12,11 +13,10 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from msgspec.msgpack import decode
-
 from impl.embedding import result_encoding
+from impl.embedding.codec.base import Packing
+from impl.embedding.commands import Command
 from impl.embedding.dataclass_state_machine import ObjectMachine
-from impl.embedding.schema import Command
 from impl.errors import CommandRaised
 
 IMPURE = frozenset(
@@ -43,24 +43,28 @@ class StrictMachine(ObjectMachine):
     def image(self, state: object) -> dict[str, bytes]:
         """Return the encoding of each field. Raises ``TypeError`` if a snapshot would fail."""
         self.schema.check_attributes(state)
-        return {name: b"".join(self.schema.pieces(state, name)) for name in self.schema.fields}
+        return {
+            name: b"".join(self.schema.pieces(state, name, Packing()))
+            for name in self.schema.fields
+        }
 
     def _restored(self, image: dict[str, bytes]) -> object:
         state = self.schema.kind()
         for name, data in image.items():
-            object.__setattr__(state, name, decode(data, type=self.schema.fields[name]))
+            object.__setattr__(state, name, self.schema.fields[name].decode(data))
         return state
 
-    def invoke(self, command: Command, target: object, count: int, data: bytes) -> bytes:
+    def invoke(self, command: Command, target: object, form: int, data: bytes) -> bytes:
         try:
             before = self.image(target)
-        except TypeError:  # it was reported after the command that caused it
-            return super().invoke(command, target, count, data)
+            args = command.decode(form, data)
+        except Exception:  # it was reported after an earlier command, or is this call's outcome
+            return super().invoke(command, target, form, data)
         twin = self._restored(before)
         with _impure_calls(command) as calls:
-            twin_reply = super().invoke(command, twin, count, data)
-        reply = super().invoke(command, target, count, data)
-        call = f"{command.title}({', '.join(map(repr, command.decode(count, data)))})"
+            twin_reply = super().invoke(command, twin, form, data)
+        reply = super().invoke(command, target, form, data)
+        call = f"{command.title}({', '.join(map(repr, args))})"
         if calls:
             self.report(
                 f"{call} is not deterministic: it calls {calls[0]}(); pass the value as an "
@@ -72,7 +76,7 @@ class StrictMachine(ObjectMachine):
             self.report(f"after {call}, {error}")
             return reply
         has_raised = reply.startswith(result_encoding.RAISED)
-        for loss in _losses(target, self._restored(after), self.schema.name, {}):
+        for loss in _aliases(target, self.schema.name, {}):
             self.report(f"after {call}, a snapshot would lose {loss}")
         if fields := _changed(after, twin_after):
             self.report(f"{call} is not deterministic: two runs left different {fields}")
@@ -81,7 +85,7 @@ class StrictMachine(ObjectMachine):
         ):
             self.report(f"{call} is not deterministic: two runs gave different results")
         try:
-            result_encoding.unpack(command, reply)
+            result_encoding.unpack(command, form, reply)
         except CommandRaised as error:
             self.report(f"{call}: {error}")
         except Exception as error:
@@ -94,29 +98,18 @@ def _changed(one: dict[str, bytes], other: dict[str, bytes]) -> str:
     return " and ".join(name for name in one if one[name] != other[name])
 
 
-def _losses(own: Any, restored: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
-    """Yield what a snapshot round trip loses that ``==`` misses: types, attributes, aliasing."""
-    if type(own) is not type(restored):
-        if not isinstance(own, int | float | str):
-            yield f"that {path} is a {type(own).__name__}"
-        return
-    parameters = getattr(own, "__dataclass_params__", None)
-    is_mutable = isinstance(own, dict | list) or (parameters and not parameters.frozen)
-    if is_mutable and seen.setdefault(id(own), path) != path:
-        yield f"that {path} and {seen[id(own)]} are one object"
+def _aliases(value: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
+    """Yield the mutable objects that are in two places, and that a snapshot would make two."""
+    parameters = getattr(value, "__dataclass_params__", None)
+    is_mutable = isinstance(value, dict | list) or (parameters and not parameters.frozen)
+    if is_mutable and seen.setdefault(id(value), path) != path:
+        yield f"that {path} and {seen[id(value)]} are one object"
     elif parameters:
-        for name in getattr(own, "__dict__", own.__dataclass_fields__):
-            if hasattr(restored, name):
-                inner = getattr(own, name), getattr(restored, name)
-                yield from _losses(*inner, f"{path}.{name}", seen)
-            else:
-                yield f"{path}.{name}: declare it as a field"
-    elif isinstance(own, dict):
-        for key, one, other in zip(own, own.values(), restored.values(), strict=True):
-            yield from _losses(one, other, f"{path}[{key!r}]", seen)
-    elif isinstance(own, list | tuple):
-        for at, (one, other) in enumerate(zip(own, restored, strict=True)):
-            yield from _losses(one, other, f"{path}[{at}]", seen)
+        for field in dataclasses.fields(value):
+            yield from _aliases(getattr(value, field.name), f"{path}.{field.name}", seen)
+    elif isinstance(value, dict | list | tuple):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _aliases(item, f"{path}[{key!r}]", seen)
 
 
 @contextmanager

@@ -7,7 +7,8 @@ from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
-from impl.embedding.replicated import Options, Replicated
+from impl.embedding.options import Options
+from impl.embedding.replicated import Replicated
 from impl.embedding.schema import Schema
 from impl.testing.clusters import Cluster
 from impl.testing.misuse_detection import StrictMachine
@@ -25,11 +26,11 @@ SETTINGS: Options = {"snapshot_entries": 8, "request_timeout": 30, "heartbeat": 
 class _StrictReplicated(Replicated[S]):
     _machine_type = StrictMachine
 
-    def _evaluate(self, query: Callable[[S], R]) -> R:
+    def _evaluate(self, query: Callable[[S], R], time_ms: int) -> R:
         machine = cast(StrictMachine, self._object)
         before = machine.image(machine.state)
         try:
-            return super()._evaluate(query)
+            return super()._evaluate(query, time_ms)
         finally:
             if machine.image(machine.state) != before:
                 machine.report("a read has changed the object: only a @command may")
@@ -50,6 +51,17 @@ class ObjectNode(EmbeddedNode[Replicated[S]]):
         if isinstance(machine := host._object, StrictMachine):
             machine.report = self._loop.errors.append
         return host
+
+    @property
+    def _is_removed(self) -> bool:
+        return hasattr(self, "host") and self.host._is_removed
+
+    def _on_exit(self, reason: str | None) -> None:
+        super()._on_exit(None if self._is_removed else reason)
+
+    async def call(self, begin: Callable[[], Awaitable[R]]) -> R:
+        """Run a coroutine in the process, which outlives the removal of its member."""
+        return await (begin() if self._is_removed else super().call(begin))
 
 
 class _Objects(Cluster[ObjectNode[S]]):
@@ -173,8 +185,11 @@ class Simulation(Generic[S]):
         """Let a member leave its ``async with``."""
         self.result(self._node(member).stop())
 
-    def start(self, member: int, kind: type[Any] | None = None) -> None:
-        """Start a member, with a new version of the class if given. A new number joins."""
+    def start(self, member: int, kind: type[Any] | None = None, **options: Unpack[Options]) -> None:
+        """Start a member, with another version of the class or other settings if given.
+
+        A new number joins.
+        """
         if member not in self._nodes:
             self._nodes[member] = self._cluster.prepare(member)
             self._configure(self._nodes[member])
@@ -183,6 +198,7 @@ class Simulation(Generic[S]):
             if node.task is not None:
                 raise ValueError(f"member {member} is running: stop it before its upgrade")
             node.kind = Schema(kind).kind
+        node.flags |= cast(dict[str, Any], options)
         node.start()
         self.wait(0.01)
 

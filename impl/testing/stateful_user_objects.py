@@ -13,8 +13,9 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from impl.embedding.commands import Command
 from impl.embedding.result_encoding import NOTE
-from impl.embedding.schema import Command, Schema
+from impl.embedding.schema import Schema
 from impl.testing.object_simulation import Simulation
 
 S = TypeVar("S")

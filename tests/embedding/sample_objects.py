@@ -1,9 +1,8 @@
 """The objects that the tests replicate."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from decimal import Decimal
+from enum import Enum
 from uuid import uuid4
 
 from checked_raft import command, now
@@ -81,3 +80,33 @@ class DoublingShop(Shop):
     @command
     def add(self, sku: str, count: int = 1) -> int:
         return super().add(sku, 2 * count)
+
+
+def till_version(number):
+    """Return a class. Version 2 has a new enum member, a new nested field and a new command."""
+    currencies = Enum("Currency", ["EUR", "USD"][:number])
+
+    @dataclass
+    class Sale:
+        currency: currencies
+        if number == 2:
+            note: str = ""
+
+    @dataclass
+    class Till:
+        SALE, CURRENCY = Sale, currencies
+        sales: list[Sale] = field(default_factory=list)
+
+        @command
+        def sell(self, sale: Sale) -> Sale:
+            self.sales.append(sale)
+            return sale
+
+        if number == 2:
+
+            @command
+            def erase_notes(self) -> None:
+                for sale in self.sales:
+                    sale.note = ""
+
+    return Till

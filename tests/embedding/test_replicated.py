@@ -12,6 +12,7 @@ from checked_raft import (
     ChangeRefused,
     CommandRaised,
     OutcomeUnknown,
+    Stopped,
     TooLarge,
     Unavailable,
     command,
@@ -25,6 +26,7 @@ from tests.embedding.sample_objects import (
     OutOfStock,
     RandomShop,
     Shop,
+    till_version,
 )
 
 
@@ -92,12 +94,27 @@ def test_call_succeeds_after_the_session_of_an_idle_member_has_expired(monkeypat
 def test_read_returns_a_copy_and_until_waits_for_its_condition():
     with Simulation(Shop) as simulation:
         waiting = simulation.spawn(2, lambda shop: shop.until(lambda s: s.stock.get("tea")))
-        with pytest.raises(TimeoutError):
+        with pytest.raises(TimeoutError, match="not confirmed in 1 s"):
             simulation.run(1, lambda shop: shop.until(lambda s: s.stock, timeout_s=1))
         simulation.call(Shop.add, "tea", 4)
         assert simulation.result(waiting) == 4
         simulation.run(1, lambda shop: shop.read(lambda s: s.stock)).clear()
         assert simulation.run(1, lambda shop: shop.read(lambda s: s.stock)) == {"tea": 4}
+
+
+def test_a_member_that_is_cut_off_answers_stale_reads_but_confirms_no_condition():
+    with Simulation(Shop) as simulation:
+        simulation.call(Shop.take, "tea", count=0)
+        alarm = simulation.spawn(3, lambda shop: shop.until(lambda s: now() > s.orders[-1].at + 2))
+        simulation.wait(0.5)
+        simulation.partition(3)
+        for _ in range(4):
+            simulation.call(Shop.take, "tea", count=0)
+            simulation.wait(1)
+        assert not alarm.done()
+        assert simulation.run(3, lambda shop: shop.read(lambda s: len(s.orders), stale=True)) == 1
+        simulation.heal()
+        assert simulation.result(alarm)
 
 
 @dataclass
@@ -229,6 +246,53 @@ def test_replaying_the_log_with_a_changed_command_is_detected(compacts):
                 simulation.wait(5)
 
 
+def deploy(simulation, kind, *members):
+    for member in members:
+        simulation.stop(member)
+        simulation.start(member, kind)
+        simulation.wait(1)
+
+
+@pytest.mark.parametrize("snapshot_entries", [2, 100])
+def test_calls_that_use_nothing_new_work_in_an_upgrade_and_after_its_rollback(snapshot_entries):
+    old, new = till_version(1), till_version(2)
+    with Simulation(old, snapshot_entries=snapshot_entries) as simulation:
+        deploy(simulation, new, 3)
+        for member, kind in (1, old), (3, new):
+            sale = kind.SALE(kind.CURRENCY.EUR)
+            assert simulation.run(member, lambda m, k=kind, s=sale: m.call(k.sell, s)) == sale
+        for sale, text in (
+            (new.SALE(new.CURRENCY.USD), "USD"),
+            (new.SALE(new.CURRENCY.EUR, "gift"), "note"),
+        ):
+            with pytest.raises(Unavailable, match=f"n1 last ran code without .*{text}"):
+                simulation.run(3, lambda till, sale=sale: till.call(new.sell, sale))
+        deploy(simulation, old, 3)
+        assert simulation.run(3, lambda till: till.read(lambda s: len(s.sales))) == 2
+
+
+@pytest.mark.parametrize("compacts", [False, True])
+def test_a_rollback_stops_the_member_before_it_drops_a_nested_field(compacts):
+    old, new = till_version(1), till_version(2)
+    with Simulation(new, members=1, snapshot_entries=100) as simulation:
+        simulation.call(new.sell, new.SALE(new.CURRENCY.EUR, "gift"))
+        if compacts:
+            simulation.run(1, lambda till: till.compact())
+        with pytest.raises(AssertionError, match="data in the field note, which Sale lacks"):  # noqa: PT012
+            deploy(simulation, old, 1)
+            simulation.wait(5)
+
+
+def test_a_rollback_works_once_the_new_data_is_removed_and_the_log_is_compacted():
+    old, new = till_version(1), till_version(2)
+    with Simulation(new, members=1, snapshot_entries=100) as simulation:
+        simulation.call(new.sell, new.SALE(new.CURRENCY.EUR, "gift"))
+        simulation.call(new.erase_notes)
+        simulation.run(1, lambda till: till.compact())
+        deploy(simulation, old, 1)
+        assert simulation.read(lambda till: till.sales) == [old.SALE(old.CURRENCY.EUR)]
+
+
 # --- Checksums ----------------------------------------------------------------------------------
 
 
@@ -243,6 +307,34 @@ def test_only_the_member_that_diverges_stops():
         text = rf"n3 has diverged from n1 and n2 in its field stock, in log entries {agreed + 1} to"
         with pytest.raises(AssertionError, match=rf"{text} \d+ \(commands: add\)"):
             simulation.wait(2)
+
+
+def test_two_copies_that_differ_answer_nothing_until_the_third_decides():
+    with Simulation(Shop, strict=False, request_timeout=2, snapshot_entries=100) as simulation:
+        deploy(simulation, RandomShop, 2)
+        simulation.stop(3)
+        simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
+        simulation.wait(2)
+        for member, request in [
+            (1, lambda shop: shop.read(lambda s: s.stock)),
+            (2, lambda shop: shop.read(lambda s: s.stock, stale=True)),
+            (2, lambda shop: shop.call(Shop.clear)),
+        ]:
+            with pytest.raises(Unavailable, match=r"has diverged .* start the other members"):
+                simulation.run(member, request)
+        simulation.stop(2)
+        simulation.start(3)
+        simulation.wait(3)
+        assert simulation.run(1, lambda shop: shop.read(lambda s: s.stock)) == {"tea": 1}
+
+
+@pytest.mark.slow
+def test_a_read_that_changes_an_idle_object_is_found_by_a_checksum():
+    with Simulation(Shop, strict=False) as simulation:
+        simulation.wait(3)
+        simulation.run(2, lambda shop: shop.read(lambda s: s.stock.setdefault("tea", 1)))
+        with pytest.raises(AssertionError, match="n2 has diverged"):
+            simulation.wait(65)
 
 
 @dataclass
@@ -287,6 +379,19 @@ def test_a_cluster_grows_and_shrinks_through_any_member():
             simulation.run(2, lambda shop: shop.remove_member(3))
         assert simulation.call(Shop.add, "tea") == 1001
         assert status(simulation, 4).members == (2, 4)
+
+
+@pytest.mark.parametrize("is_leader", [False, True])
+def test_a_removed_member_raises_stopped(is_leader):
+    with Simulation(Shop) as simulation:
+        member = simulation.leader if is_leader else simulation.leader % 3 + 1
+        serving = simulation.spawn(member, lambda shop: shop.serve_forever())
+        waiting = simulation.spawn(member, lambda shop: shop.until(lambda _: False))
+        simulation.run(member % 3 + 1, lambda shop: shop.remove_member(member))
+        simulation.wait(5)
+        assert [type(task.exception()) for task in (serving, waiting)] == [Stopped, Stopped]
+        with pytest.raises(Stopped, match="was removed"):
+            simulation.run(member, lambda shop: shop.call(Shop.add, "tea"))
 
 
 def test_a_member_that_is_listed_but_was_never_added_is_reported():

@@ -16,11 +16,9 @@ from uuid import uuid4
 import pytest
 from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
-from msgspec.msgpack import encode
 
 from checked_raft import ConfigError, Replicated, command
 from checked_raft.testing import Simulation, state_machine
-from impl.embedding.encoding import pieces
 from tests.embedding.sample_objects import Order, OutOfStock, Shop
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
@@ -74,7 +72,9 @@ def test_a_command_cannot_be_async():
         ({"member": 2}, "member 2 is not among members"),
         ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
         ({"members": {1: "127.0.0.1:1", 2: "127.0.0.1:1"}}, "n1 and n2 have the same address"),
-        ({"max_bytes": "1G"}, "max_bytes must be a number"),
+        ({"max_bytes": "much"}, "max_bytes: 'much' is not a size"),
+        ({"skip_entries": 7}, "skip_entries must be a list"),
+        ({"member": []}, "member is empty"),
     ],
 )
 def test_a_wrong_setting_is_refused(options, text):
@@ -124,7 +124,7 @@ class Flawed:
 
     @command
     def pair(self) -> None:
-        self.values["pair"] = 1, 2
+        self.values["pair"] = {1, 2}
 
     @command
     def alias(self) -> None:
@@ -144,8 +144,8 @@ class Flawed:
         (Flawed.number, "two runs left different values"),
         (Flawed.half, "changed values, and then raised KeyError"),
         (Flawed.attribute, "would lose Flawed.total"),
-        (Flawed.nested, r"would lose Flawed.orders\[0\].is_paid"),
-        (Flawed.pair, r"\(1, 2\) would come back as \[1, 2\]"),
+        (Flawed.nested, r"cannot keep Flawed.orders\[0\].is_paid"),
+        (Flawed.pair, r"Flawed.values\['pair'\]: a set would not come back"),
         (Flawed.alias, "are one object"),
     ],
 )
@@ -196,9 +196,3 @@ def test_generated_stateful_test_finds_a_violated_invariant_and_an_unexpected_ex
         run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
     with pytest.raises(OutOfStock):
         run(state_machine(Shop, raises=()), 50)
-
-
-@pytest.mark.parametrize("length", [0, 15, 16, 64, 65, 600, 1 << 16])
-def test_incremental_encoding_equals_the_encoding_of_the_whole_value(length):
-    whole = {"list": [[1.5, None]] * length, "dict": {"inner": dict.fromkeys(range(length), "x")}}
-    assert b"".join(pieces(whole, Any)) == encode(whole)

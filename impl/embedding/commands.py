@@ -1,0 +1,203 @@
+"""The ``@command`` decorator, and calls of commands as they are in the log."""
+
+from __future__ import annotations
+
+import inspect
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import wraps
+from types import GenericAlias, NoneType
+from typing import Any, TypeVar, cast, get_type_hints, overload
+from zlib import crc32
+
+from msgspec.msgpack import encode
+
+from impl.embedding import format_1
+from impl.embedding.codec.base import (
+    ChecksumPacking,
+    Codec,
+    Packing,
+    Refused,
+    Unreadable,
+    serialize,
+)
+from impl.embedding.codec.containers import Row
+from impl.embedding.codec.delegated import decode_with
+from impl.embedding.codec.descriptions import describe
+from impl.embedding.codec.hints import codec_of
+from impl.errors import TooLarge
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+NOW_MS: ContextVar[int | None] = ContextVar("NOW_MS", default=None)
+"""The cluster's time, while a command or a read runs."""
+IS_READING: ContextVar[bool] = ContextVar("IS_READING", default=False)
+MARK = "__checked_raft_command__"
+MAX_BYTES = 4 << 20
+"""The limit for the arguments of one call, and for its result."""
+MAX_ARGUMENT_DEPTH = 128
+"""Half of the codec's limit, so that a command can store any argument inside other values."""
+
+Call = tuple[str, int, bytes]
+"""The name of a command, the *form* of its arguments, and their encoding.
+
+In format 1, the form is the number of arguments. In format 2 it is ``GENERAL``, or a lower number
+that identifies the caller's types: a reader with the same types may then use msgspec's decoder.
+"""
+GENERAL = -1
+
+
+def is_format_1(form: int) -> bool:
+    return form >= 0
+
+
+def now() -> float:
+    """Return the time in seconds since 1970. In a command it is the same on every member.
+
+    Outside of a replicated object, as in a unit test, it is ``time.time()``.
+    """
+    now_ms = NOW_MS.get()
+    return time.time() if now_ms is None else now_ms / 1000
+
+
+@overload
+def command(method: F, /) -> F: ...
+@overload
+def command(*, shrinks: bool) -> Callable[[F], F]: ...
+def command(method: F | None = None, /, *, shrinks: bool = False) -> F | Callable[[F], F]:
+    """Mark a method that may change the object. It remains an ordinary method for unit tests.
+
+    A command that ``shrinks`` the object is accepted even when that exceeds ``max_bytes``.
+    """
+
+    def mark(method: F) -> F:
+        name = getattr(method, "__qualname__", repr(method))
+        if not inspect.isfunction(method):
+            raise TypeError(f"@command needs an ordinary method, not {method!r}")
+        if method.__code__.co_flags & (
+            inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+        ):
+            raise TypeError(f"{name} cannot be async or a generator: a command runs in one step")
+
+        @wraps(method)
+        def guarded(*args: Any, **named: Any) -> Any:
+            if IS_READING.get():
+                raise TypeError(f"{name} is a command, and a read must not run it: use call()")
+            return method(*args, **named)
+
+        setattr(guarded, MARK, (method, shrinks))
+        return cast(F, guarded)
+
+    return mark if method is None else mark(method)
+
+
+class Command:
+    """A ``@command`` method, with the encoding of its arguments for the log.
+
+    They are encoded as an array, without trailing default values.
+    """
+
+    def __init__(self, name: str, marked: Callable[..., Any]) -> None:
+        self.name = name
+        self.function: Callable[..., Any] = getattr(marked, MARK)[0]
+        self.shrinks: bool = getattr(marked, MARK)[1]
+        self.title = title = marked.__qualname__.rpartition("<locals>.")[2]
+        if getattr(marked, "__wrapped__", None) is not self.function:
+            raise TypeError(f"{title}: put @command above its other decorators")
+        self._signature = inspect.signature(self.function)
+        parameters = list(self._signature.parameters.values())
+        if not parameters or any(p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD) for p in parameters):
+            raise TypeError(f"{title} needs self and named parameters, without * or **")
+        self._parameters = parameters = parameters[1:]
+        hints = hints_of(self.function, title)
+        if missing := [n for n in (*(p.name for p in parameters), "return") if n not in hints]:
+            raise TypeError(f"{title} needs a type annotation for {' and '.join(missing)}")
+        self.positional = sum(p.kind is not p.KEYWORD_ONLY for p in parameters)
+        self.result = codec_for(hints["return"], f"the result of {title}")
+        self.returns_none = hints["return"] is NoneType
+        self._decode_old_result = format_1.decoder(hints["return"]) or self.result.decode
+        self.parameters = {p.name: hints[p.name] for p in parameters}
+        """The type of each parameter, by name."""
+        self._define_arguments()
+
+    def _define_arguments(self) -> None:
+        hints = tuple(self.parameters.values())
+        required = [n for n, p in enumerate(self._parameters, 1) if p.default is p.empty]
+        self._least = max(required, default=0)
+        codecs = {n: codec_for(hint, f"{n} of {self.title}") for n, hint in self.parameters.items()}
+        self.arguments = Row(tuple, tuple, "the list of parameters")
+        self.arguments.define(codecs, self._least)
+        self.description = describe(self.arguments)
+        self.versions = [format_1.version(hint) for hint in hints]
+        self._ordinary_form = GENERAL - 1 - (crc32(encode(self.description)) << 16)
+        self._decoders: dict[int, Callable[[bytes], tuple[Any, ...]]] = {}
+        for count in range(self._least, len(hints) + 1):
+            if decoder := format_1.decoder(GenericAlias(tuple, hints[:count])):
+                self._decoders[count] = self._decoders[self._ordinary_form - count] = decoder
+
+    def encode(self, args: tuple[Any, ...], named: dict[str, Any]) -> Call:
+        """Return a call with these arguments. Raises ``TypeError`` or ``TooLarge``."""
+        if named or not self._least <= len(args) <= self.positional:
+            args = self._bind(args, named)
+        packing, codecs, plain = Packing(), self.arguments.items, []
+        try:
+            for at, value in enumerate(args):
+                plain.append(codecs[at].pack(value, packing, MAX_ARGUMENT_DEPTH))
+        except Refused as error:
+            path = self.arguments.steps[at] + error.short_path
+            raise TypeError(f"argument {path} of {self.title}: {error.reason}") from None
+        if len(data := serialize(plain)) > MAX_BYTES:
+            raise TooLarge(f"the arguments of {self.title} exceed {MAX_BYTES:,} bytes")
+        return self.name, self._ordinary_form - len(args) if packing.is_ordinary else GENERAL, data
+
+    def encode_in_format_1(self, args: tuple[Any, ...]) -> Call:
+        """Return a call in format 1. Raises ``Unreadable`` if that would change an argument."""
+        with suppress(Exception):
+            restored = self._decoders[len(args)](data := encode(args))
+            before, after = (self.arguments.encode(a, ChecksumPacking()) for a in (args, restored))
+            if before == after:
+                return self.name, len(args), data
+        raise Unreadable("its release of checked_raft would change an argument")
+
+    def _bind(self, args: tuple[Any, ...], named: dict[str, Any]) -> tuple[Any, ...]:
+        try:
+            given = self._signature.bind(None, *args, **named).arguments
+        except TypeError as error:
+            raise TypeError(f"{self.title}: {error}") from None
+        count = max((n for n, p in enumerate(self._parameters, 1) if p.name in given), default=0)
+        return tuple(given.get(p.name, p.default) for p in self._parameters[:count])
+
+    def decode(self, form: int, data: bytes) -> tuple[Any, ...]:
+        """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
+        decoder = self._decoders.get(form)
+        args: tuple[Any, ...] = (
+            decode_with(decoder, data) if decoder else self.arguments.decode(data)
+        )
+        return args
+
+    def decode_result(self, form: int, data: bytes) -> Any:
+        return self._decode_old_result(data) if is_format_1(form) else self.result.decode(data)
+
+    def run(self, target: object, args: tuple[Any, ...]) -> object:
+        if len(args) <= self.positional:
+            return self.function(target, *args)
+        named = zip(self._parameters[self.positional :], args[self.positional :], strict=False)
+        return self.function(target, *args[: self.positional], **{p.name: v for p, v in named})
+
+
+def hints_of(owner: object, title: str) -> dict[str, Any]:
+    """Return the annotations of a class or a function. Raises ``TypeError``."""
+    try:
+        return get_type_hints(owner)
+    except NameError as error:
+        raise TypeError(f"{title}: {error}; define the types that it names in its module") from None
+
+
+def codec_for(hint: object, title: str) -> Codec:
+    """Return the codec of a field, a parameter or a result. Raises ``TypeError``."""
+    try:
+        return codec_of(hint)
+    except (TypeError, NameError) as error:
+        raise TypeError(f"{title} cannot be replicated: {error}") from None

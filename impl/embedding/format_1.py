@@ -1,0 +1,54 @@
+"""The encoding of release e2fe87c8, which is msgspec's: it converts values to their annotation.
+
+Its log entries are applied as that release applies them, and new ones are written while a member
+still runs it. Snapshots need no code here, because the codec (format 2) extends this format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from typing import Any
+
+import msgspec
+from msgspec.msgpack import Decoder, encode
+
+from impl.embedding.codec.base import Codec, Packing
+from impl.embedding.codec.delegated import version_of
+
+MAX_ATTRIBUTE_BYTES = 64 << 10
+
+
+def version(hint: object) -> int:
+    """Return the checksum of a type that members announce; 0 if this format lacks the type."""
+    try:
+        return version_of(hint)
+    except TypeError:
+        return 0
+
+
+def decoder(hint: object) -> Callable[[bytes], Any] | None:
+    """Return the decoder of a type, if this format has the type."""
+    try:
+        return Decoder(hint).decode
+    except TypeError:
+        return None
+
+
+_cached_decoder = cache(Decoder)
+
+
+def encode_for_checksum(codec: Codec, value: Any, packing: Packing, levels: int) -> bytes:
+    """Return what that release computes a checksum of: the value as it would be restored."""
+    codec.pack(value, packing, levels)  # for its budget
+    return encode(_cached_decoder(codec.hint).decode(encode(value)))
+
+
+def pack_attribute(value: object) -> object:
+    """Return an argument or an attribute of an exception, or text in its place."""
+    try:
+        if len(data := encode(value)) <= MAX_ATTRIBUTE_BYTES:
+            return msgspec.Raw(data)
+    except Exception:
+        return f"<{type(value).__name__}>"
+    return str(value)[:1000]

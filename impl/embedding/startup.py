@@ -1,0 +1,70 @@
+"""Choose the member number and the data directory of a process, and wait for its predecessor."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from impl.config.address import ConfigError
+from impl.config.settings import Settings
+from impl.embedding.options import settings_of
+from impl.member import Member
+from impl.storage.files import DirectoryInUse, exists
+from impl.storage.journal import read_owner
+
+log = logging.getLogger(__name__)
+
+POLL_S = 0.1
+
+
+class Candidates:
+    """The members that a process may become: ``member`` is one number, or several.
+
+    Raises ``ConfigError``; see ``settings_of``.
+    """
+
+    def __init__(self, given: Mapping[str, object], *, is_strict: bool) -> None:
+        member = given["member"]
+        numbers = member if isinstance(member, Sequence) and type(member) is not str else [member]
+        if not numbers:
+            raise ConfigError("member is empty: give a number, or a list of numbers")
+        self._is_list = numbers is member
+        self.settings = [settings_of({**given, "member": n}, is_strict=is_strict) for n in numbers]
+
+    async def open_first_free(
+        self, open_member: Callable[[Settings], Member], timeout_s: float
+    ) -> Member:
+        """Open the first member whose directory no other process has locked, or wait for one."""
+        now = asyncio.get_running_loop().time
+        deadline, is_waiting = now() + timeout_s, False
+        while True:
+            for settings in self.settings:
+                try:
+                    return open_member(replace(settings, data_dir=self._directory(settings)))
+                except DirectoryInUse as error:
+                    in_use = error
+            if now() >= deadline:
+                raise self._none_is_free() if self._is_list else in_use
+            if not is_waiting:
+                is_waiting = True
+                log.warning("%s: waiting up to %g s for it", in_use, timeout_s)
+            await asyncio.sleep(POLL_S)
+
+    def _directory(self, settings: Settings) -> Path:
+        """Return where a member has its data, whether it was created from a list or a number."""
+        top, below = settings.data_dir, settings.data_dir / str(settings.member)
+        usual, other = (below, top) if self._is_list else (top, below)
+        if exists(usual / "store") or not exists(other / "store"):
+            return usual
+        is_own = read_owner(other / "store" / "watermark").server_id == settings.member
+        return other if is_own else usual
+
+    def _none_is_free(self) -> ConfigError:
+        numbers = [settings.member for settings in self.settings]
+        return ConfigError(
+            f"none of the members {numbers} in {self.settings[0].data_dir} is free: run as many "
+            "worker processes as there are numbers in member"
+        )

@@ -1,0 +1,193 @@
+"""Arguments, results, exceptions and stored values on simulated members, and calls that fail."""
+
+import errno
+import json
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+from uuid import UUID, uuid4
+
+import pytest
+
+from checked_raft import CommandRaised, TooLarge, command, now
+from checked_raft.testing import Simulation
+from tests.embedding.generated_types import Colour, picture
+from tests.embedding.test_codec import Square, Taxed, nested
+from tests.embedding.test_replicated import status
+
+
+@dataclass
+class Hold:
+    """It validates itself."""
+
+    until: float
+
+    def __post_init__(self):
+        if self.until < now():
+            raise ValueError("the hold ends in the past")
+
+
+@dataclass
+class LabelledHold(Hold):
+    """Decoding has to run its ``__post_init__``, for the label."""
+
+    def __post_init__(self):
+        super().__post_init__()
+        self.label = f"until {self.until}"
+
+
+Value = datetime | Taxed | Square | Hold | LabelledHold | dict[str, Any] | list[Any]
+
+
+@dataclass
+class Store:
+    """Keeps what it is given."""
+
+    values: list[Value] = field(default_factory=list)
+    total: int = 0
+
+    @command
+    def put(self, value: Value) -> Value:
+        self.values.append(value)
+        return value
+
+    @command
+    def put_random(self) -> None:
+        self.values.append([uuid4()])
+
+    @command
+    def overflow(self) -> None:
+        self.total = 2**70
+
+    @command
+    def allocate(self, count: int) -> int:
+        return len([None] * count)
+
+    @command
+    def fail(self, name: str) -> None:
+        raise EXCEPTIONS[name]()
+
+
+def restart_from_snapshot(cluster, member):
+    cluster.run(member, lambda store: store.compact())
+    cluster.stop(member)
+    cluster.start(member)
+
+
+def test_arguments_results_and_restored_values_are_identical():
+    new_year = datetime(2026, 1, 1, 0, 30, tzinfo=timezone(timedelta(hours=1)))
+    values = [new_year, Taxed(100), Square(2), {"x": (Decimal("1.5"),)}, nested(120)]
+    with Simulation(Store) as cluster:
+        assert picture([cluster.call(Store.put, value) for value in values]) == picture(values)
+        restart_from_snapshot(cluster, 3)
+        assert picture(cluster.run(3, lambda m: m.read(lambda s: s.values))) == picture(values)
+        with pytest.raises(TypeError, match=r"argument value\['x'\] of Store.put: a set would"):
+            cluster.call(Store.put, {"x": {1}})
+        with pytest.raises(TypeError, match="nested too deeply"):
+            cluster.call(Store.put, nested(130))
+
+
+def test_an_argument_that_is_no_longer_valid_stops_no_member():
+    async def put_late(store):
+        hold = await store.read(lambda _: Hold(now()))
+        return await store.call(Store.put, hold)
+
+    with Simulation(Store, members=1) as cluster:
+        hold = cluster.run(1, put_late)
+        cluster.wait(1)
+        restart_from_snapshot(cluster, 1)
+        assert cluster.read(lambda store: store.values) == [hold]
+
+
+def test_a_failure_to_decode_is_the_result_of_the_call(monkeypatch):
+    monkeypatch.setattr("time.time", lambda: 0.0)  # the caller's clock, but not the cluster's
+    with Simulation(Store, members=1) as cluster:
+        with pytest.raises(ValueError, match="ends in the past"):
+            cluster.call(Store.put, LabelledHold(1.0))
+        assert cluster.call(Store.put, []) == []
+
+
+def test_an_absurd_allocation_is_the_result_of_the_call():
+    with Simulation(Store, members=1) as cluster:
+        with pytest.raises(MemoryError):
+            cluster.call(Store.allocate, 10**18)
+        assert cluster.call(Store.allocate, 2) == 2
+
+
+def test_a_member_that_is_short_of_memory_stops_and_names_the_entry(monkeypatch):
+    monkeypatch.setattr("impl.embedding.dataclass_state_machine.SPARE_BYTES", 10**18)
+    with Simulation(Store, members=1) as cluster:
+        cluster.spawn(1, lambda store: store.call(Store.allocate, 10**18))
+        with pytest.raises(AssertionError, match=r"MemoryError.*skip_entries=\[\d+\]"):
+            cluster.wait(2)
+
+
+def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
+    with Simulation(Store, strict=False, max_bytes="1K") as cluster:
+        cluster.call(Store.overflow)
+        cluster.call(Store.put, ["x" * 2000])
+        cluster.wait(2)
+        assert "Store.total: the int has more than 64 bits" in " ".join(status(cluster, 1).problems)
+        with pytest.raises(TooLarge):
+            cluster.call(Store.put, [])
+    with Simulation(Store, strict=False) as cluster:
+        cluster.call(Store.overflow)
+        cluster.call(Store.put_random)
+        with pytest.raises(AssertionError, match=r"has diverged .* field values"):
+            cluster.wait(5)
+
+
+# --- Exceptions ---------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class Overdrawn(Exception):
+    """It has slots, and needs their types for its text."""
+
+    account: UUID
+    missing: Decimal
+
+    def __str__(self):
+        return f"{self.missing:.2f} are missing in {self.account.hex}"
+
+
+class Invalid(ValueError):
+    """Its ``__new__`` needs arguments that it does not keep."""
+
+    def __new__(cls, title, errors):
+        return super().__new__(cls)
+
+    def __init__(self, title, errors):
+        self.title = title
+
+
+EXCEPTIONS = {
+    "slots": lambda: Overdrawn(UUID(int=1), Decimal("3.5")),
+    "new": lambda: Invalid("order", []),
+    "classes": lambda: KeyError(Colour.red, Square(2), (1, {2})),
+    "unicode": lambda: UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid start byte"),
+    "file": lambda: FileNotFoundError(errno.ENOENT, "missing", "name"),
+    "json": lambda: json.JSONDecodeError("bad", "{", 1),
+    "attribute": lambda: AttributeError("no x", name="x", obj=object()),
+    "iteration": lambda: StopIteration(1),
+    "path": lambda: ValueError(Path("x")),
+    "surrogate": lambda: ValueError("\ud800"),
+    "group": lambda: ExceptionGroup("both", [KeyError()]),
+}
+
+
+def test_an_exception_arrives_identical_or_as_command_raised():
+    with Simulation(Store, members=1, strict=False) as cluster:
+        for name, make in EXCEPTIONS.items():
+            expected = make()
+            if name in ("iteration", "path", "surrogate", "group"):
+                with pytest.raises(CommandRaised, match=f"^{type(expected).__name__}: "):
+                    cluster.call(Store.fail, name)
+                continue
+            with pytest.raises(type(expected)) as raised:
+                cluster.call(Store.fail, name)
+            del raised.value.__notes__
+            for look in repr, str, vars, lambda error: error.args:
+                assert picture(look(raised.value)) == picture(look(expected))
