@@ -37,6 +37,7 @@ class Disk:
     bad_share: float = 0.5
     """The share of files that lie on a bad part of the disk."""
     tested: set[DurableFile] = field(default_factory=set)
+    failed_fsyncs: int = 0
     crash: Callable[[str], bool] | None = None
     """If set, it gets the path of each file operation, and says if the process ends before it."""
 
@@ -61,6 +62,7 @@ class Disk:
         self.tested.add(stored)
         is_bad = self.random.random() < self.bad_share
         if is_bad:
+            self.failed_fsyncs += 1
             self.on_failure()
         return is_bad
 

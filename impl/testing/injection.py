@@ -8,7 +8,7 @@ from random import Random
 from impl.testing.background import Background
 from impl.testing.clusters import Operator
 from impl.testing.faults import FAULTS, Nemesis
-from impl.testing.nodes import Node
+from impl.testing.nodes import Node, ServerNode
 from impl.testing.situations import Situation, Situations
 from impl.testing.timeline import Timeline
 from impl.testing.workloads.traffic import Traffic
@@ -98,6 +98,8 @@ class Injector:
             self._timeline.note(f"skipped: {name} of {node}")
             return
         self.record(name, node)
+        if isinstance(node, ServerNode):
+            self._background.start(self._traffic.burst(node))
         with self._traffic.busy():
             async with self.nemesis.inject(name, node, Random(variant)) as description:
                 self._timeline.note(description)
