@@ -21,11 +21,6 @@ class Background:
         self._tasks: list[asyncio.Task[object]] = []
         self._finishing = asyncio.Event()
 
-    @property
-    def is_finishing(self) -> bool:
-        """Whether ``finish`` is waiting for the tasks."""
-        return self._finishing.is_set()
-
     def start(self, work: Work) -> None:
         """Start a task that belongs to no machine, even if a machine's callback starts it."""
         task = self._loop.create_task(work, context=self._loop.outside.copy())

@@ -15,7 +15,8 @@ from impl.testing.nodes import ServerNode
 from impl.testing.situations import Situation
 from impl.testing.system_under_test import System
 
-TRIALS = 6
+ZEROED_BYTES = 1024
+TRIALS = 12
 """How many kinds of corruption one stop of a node is used for."""
 
 
@@ -34,7 +35,8 @@ async def corrupt_while_stopped(system: System, node: ServerNode, random: Random
         intact = node.copy()
         node.may_fail = True
         for _ in range(TRIALS):
-            target = random.choice(sorted(node.data.rglob("*")))
+            paths = [*node.data.rglob("*"), *node.data.glob("store/journal*")]  # the journal twice
+            target = random.choice(sorted(paths))
             system.note(f"{node} starts after {_corrupt(system, node, target, random)}")
             if not await _opens(node):
                 system.situations.reach(Situation.DAMAGE_REFUSED)
@@ -66,7 +68,7 @@ async def corrupt_while_running(system: System, node: ServerNode, random: Random
         return
     node.may_fail = True
     system.note(f"{node} runs on after {_corrupt(system, node, target, random)}")
-    node.settle()
+    node.settle()  # this changes the time stamps of the journal too, so the node verifies it
     if target.exists():
         target.touch()  # another program has written it; bit rot is found only by reading
     await asyncio.sleep(2 * TICK_S)
@@ -89,7 +91,7 @@ def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> 
     content = bytearray(target.read_bytes())
     used = [offset for offset, byte in enumerate(content) if byte]
     foreign = random.choice(system.operator.nodes).data / name
-    kind = random.choice(["delete", "truncate", "flip", "flip", "flip", "foreign"])
+    kind = random.choice(["delete", "truncate", "flip", "flip", "flip", "zero", "foreign"])
     if kind == "delete" or not used:
         target.unlink()
         return f"{name} was deleted"
@@ -100,6 +102,10 @@ def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> 
     if kind == "truncate":
         target.write_bytes(content[:offset])
         return f"{name} was truncated to {offset} bytes"
+    if kind == "zero":
+        end = min(offset + ZEROED_BYTES, len(content))
+        target.write_bytes(content[:offset] + bytes(end - offset) + content[end:])
+        return f"bytes {offset} to {end} of {name} were zeroed"
     content[offset] ^= 1 << random.randrange(8)
     target.write_bytes(content)
     return f"a bit of {name} was flipped at offset {offset}"

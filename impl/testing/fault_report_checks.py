@@ -48,6 +48,7 @@ REPORTS = {
     "suspend": Report(missed_by=ALL),
     "clock_jump": Report("clock"),
     "clock_drift": Report("clock"),
+    "reused_address": Report(missed_by=ALL),
     "move": Report(missed_by=ALL),
     "twin": Report(by_leader="twin"),
     "slow_disk": Report("disk-slow"),

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
+from impl.testing import stray_connections
 from impl.testing.clusters import Cluster, Operator
 from impl.testing.disk import LATENCY_S
 from impl.testing.network import Direction
@@ -379,6 +380,15 @@ async def wrong_port(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
     yield f"{node} listens on a port that its peers do not know"
     await node.stop()
     del node.flags["listen_peers"]
+    nemesis.restart(node)
+
+
+@fault("process")
+async def reused_address(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    """Kill a node, and let another program answer at its peer address for a while."""
+    node.kill()
+    async with stray_connections.listen_in_place_of(node, random):
+        yield f"{node} is killed, and another program gets its address"
     nemesis.restart(node)
 
 

@@ -13,8 +13,26 @@ from impl.testing.situations import Situation, Situations
 from impl.testing.timeline import Timeline
 from impl.testing.workloads.traffic import Traffic
 
+LAST_CHANCE_S = 0.7
+FIRST_DOUBLE_VARIANT = 5
 REACTION_S = 0, 0.003, 0.006
 """The delays after a moment: before the write that it causes, during it, and just after it."""
+RECOVERY_MOMENTS = [
+    *(Situation.VOTE, Situation.ELECTION, Situation.TRUNCATION, Situation.WRITE_FAILED),
+    *(Situation.SECOND_PIECE, Situation.INSTALLATION),
+    *(Situation.RESTART_FROM_SNAPSHOT, Situation.EMPTY_START),
+]
+"""The moments in which a cluster recovers from a fault."""
+MOMENTS = [
+    *RECOVERY_MOMENTS,
+    *(Situation.APPEND, Situation.COMMIT, Situation.COMPACTION),
+    *(Situation.JOINT_CONFIGURATION, Situation.READ_WAITED),
+]
+SUDDEN_FAULTS = [
+    *("power_loss", "crash", "blackout", "restart", "pause", "full_disk", "hung_disk", "bad_disk"),
+    *("partition", "reset_connections", "slow_link"),
+]
+"""The faults that can take effect at a given moment."""
 
 
 class Injector:
@@ -43,7 +61,13 @@ class Injector:
         situations.listeners.append(self._on_situation)
 
     async def inject(self, name: str, node: Node, lasts_s: float, variant: int) -> None:
-        """Keep a fault active for a time. It begins while the first requests are in flight."""
+        """Keep a fault active for a time. It begins while the first requests are in flight.
+
+        Some variants are followed by a second fault, in the middle of the recovery.
+        """
+        if variant >= FIRST_DOUBLE_VARIANT:
+            choose = self._cluster.loop.random.choice
+            self.inject_at(choose(RECOVERY_MOMENTS), choose(SUDDEN_FAULTS), 0.3, variant)
         self._traffic.keep_busy(0.1)
         await asyncio.sleep(0.001 * variant)
         await self._keep_active(name, node, lasts_s, variant)
@@ -52,11 +76,15 @@ class Injector:
         """Inject a fault into the next node that gets into a situation, however late that is."""
         self._waiting.append((Situation(moment), name, lasts_s, variant))
 
-    def cancel_waiting(self) -> None:
-        """Forget the faults whose moment has not come."""
+    async def end_all(self) -> None:
+        """End all faults. Those that wait for a moment get a last chance as the others end."""
+        if self._waiting and self.nemesis.busy:
+            await self._background.finish()
+            await asyncio.sleep(LAST_CHANCE_S)
         self._waiting.clear()
         for node in self._cluster.nodes:
             node.disk.crash = None
+        await self._background.finish()
 
     def _on_situation(self, situation: Situation, node: Node) -> None:
         async def react(name: str, lasts_s: float, variant: int) -> None:

@@ -38,7 +38,7 @@ class NetworkLoop(Loop):
         self.distance_s: dict[Direction, float] = {}
         """The same, as a lasting property of the network rather than a fault."""
         self.split_share = 0.0
-        """The share of writes that arrive in two parts."""
+        """The share of writes that arrive in several parts."""
         self.connections: list[Endpoint] = []
         self.closed: WeakKeyDictionary[asyncio.Protocol, Machine] = WeakKeyDictionary()
         """The protocols of the machines' closed connections, for as long as they are not freed."""
@@ -137,7 +137,7 @@ class Endpoint(asyncio.Transport):
         if data and not self._is_closing and not (self.machine and self.machine.has_crashed):
             self._unread += len(data)
             share = self._loop.split_share
-            if share and len(data) > 1 and self._random.random() < share:
+            while share and len(data) > 1 and self._random.random() < share:
                 middle = self._random.randrange(1, len(data))
                 self.other._enqueue(bytes(data[:middle]))
                 data = data[middle:]

@@ -25,6 +25,7 @@ class Situation(StrEnum):
     TRANSFER_RETRY = "snapshot transfer retried"
     INSTALLATION = "snapshot installed"
     RESTART_FROM_SNAPSHOT = "restart from a snapshot"
+    EMPTY_START = "start with an empty directory"
 
     CRASH_WITH_PENDING_WRITE = "crash lost a pending write"
     CRASH_IN_DISK_JOB = "crash inside a disk job"

@@ -12,6 +12,7 @@ from impl.server.limits import ServerLimits
 ALWAYS: dict[str, list[float]] = {
     "node.compaction.entries": [6, 20, 60],
     "node.compaction.trailing_entries": [0, 3, 10],
+    "node.compaction.piece_bytes": [100, 400, 100_000],
     "wal_bytes": [32 << 10, 128 << 10],
 }
 """The values of the limits that are never as in production, by their path in ``ServerLimits``."""
@@ -28,19 +29,20 @@ SOMETIMES: dict[str, list[float]] = {
     "node.compaction.bytes": [1500],
     "node.compaction.trailing_bytes": [200],
     "node.compaction.max_bytes": [4000],
-    "node.compaction.piece_bytes": [100, 400],
     "node.compaction.pieces": [1, 3],
     "node.compaction.pause_s": [0.3],
     "node.compaction.slice_s": [0],  # virtual time stands still within a slice
     "node.compaction.turn_s": [0.003, 0.02],
     "node.compaction.lost_after_s": [0.02, 0.1],
     "peers.queued_bytes": [20_000],
+    "peers.connections": [16],
+    "peers.idle_s": [5],
     "clients.waiting_commands": [2],
     "clients.commands_at_once": [1, 3],
     "store.quota": [60_000],
     "store.history_bytes": [500, 5000],
     "store.chunk_bytes": [1, 200],
-    "store.sessions": [1, 3],
+    "store.sessions": [1, 1, 3],
     "store.expired_per_batch": [1],
 }
 """Each of these keeps its usual value in half of the examples, since one limit can hide another."""

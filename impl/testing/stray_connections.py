@@ -1,19 +1,28 @@
-"""Programs that connect to a simulated node's peer port by mistake. The node must drop them."""
+"""Wrong programs at either end of a simulated connection between peers. Nodes must drop them."""
 
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 from random import Random
+from typing import Any
 
 from msgspec import msgpack
 
+from impl.testing.disk import Disk
 from impl.testing.nodes import Node
+from impl.testing.virtual_time_loop import Machine
+from impl.transport.handshake import Offer
 from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardFailed, Hello
-from spec.state import ServerId
+from spec.identity import Identity, Introduction
+from spec.messages import StaleTerm
+from spec.state import ServerId, Term
 
 PATIENCE_S = 0.1
+CONNECTIONS = 16
+"""Together with those of the members, they exceed the limit of some examples."""
 
 
 async def connect(node: Node, peer: Node, random: Random) -> None:
@@ -33,7 +42,26 @@ async def connect(node: Node, peer: Node, random: Random) -> None:
                 finally:
                     writer.transport.abort()
 
-    await asyncio.gather(*map(send, random.sample(_openings(hello, random), 5)))
+    await asyncio.gather(*map(send, random.choices(_openings(hello, random), k=CONNECTIONS)))
+
+
+@asynccontextmanager
+async def listen_in_place_of(node: Node, random: Random) -> AsyncIterator[None]:
+    """Answer the connections to a stopped node as wrong programs would, during the block."""
+    loop, address = node.machine.loop, node.process.settings.peer_address
+    machine = Machine("another program", loop, Disk(random))
+
+    class Listener(asyncio.Protocol):
+        def connection_made(self, transport: Any) -> None:
+            hello = replace(node.process.peers.hello, receiver=ServerId(random.randint(1, 3)))
+            message = HANDSHAKE.frame(hello) + PEER.frame(StaleTerm(term=Term(1)))
+            transport.write(random.choice([message, *_openings(hello, random)]))
+            transport.close()
+
+    listening = loop.create_server(Listener, address.host, address.port)
+    server = await loop.create_task(listening, context=machine.context())
+    yield
+    server.close()
 
 
 def _openings(hello: Hello, random: Random) -> list[bytes]:
@@ -42,6 +70,7 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
 
     greeting, unknown = HANDSHAKE.frame(hello), ServerId(99)
     bad_offer = ForwardFailed(request_id=0, unknown=False, reason="speaks 6 {")
+    stranger = Introduction(identity=Identity(incarnation=unknown), has_entries=False)
     return [
         b"GET / HTTP/1.1\r\n\r\n",
         b"\x16\x03\x01\x02\x00",  # TLS
@@ -55,4 +84,5 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         greeting + framed(msgpack.encode(["OfALaterVersion", []])),
         greeting + framed(msgpack.encode(["RequestVote", []])),
         greeting + PEER.frame(bad_offer),
+        greeting + Offer(introduction=stranger).frame(),
     ]

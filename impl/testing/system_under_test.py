@@ -186,8 +186,7 @@ class System:
     async def heal(self) -> None:
         """End all faults, let all work finish, and check that the cluster has recovered."""
         self.note("all faults end")
-        self.injector.cancel_waiting()
-        await self._background.finish()
+        await self.injector.end_all()
         await self.traffic.finish()
         await self._check_recovered()
         self.injector.is_healthy = True

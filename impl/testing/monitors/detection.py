@@ -40,6 +40,8 @@ class Detector:
 
     def _on_start(self, node: Node) -> None:
         tap_messages(node, partial(self._on_message, node))
+        if not last_index(node.raft.server.log):
+            self._situations.reach(Situation.EMPTY_START, node)
 
     def _on_step(self, node: Node, step: Step) -> None:
         for effect in step.effects:
