@@ -73,7 +73,9 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
         with executed(lines := []):
             after, effects = proof.real_step(PROFILES[profile], before, happened)
         if not is_subsequence(predicted, effects):  # the path tracks one peer for all
-            assert "match_indices" in functions_of(event), "only agreed_index may return another"
+            is_open = any(line.function == "first_of_term" for line in lines)
+            is_open |= "match_indices" in functions_of(event)
+            assert is_open, "only the contracts of agreed_index and first_of_term leave a choice"
             continue
         is_whole = set(map(type, predicted)) == set(map(type, effects))
         if is_whole and not skips_a_rule(ended):

@@ -1,0 +1,113 @@
+"""The stateful tests reach every situation, find bugs, and explain what they find."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+
+import pytest
+from click.testing import CliRunner
+from hypothesis.stateful import initialize
+
+from impl.redis.connection import Client
+from impl.testing import Operator, simulate
+from impl.testing import __main__ as command
+from impl.testing.runner import run
+from impl.testing.situations import Situation
+from impl.testing.stateful import StoreMachine, check, replay
+from tests.mutants import ROOT
+from tests.stateful_mutants import written
+from tests.stateful_mutants.__main__ import search
+from tests.stateful_mutants.generated import generated
+
+
+@pytest.mark.slow
+def test_seeded_examples_reach_every_situation():
+    reached = Counter()
+    for seed in range(100, 300):
+        reached += run(StoreMachine, examples=1, seed=seed)
+        if reached.keys() == set(Situation):
+            break
+    assert [situation for situation in Situation if not reached[situation]] == []
+
+
+def test_a_thorough_run_fails_if_it_misses_a_situation(monkeypatch):
+    monkeypatch.setattr(command, "THOROUGH_MINUTES", 0)
+    result = CliRunner().invoke(command.main, ["--minutes", "0", "--seed", "1"])
+    assert result.exit_code == 1
+    assert "       1  leader elected\n" in result.output
+    assert "never reached, and so not tested: " in result.output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "violation"),
+    [
+        ("vote-sent-before-fsync", "a promise is not durable"),
+        ("leader-counts-unsynced-entry", "an entry counts before it is durable"),
+        ("compaction-drops-term", "changes? the state"),
+        ("leader-reads-locally", "a read is not confirmed"),
+        ("read-before-apply", "a read is too early"),
+    ],
+)
+def test_a_monitor_names_the_contract_that_a_bug_breaks(name, violation):
+    assert re.match(f"found .*{violation}", search(written()[name], seed=1, seconds=60))
+
+
+@pytest.mark.slow
+def test_written_and_generated_bugs_apply_to_the_sources():
+    for name, bug in (written() | generated(40, seed=1)).items():
+        for patch in bug.patches:
+            source = (ROOT / patch.file).read_text(encoding="utf-8")
+            assert source.count(patch.old) == 1, name
+            compile(source.replace(patch.old, patch.new), patch.file, "exec")
+
+
+def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):
+    connection_lost = Client.connection_lost
+
+    def leak(self, error):
+        connection_lost(self, error)
+        self.cycle = self
+
+    monkeypatch.setattr(Client, "connection_lost", leak)
+    with pytest.raises(AssertionError, match="stay in memory"), replay(StoreMachine) as state:
+        state.start(size=1, seed=0)
+
+
+def test_an_initialize_rule_of_a_subclass_can_use_the_cluster():
+    class WithData(StoreMachine):
+        @initialize()
+        def load_data(self):
+            assert self.system.run(self.system.node(1).ask("SET", "mine", "1")) == b"OK"
+
+    check(WithData, examples=3, steps=2, seed=1)
+
+
+def test_a_failure_shows_elections_snapshots_and_logs_with_the_names_of_nodes():
+    class Failing(StoreMachine):
+        def fail(self):
+            raise AssertionError(f"server {self.system.node(2).raft.server.server_id} is wrong")
+
+    with pytest.raises(AssertionError) as failure, replay(Failing) as state:  # noqa: PT012
+        state.start(size=3, seed=1)
+        for _ in range(2):
+            state.busy_clients(wait=0.8)
+        state.replace_disk(node=2, downtime=0, wait=3)
+        state.fail()
+    assert str(failure.value) == "server n2 is wrong"
+    notes = "\n".join(failure.value.__notes__)
+    assert re.search(r"n\d is elected: term 1, log \[1", notes)
+    assert "n2 installs a snapshot" in notes
+    assert re.search(r"n3: \w+, term \d, commit \d+, applied \d+, log \[snapshot to", notes)
+
+
+def test_a_power_loss_may_keep_some_pages_that_were_not_fsynced():
+    with simulate(1) as simulation:
+        (node,) = Operator(*simulation, 1).nodes
+        file, size = node.place / "file", 20 * 4096
+        file.write_bytes(b"a" * size)
+        node.settle()
+        file.write_bytes(b"b" * size)
+        node.lose_power(kept_share=0.5)
+        assert set(file.read_bytes()) == set(b"ab")
