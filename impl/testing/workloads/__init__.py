@@ -5,6 +5,7 @@
 ``scripts``    reads and writes in Lua scripts, which must be atomic
 ``pipeline``   sends writes without waiting, which must take effect in order
 ``lock``       takes a lock, which must last for its time to live
+``expiry``     reads a key as it expires, after which no node may return it
 ``cache``      caches values, which the server must invalidate
 ``watcher``    follows changes with ``XREAD``, and must see each one once and in order
 ``quota``      fills the store, which must refuse to grow beyond ``maxmemory``
