@@ -108,8 +108,8 @@ KINDS = {
         ready="no",
     ),
     "lost-data": Kind(
-        "The data directory is empty or stale, or was removed or changed while the node ran. "
-        "Peers also report a stale directory.",
+        "The data directory is empty, stale or replaced, contradicts a peer's, or was removed or "
+        "changed while the node ran. Peers also report a directory that they ignore.",
         ready="no (the affected node)",
     ),
     "certificate": Kind(

@@ -20,6 +20,7 @@ from impl.machine import StateMachine
 from impl.membership.address_book import NOTHING, AddressBook, WithAddresses, load, save
 from impl.membership.admission import Admission
 from impl.membership.identity_files import IdentityStore
+from impl.membership.invitation import Invitation
 from impl.membership.reconciler import Reconciler
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
@@ -70,7 +71,6 @@ class Member:
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
         limits = limits or MemberLimits(node=limits_of(settings))
         stored = storage.load()
-        check_first_members(settings, stored)
         self.settings, self.storage = settings, storage
         self._book = machine if isinstance(machine, WithAddresses) else None
         self._committed, self._saves_from = probes.committed, 0.0
@@ -99,9 +99,10 @@ class Member:
             clock.random,
             has_entries=last_index(server.log) > 0,
         )
-        self.admission = Admission(
-            self.peers, records, stored.configuration, may_bootstrap=settings.bootstrap
-        )
+        if not (records.identity.was_called or records.identity.has_seen_cluster):
+            check_first_members(settings, stored)
+        invitation = Invitation(settings, self.peers)
+        self.admission = Admission(self.peers, records, stored.configuration, invitation)
         self._recorder = recorder_of(settings)
         self.disk = DiskThread(storage, clock.now, on_failure, synced)
         self.node = Node(
@@ -127,6 +128,7 @@ class Member:
         )
         self.health = Monitor(self)
         self.node.explain = self.health.refusal
+        self.admission.is_ready = lambda: self.health.was_ready
         self.admission.attach(self.node)
         self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
         self._saving = 0

@@ -33,18 +33,19 @@ The protocol, and the rules for its drivers:
 
 18. ``raft``: **Figure 2**: ``step(options, server, event) -> (server, effects)``
 19. ``identity``: cluster IDs, bootstrapping, and which server a data directory is
-20. ``fencing``: detecting a stale copy of a data directory
-21. ``replacement``: replacing a server that has lost its disk (§6)
-22. ``history_variables``: the initial cluster, and its history variables
-23. ``disk``: durable state, pending writes, and the messages that wait for them
-24. ``sessions``: client sessions, so that a retried command takes effect once (§8)
-25. ``clients``: what clients request and observe (§8)
+20. ``divergence``: detecting that two logs differ, which only a stale copy can cause
+21. ``fencing``: which data directories are stale, replaced or contradicted
+22. ``replacement``: replacing a server that has lost its disk (§6)
+23. ``history_variables``: the initial cluster, and its history variables
+24. ``disk``: durable state, pending writes, and the messages that wait for them
+25. ``sessions``: client sessions, so that a retried command takes effect once (§8)
+26. ``clients``: what clients request and observe (§8)
 
 What is checked:
 
-26. ``reduction_hints``: obsolete and equivalent messages, for the checker's reductions
-27. ``invariants``: **Figure 3**; the folder ``properties`` has all other properties
-28. ``progress``: goals: an election and a commit must always remain possible
+27. ``reduction_hints``: obsolete and equivalent messages, for the checker's reductions
+28. ``invariants``: **Figure 3**; the folder ``properties`` has all other properties
+29. ``progress``: goals: an election and a commit must always remain possible
 
 Two files are not about Raft: ``persistent_sequence`` is a long sequence that is cheap to append to,
 and ``fast_replace`` is a faster ``dataclasses.replace``.

@@ -5,34 +5,36 @@ a reverted virtual machine, has the identity of the original and cannot notice t
 So peers remember a ``HighWaterMark`` of what each server has acknowledged, and send it before any
 message. A server that lacks part of it is fenced.
 
-If no such peer is up, a stale copy can elect a leader that lacks committed entries. A server that
-has those entries must not give them up, even for a snapshot, which does not say what it covers. So
-each node keeps the ``History`` of the terms of committed entries, and is fenced by a contradiction.
+If no such peer is up, a stale copy can make logs diverge (``spec.divergence``). Neither side can
+then prove the other wrong. They ignore each other, so the side with a quorum keeps serving, and the
+other keeps its entries.
 
-Every detector here only sets the ``Fence``. A fenced node does not campaign, vote, acknowledge or
-serve clients: its driver gives its server no events.
+``check_evidence`` decides whether this node is fenced, and ``why_ignored`` whether it hears a peer.
+A fenced node does not campaign, vote, acknowledge or serve: its driver gives its server no events.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from itertools import groupby
 
+from spec.divergence import (
+    START,
+    History,
+    Openings,
+    Position,
+    contradict,
+    extended_history,
+    have_different_leaders,
+    merged_history,
+    merged_openings,
+    openings_of,
+)
 from spec.fast_replace import replace
-from spec.identity import Identity, member_of
-from spec.log import base_index, first_of_term, last_index, term_at
-from spec.messages import AppendEntries, Message
-from spec.quorum import is_member
+from spec.identity import Identity, member_numbers, member_of, numbers_in
+from spec.log import last_index, term_at
+from spec.quorum import is_majority, is_member, members
 from spec.state import Index, Leader, Server, ServerId, Term
-
-Position = tuple[Index, Term]
-"""The index and the term of a committed entry."""
-History = tuple[Position, ...]
-"""The first and the last known committed entry of each term, in log order."""
-START: Position = Index(0), Term(0)
-HISTORY_LENGTH = 256
-"""Positions kept, so at least 128 terms. A contradiction in older terms is not detected."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,14 +55,16 @@ class HighWaterMark:
 
 
 class Cause(Enum):
-    """Why a node is fenced (barred from Raft): it has no cluster yet, or data was lost."""
+    """Why a node is fenced (barred from Raft), or ignored by a peer."""
 
     NO_CLUSTER = "no cluster"
     """Its directory is empty, and it has neither bootstrapped nor joined a cluster yet."""
     STALE_COPY = "stale copy"
-    """It lacks something that it has acknowledged. This is stored: a restart does not clear it."""
+    """It lacks something that it has acknowledged."""
+    REPLACED = "replaced"
+    """Another directory has taken its place, or an operator has declared it lost."""
     CONTRADICTED = "contradicted"
-    """The cluster has lost committed entries that this node has. This is detected at each start."""
+    """Its log has diverged from the peer's."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,6 +84,17 @@ class Evidence:
     witnessed: tuple[HighWaterMark, ...] = ()
     """The marks of its peers, one for each member number."""
     history: History = ()
+    openings: Openings = ()
+    members: frozenset[ServerId] = frozenset()
+    """The servers of the latest configuration that it knows to be committed, and later voters."""
+    members_index: Index = START[0]
+    """An index at which that configuration was in force."""
+    declared_lost: frozenset[ServerId] = frozenset()
+    """The servers from which an operator has told this one to take over."""
+    awaited: frozenset[ServerId] = frozenset()
+    """Their member numbers, until another server has been admitted."""
+    rollbacks: int = 0
+    """How often an operator has accepted a rollback. Each voids all earlier marks."""
     fence: Fence | None = None
 
 
@@ -90,46 +105,101 @@ def fence_of(identity: Identity, evidence: Evidence) -> Fence | None:
     return evidence.fence
 
 
-# --- Detectors ----------------------------------------------------------------------------------
+# --- Who takes part -----------------------------------------------------------------------------
 
 
 def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evidence:
-    """Fence the node (bar it from Raft) if a peer's records show data loss (§5.1, §5.4.3).
+    """Fence the node (bar it from Raft) if a peer's evidence shows that it is outdated (§5.1).
 
-    Either the node lacks state that it has acknowledged, or the peer's committed log supersedes its
-    own.
+    The fence is stored: a restart does not lift it.
     """
-    evidence = with_history(evidence, server)
-    witness = theirs.own.incarnation
-    for mark in theirs.witnessed:
-        if mark.incarnation == evidence.own.incarnation and _lacks(server, evidence.history, mark):
-            return _fenced(evidence, Cause.STALE_COPY, witness)
-    if _is_superseded(evidence.history, theirs.history):
-        return _fenced(evidence, Cause.CONTRADICTED, witness)
-    return evidence
+    if theirs.rollbacks > evidence.rollbacks:
+        evidence = after_rollback(evidence, server, theirs.rollbacks)
+    if evidence.fence is not None or _has_rewritten_its_log(evidence, theirs):
+        return evidence
+    cause = _why_outdated(evidence, server, theirs)
+    if cause is None:
+        return evidence
+    return replace(evidence, fence=Fence(cause=cause, witness=member_of(theirs.own.incarnation)))
 
 
-def check_message(evidence: Evidence, server: Server, message: Message) -> Evidence:
-    """Bar the node from Raft if a current leader would overwrite a committed entry (§5.4.3).
+def why_ignored(evidence: Evidence, peer: ServerId, theirs: Evidence) -> Cause | None:
+    """Return why a node exchanges no messages with a peer of its cluster, if so (§5.1, §5.4.3)."""
+    if peer in evidence.declared_lost:
+        return Cause.REPLACED
+    if theirs.fence is not None:
+        return theirs.fence.cause
+    return Cause.CONTRADICTED if have_diverged(evidence, theirs) else None
 
-    Leader Completeness rules that out, unless a stale copy has voted. InstallSnapshot needs no
-    check here: the sender's evidence precedes it, and has the history that the snapshot covers.
+
+def have_diverged(one: Evidence, other: Evidence) -> bool:
+    """Return whether the logs of two nodes differ in a way that Raft rules out (§5.3, §5.4.3)."""
+    if contradict(one.history, other.history):
+        return True
+    return have_different_leaders(one.openings, other.openings)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Process:
+    """A process that presents itself as a certain member."""
+
+    run: int | None
+    """The random number that it drew when it started."""
+    is_foreign: bool
+
+
+def is_duplicate(caller: Process, reached: Process) -> bool:
+    """Return whether a caller is ignored because another process answers at its address (§5.1).
+
+    Exact copies of a directory have equal evidence, so only the address can decide between them.
     """
-    if not isinstance(message, AppendEntries) or not message.entries:
-        return evidence
-    committed = max(server.commit_index, _last(evidence.history)[0])
-    if message.prev_log_index >= committed or message.term < server.current_term:
-        return evidence
-    history = with_history(evidence, server).history
-    numbered = enumerate(message.entries, start=message.prev_log_index + 1)
-    sent = _condensed([(Index(index), entry.term) for index, entry in numbered])
-    if _contradict(history, sent):
-        return _fenced(evidence, Cause.CONTRADICTED, message.leader_id)
-    return evidence
+    return caller.run != reached.run and not (caller.is_foreign or reached.is_foreign)
 
 
-def _fenced(evidence: Evidence, cause: Cause, witness: ServerId) -> Evidence:
-    return replace(evidence, fence=evidence.fence or Fence(cause=cause, witness=member_of(witness)))
+def _why_outdated(evidence: Evidence, server: Server, theirs: Evidence) -> Cause | None:
+    if server.server_id in theirs.declared_lost or _was_replaced(server, theirs):
+        return Cause.REPLACED
+    mark = _mark_of(evidence, witness=theirs)
+    if mark is not None and _lacks(server, evidence.history, mark):
+        return Cause.STALE_COPY
+    if _was_outgrown(evidence, server, theirs) and have_diverged(evidence, theirs):
+        return Cause.CONTRADICTED
+    return None
+
+
+def _mark_of(evidence: Evidence, *, witness: Evidence) -> HighWaterMark | None:
+    """Return what a witness remembers of a node, unless an accepted rollback has voided it."""
+    for mark in witness.witnessed:
+        if mark.incarnation == evidence.own.incarnation and witness.rollbacks >= evidence.rollbacks:
+            return mark
+    return None
+
+
+def _has_rewritten_its_log(evidence: Evidence, theirs: Evidence) -> bool:
+    """Return whether a peer contradicts its own earlier commits. Its word then fences nobody."""
+    mark = _mark_of(theirs, witness=evidence)
+    return mark is not None and contradict(theirs.history, (mark.committed,))
+
+
+def _was_replaced(server: Server, theirs: Evidence) -> bool:
+    """Return whether a later committed configuration has another directory in a member's place."""
+    return (
+        server.server_id in server.configuration.old
+        and server.configuration_index < theirs.members_index
+        and server.server_id not in theirs.members
+        and member_of(server.server_id) in member_numbers(theirs.members)
+    )
+
+
+def _was_outgrown(evidence: Evidence, server: Server, theirs: Evidence) -> bool:
+    """Return whether the peer counts this node among members of which most are unknown to it.
+
+    A copy from before the cluster grew may have a quorum of its own, so ignoring it is not enough.
+    """
+    met = [mark.incarnation for mark in evidence.witnessed if mark.committed != START]
+    known = member_numbers([*met, *members(server.configuration)])
+    counted = member_numbers(theirs.members)
+    return member_of(server.server_id) in counted and is_majority(counted - known, counted)
 
 
 def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
@@ -140,48 +210,69 @@ def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
         or (server.current_term == mark.term and last_index(server.log) < mark.match_index)
         or last_index(server.log) < index
         or term_at(server.log, index) not in (None, term)
-        or _contradict(history, (mark.committed,))
+        or contradict(history, (mark.committed,))
     )
 
 
-def _is_superseded(history: History, other: History) -> bool:
-    """Return whether ``other`` has a later term than ``history`` at the same or a lower index.
+# --- An operator's decisions --------------------------------------------------------------------
 
-    Both list (index, term) pairs of committed entries. Terms never decrease along a log (§5.3), so
-    the two cannot then describe the same log.
+
+def after_takeover(evidence: Evidence, lost: frozenset[ServerId]) -> Evidence:
+    """Record that an operator has declared these servers lost; see ``spec.replacement`` (§6)."""
+    declared_lost = evidence.declared_lost | lost
+    return replace(evidence, declared_lost=declared_lost, awaited=member_numbers(lost))
+
+
+def after_rollback(evidence: Evidence, server: Server, rollbacks: int) -> Evidence:
+    """Forget what was acknowledged, since an operator accepts the directories as they are (§5.1).
+
+    The operator raises ``rollbacks`` on one node, and its peers follow. Diverged logs stay apart.
     """
-    rest, latest = list(reversed(other)), Term(0)
-    for index, term in history:
-        while rest and rest[-1][0] <= index:
-            latest = max(latest, rest.pop()[1])
-        if latest > term:
-            return True
-    return False
+    is_stale = evidence.fence is not None and evidence.fence.cause is Cause.STALE_COPY
+    return replace(
+        evidence,
+        own=HighWaterMark(incarnation=evidence.own.incarnation),
+        witnessed=(),
+        history=tuple(each for each in evidence.history if each[0] <= last_index(server.log)),
+        rollbacks=rollbacks,
+        fence=None if is_stale else evidence.fence,
+    )
 
 
-def _contradict(one: History, other: History) -> bool:
-    return _is_superseded(one, other) or _is_superseded(other, one)
+def defers_to(server: Server, peer: ServerId, theirs: Evidence) -> bool:
+    """Return whether a server must not campaign, since it lacks a member's commits (§5.4.1).
+
+    Normally it could not win anyway. After a rollback, this lets the newest copy lead.
+    """
+    committed, _ = theirs.history[-1] if theirs.history else START
+    return theirs.rollbacks > 0 and peer in theirs.members and last_index(server.log) < committed
 
 
 # --- Collecting evidence ------------------------------------------------------------------------
 
 
 def with_history(evidence: Evidence, server: Server) -> Evidence:
-    """Record the indices and terms of newly committed entries in the data-loss evidence.
+    """Bring the summary of the node's log up to date.
 
-    Call it before compaction too, which discards them (§7).
+    Call it before evidence is checked or sent, and before compaction discards entries (§7).
     """
-    log, positions = server.log, list[Position]()
-    index = Index(max(_last(evidence.history)[0], base_index(log), 1))
-    if _last(evidence.history)[0] >= server.commit_index:
+    return replace(
+        _with_members(evidence, server),
+        history=extended_history(evidence.history, server),
+        openings=openings_of(server.log, evidence.openings),
+    )
+
+
+def _with_members(evidence: Evidence, server: Server) -> Evidence:
+    configuration, index = server.configuration, server.configuration_index
+    if index < evidence.members_index:
         return evidence
-    while index <= server.commit_index:
-        term = term_at(log, index)
-        assert term is not None, "a committed entry is in the log, or ends its snapshot"
-        end = Index(min(first_of_term(log, Term(term + 1)) - 1, server.commit_index))
-        positions += [(index, term), (end, term)]
-        index = Index(end + 1)
-    return replace(evidence, history=_condensed([*evidence.history, *positions]))
+    if index > server.commit_index:  # its first half was part of a committed configuration
+        return replace(evidence, members=evidence.members | configuration.old)
+    committed = frozenset(members(configuration))
+    is_alone = committed - evidence.declared_lost == {server.server_id}
+    awaited = evidence.awaited if is_alone else frozenset()
+    return replace(evidence, members=committed, members_index=index, awaited=awaited)
 
 
 def with_own_mark(evidence: Evidence, server: Server) -> Evidence:
@@ -203,9 +294,11 @@ def with_witnessed(
 ) -> Evidence:
     """Record what ``peer`` has acknowledged, to detect if it later loses that data (§5.3).
 
-    The sources are its own report and, on a leader, its match_index. The peer's list of committed
-    terms also fills the gaps that an installed snapshot has left in this node's list (§7).
+    The sources are its own report and, on a leader, its match_index. The peer's evidence also
+    fills the gaps that an installed snapshot has left in the summary of this node's log (§7).
     """
+    if why_ignored(evidence, peer, theirs) or theirs.rollbacks < evidence.rollbacks:
+        return evidence
     mark = theirs.own
     if isinstance(server.role, Leader) and (matched := server.role.match_index.get(peer)):
         acknowledged = HighWaterMark(
@@ -219,13 +312,21 @@ def with_witnessed(
     former = marks.get(member_of(peer))
     if former is not None and former.incarnation == mark.incarnation:
         marks[member_of(peer)] = _highest(former, mark)
-    elif former is None or is_member(server.configuration, peer):
+    elif former is None or _has_succeeded(server, peer, mark):
         marks[member_of(peer)] = mark
-    history = evidence.history
-    if not _contradict(history, theirs.history):
-        known = [position for position in theirs.history if position[0] <= _last(history)[0]]
-        history = _condensed([*history, *known])
-    return replace(evidence, witnessed=tuple(marks[m] for m in sorted(marks)), history=history)
+    return replace(
+        evidence,
+        witnessed=tuple(marks[member] for member in sorted(marks)),
+        history=merged_history(evidence.history, theirs.history),
+        openings=merged_openings(server.log, evidence.openings, theirs.openings),
+    )
+
+
+def _has_succeeded(server: Server, peer: ServerId, mark: HighWaterMark) -> bool:
+    """Return whether a new directory has taken its predecessor's place, as a voter or a learner."""
+    if member_of(peer) in numbers_in(server.configuration):
+        return is_member(server.configuration, peer)
+    return mark.committed != START
 
 
 def has_met_predecessor(identity: Identity, theirs: Evidence) -> bool:
@@ -252,13 +353,3 @@ def _committed_up_to(server: Server, limit: Index) -> Position:
     index = min(server.commit_index, limit)
     term = term_at(server.log, index)
     return START if term is None else (index, term)
-
-
-def _last(history: History) -> Position:
-    return history[-1] if history else START
-
-
-def _condensed(positions: list[Position]) -> History:
-    """Shorten a list of (index, term) pairs to the first and the last pair of each recent term."""
-    runs = [list(run) for _, run in groupby(sorted(positions), key=lambda position: position[1])]
-    return tuple(sorted({end for run in runs for end in (run[0], run[-1])}))[-HISTORY_LENGTH:]

@@ -11,8 +11,11 @@ The set of founders is the *cluster ID*. Nodes exchange an ``Introduction`` befo
 exchange messages only within one cluster. While its log is empty a node may still change its
 identity: it keeps its term and its vote, so it forgets nothing. Its first entry binds it.
 
-A cluster that was created by an earlier release, or restored from a snapshot, has no ID at first.
-Its servers use their member numbers, and it gets an ID when all of them have an incarnation.
+A node joins by *invitation*: only a cluster that it has reached at an address in its own settings,
+or whose ID it was given. Any other peer is a *caller*, which can only keep it from bootstrapping.
+
+A cluster that was created by an earlier release has no ID at first. Its servers use their member
+numbers, and it gets an ID when all its voters have an incarnation.
 """
 
 from __future__ import annotations
@@ -81,6 +84,10 @@ class Identity:
     cluster: ClusterId | None = None
     has_seen_cluster: bool = False
     """Whether it saw an existing cluster while its log was empty. If so, it never bootstraps."""
+    was_called: bool = False
+    """Whether a cluster that it may not join has connected to it. If so, it never bootstraps."""
+    is_upgraded: bool = False
+    """Whether the cluster is older than its ID, so that some of its directories may lack the ID."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -93,6 +100,8 @@ class Introduction:
     """Whether it is a member according to its own log."""
     initial_members: frozenset[ServerId] = frozenset()
     """The members with which it would bootstrap a cluster; empty if it must not."""
+    members: frozenset[ServerId] = frozenset()
+    """The member numbers in its configuration."""
 
 
 def introduce(identity: Identity, server: Server, *, may_bootstrap: bool) -> Introduction:
@@ -101,12 +110,14 @@ def introduce(identity: Identity, server: Server, *, may_bootstrap: bool) -> Int
     ``may_bootstrap`` is the operator's setting.
     """
     has_entries = last_index(server.log) > 0
-    is_candidate = may_bootstrap and not has_entries and not identity.has_seen_cluster
+    is_informed = identity.has_seen_cluster or identity.was_called
+    is_candidate = may_bootstrap and not has_entries and not is_informed
     return Introduction(
         identity=identity,
         has_entries=has_entries,
         is_member=identity.server_id in server.configuration.old,
         initial_members=server.first_configuration.old if is_candidate else frozenset(),
+        members=member_numbers(members(server.configuration)),
     )
 
 
@@ -168,31 +179,60 @@ def as_identified(identity: Identity, server: Server, initial: Configuration) ->
 
 def next_identity(
     own: Introduction,
-    others: Collection[Introduction],
+    invited: Collection[Introduction],
+    callers: Collection[Introduction] = (),
     *,
     has_waited: bool,
     had_data: bool = False,
 ) -> Identity:
     """Return the cluster ID and server ID that a node takes, given its connected peers (§5.1).
 
-    ``has_waited`` says that the node has run long enough for the members of an existing cluster to
+    It may join the cluster of the ``invited`` peers, whose logs must not have diverged from its
+    own. ``has_waited`` says that it has run long enough for the members of an existing cluster to
     connect to it. ``had_data`` says that a peer has seen another directory of this member.
     """
+    identity = own.identity
     if own.has_entries:
-        return _accept_cluster_id(own.identity, others)
-    existing = [p for p in others if p.identity.cluster is not None and _knows_a_cluster(p)]
+        return _accept_cluster_id(identity, invited, callers)
+    others = [*invited, *(p for p in callers if is_in_cluster_of(identity, p))]
+    existing = [p for p in others if p.identity.cluster is not None and knows_a_cluster(p)]
     if existing:
-        return _join(own.identity, existing)
+        return _join(identity, existing)
     without_id = [p for p in others if p.identity.cluster is None and _runs_without_id(p)]
-    if without_id or not is_incarnation(own.identity.incarnation):
+    if without_id or not is_incarnation(identity.incarnation):
         return _join_without_id(own, without_id, had_data=had_data)
+    if any(map(knows_a_cluster, callers)) and not identity.has_seen_cluster:
+        return Identity(incarnation=identity.incarnation, was_called=True)
+    if any(p.initial_members not in (set(), own.initial_members) for p in (*invited, *callers)):
+        return identity  # each side could be a majority of its own list
     if has_waited and own.initial_members:
         return _bootstrap(own, others)
-    return own.identity
+    return identity
 
 
-def _knows_a_cluster(node: Introduction) -> bool:
+def knows_a_cluster(node: Introduction) -> bool:
+    """Return whether a node's cluster exists, and is not merely proposed (§5.1)."""
     return node.has_entries or node.identity.has_seen_cluster
+
+
+def is_in_cluster_of(identity: Identity, peer: Introduction) -> bool:
+    """Return whether a peer has this node's cluster ID, and so needs no invitation (§5.1)."""
+    return identity.cluster is not None and peer.identity.cluster == identity.cluster
+
+
+def initialized(own: Introduction, invited: Collection[Introduction]) -> Identity | None:
+    """Return the identity with which an operator's command creates a cluster, or ``None`` (§5.1).
+
+    All initial members must be connected, be in no cluster, and list the same members. They join
+    the new cluster as its founders, so each has a vote even if it is down from then on.
+    """
+    nodes = [own, *(p for p in invited if member_of(p.identity.incarnation) in own.members)]
+    founders = frozenset(node.identity.incarnation for node in nodes)
+    are_new = not any(knows_a_cluster(node) or node.identity.server_id for node in nodes)
+    agree = all(node.members == member_numbers(founders) for node in nodes)
+    if not (are_new and agree and all(map(is_incarnation, founders))):
+        return None
+    return replace(_in_cluster(own.identity, founders), has_seen_cluster=True)
 
 
 def _in_cluster(identity: Identity, cluster: ClusterId) -> Identity:
@@ -206,6 +246,12 @@ def _in_cluster(identity: Identity, cluster: ClusterId) -> Identity:
     return replace(identity, server_id=server_id, cluster=cluster)
 
 
+def founder_of(cluster: ClusterId, member: ServerId) -> Identity:
+    """Return the identity of a founder whose directory is created with its cluster ID (§5.1)."""
+    (incarnation,) = (i for i in cluster if member_of(i) == member)
+    return _in_cluster(Identity(incarnation=incarnation), cluster)
+
+
 def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
     """Join the cluster of the peers; if they are in several, the one with most non-empty peers."""
 
@@ -216,7 +262,14 @@ def _join(identity: Identity, existing: Collection[Introduction]) -> Identity:
     clusters = [p.identity.cluster for p in existing if p.identity.cluster is not None]
     if identity.has_seen_cluster and identity.cluster is not None:
         clusters.append(identity.cluster)
-    return replace(_in_cluster(identity, max(clusters, key=_support)), has_seen_cluster=True)
+    chosen = max(clusters, key=_support)
+    inside = [i for i in (identity, *(p.identity for p in existing)) if i.cluster == chosen]
+    return replace(
+        _in_cluster(identity, chosen),
+        has_seen_cluster=True,
+        was_called=False,
+        is_upgraded=any(each.is_upgraded for each in inside),
+    )
 
 
 def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:
@@ -228,8 +281,6 @@ def _bootstrap(own: Introduction, others: Collection[Introduction]) -> Identity:
     """
     identity, initial = own.identity, own.initial_members
     candidates = [p for p in others if p.initial_members]
-    if any(p.initial_members != initial for p in candidates):
-        return identity  # each side could be a majority of its own list
     founders = frozenset(p.identity.incarnation for p in (own, *candidates))
     if member_numbers(founders) == initial:
         return _in_cluster(identity, founders)
@@ -255,16 +306,19 @@ def _join_without_id(
 ) -> Identity:
     """Join a cluster of an earlier release, which has no cluster ID, under the member number.
 
-    A node whose number has had other data has lost that data, and stays outside until the cluster
-    has an ID.
+    A node whose number has had other data, or has a vote, may have lost that data. It stays outside
+    until the cluster has an ID. Among peers of earlier releases alone, only the former is known.
     """
     identity = own.identity
     is_waiting = identity.has_seen_cluster and identity.server_id is None
     if is_waiting or (identity.has_seen_cluster and identity.cluster is not None):
         return identity
-    if had_data:
+    current = [p for p in others if is_incarnation(p.identity.incarnation) and knows_a_cluster(p)]
+    has_vote = any(member_of(identity.incarnation) in p.members | own.members for p in current)
+    can_get_id = all(is_incarnation(incarnation_of(member, 0)) for member in own.members)
+    if had_data or (has_vote and can_get_id and identity.server_id is None):
         return Identity(incarnation=identity.incarnation, has_seen_cluster=True)
-    has_seen_cluster = identity.has_seen_cluster or any(map(_knows_a_cluster, others))
+    has_seen_cluster = identity.has_seen_cluster or any(map(knows_a_cluster, others))
     if not (has_seen_cluster or own.initial_members):
         return identity
     return Identity(
@@ -292,14 +346,26 @@ def propose_cluster_id(
     are_ready = all(is_incarnation(node.incarnation) and node.cluster is None for node in nodes)
     if not (are_ready and present.issuperset(members(server.configuration))):
         return identity
-    return _in_cluster(identity, frozenset(n.incarnation for n in nodes if n.server_id is not None))
+    founders = frozenset(node.incarnation for node in nodes if node.server_id is not None)
+    return replace(_in_cluster(identity, founders), is_upgraded=True)
 
 
-def _accept_cluster_id(identity: Identity, others: Collection[Introduction]) -> Identity:
-    """Let a node with entries but no cluster ID adopt a peer's, if that ID lists its directory."""
-    for peer in others:
+def _accept_cluster_id(
+    identity: Identity, invited: Collection[Introduction], callers: Collection[Introduction]
+) -> Identity:
+    """Let a node with entries but no cluster ID adopt the ID that its cluster has got meanwhile.
+
+    A directory that the ID does not list, such as a learner that was down, keeps its log and
+    becomes a new server. So it has no vote that it could have forgotten.
+    """
+    if identity.cluster is not None:
+        return identity
+    for peer in (*invited, *callers):
         cluster = peer.identity.cluster
-        is_founder = cluster is not None and identity.incarnation in cluster
-        if identity.cluster is None and is_founder and peer.has_entries:
-            return replace(identity, cluster=cluster)
+        if cluster is None or not peer.has_entries:
+            continue
+        was_absent = member_of(identity.incarnation) not in member_numbers(cluster)
+        may_follow = was_absent and peer.identity.is_upgraded and peer in invited
+        if identity.incarnation in cluster or may_follow:
+            return replace(_in_cluster(identity, cluster), is_upgraded=True)
     return identity

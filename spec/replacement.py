@@ -4,14 +4,19 @@ The successor is a new server with the same member number (``spec.identity``). I
 learner, and then takes its predecessor's place in one membership change. The cluster never has
 fewer members on the way, and the proof of joint consensus covers every step.
 
-A cluster of two is the exception: no quorum is left to commit the change. But the surviving server
-was in every quorum, so it has every committed entry and knows every vote that counted. It may
-therefore respond in its lost partner's name. This rule is model-checked, not proved.
+An operator's changes take the same path, ``next_members``, so none can block another.
+
+In a cluster of two, no quorum is left to commit a change. But the surviving server was in every
+quorum, so it has every committed entry and knows every vote that counted. It may therefore respond
+in its partner's name until it has removed it. Only one of the two may ever do so, and neither can
+know whether the other does, so an operator decides. This rule is model-checked, not proved.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Set
+from dataclasses import dataclass
+from math import inf
 
 from spec.events import ChangeLearners, ChangeMembership
 from spec.identity import Identity, Introduction, hears, member_numbers, member_of
@@ -40,19 +45,21 @@ def newcomers(
 
     These are new data directories of existing members, as after a lost disk, and the servers whose
     member number is ``expected``. A directory that was itself replaced is excluded: it may be a
-    stale copy.
+    stale copy. So is the successor in a pair, until a takeover has removed its predecessor: the
+    change could not commit, and would shut out the right directory if that came back.
     """
     numbers = member_numbers(members(server.configuration))
+    old = server.configuration.old
+    irreplaceable = member_numbers(old) if len(old) <= 2 else frozenset()
     return frozenset(
         server_id
         for peer in others
         if (server_id := peer.identity.server_id) is not None
         and hears(identity, peer.identity)
-        and server_id not in server.configuration.old
+        and server_id not in old
+        and member_of(server_id) not in irreplaceable
         and (member_of(server_id) in numbers or member_of(server_id) in expected)
-        and not (
-            peer.is_member and member_of(server_id) in member_numbers(server.configuration.old)
-        )
+        and not (peer.is_member and member_of(server_id) in member_numbers(old))
     )
 
 
@@ -64,44 +71,67 @@ def next_learners(server: Server, wanted: Set[ServerId]) -> ChangeLearners | Non
     return None
 
 
-def next_members(server: Server, arrived: Set[ServerId]) -> ChangeMembership | None:
-    """Return the membership change that admits the joining server with the most entries (§6).
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Change:
+    """A wanted change of the members."""
 
-    Repeating it starts another round of catching up (D4.2.1), perhaps with another newcomer, so one
-    that is stuck delays no other. A change that an operator has asked for comes first.
+    joining: ServerId | None = None
+    """A new server. It takes the place of any other with its member number."""
+    leaving: frozenset[ServerId] = frozenset()
+    """The member numbers to remove."""
+
+
+def members_after(current: frozenset[ServerId], change: Change) -> frozenset[ServerId]:
+    """Return the servers that are members after a change (§6)."""
+    joining = frozenset() if change.joining is None else frozenset({change.joining})
+    leaving = change.leaving | member_numbers(joining)
+    return joining | {i for i in current if member_of(i) not in leaving}
+
+
+def next_members(server: Server, wanted: Collection[Change]) -> ChangeMembership | None:
+    """Return the event that starts the change which can complete soonest (§6).
+
+    That is a removal, or else the change whose new server has the most entries. Repeating the event
+    starts another round of catching up (D4.2.1), perhaps for another change, so a server that is
+    stuck delays no other. A change that is no longer wanted is cancelled.
     """
     role, current = server.role, server.configuration.old
     if not isinstance(role, Leader) or server.configuration.new is not None:
         return None
-    numbers = member_numbers(current)
-    if role.target and not numbers <= member_numbers(role.target) <= numbers | member_numbers(
-        arrived
-    ):
-        return None
-    responding = [i for i in sorted(arrived) if role.match_index.get(i)]
-    if not responding:
-        return None
-    best = max(responding, key=lambda i: role.match_index[i])
-    staying = frozenset(i for i in current if member_of(i) != member_of(best))
-    return ChangeMembership(members=staying | {best})
+
+    def _progress(change: Change) -> float:
+        return inf if change.joining is None else role.match_index.get(change.joining, 0)
+
+    pending = [change for change in wanted if members_after(current, change) != current]
+    best = max(pending, key=_progress, default=None)
+    if best is not None and _progress(best) > 0:
+        return ChangeMembership(members=members_after(current, best))
+    return None if role.target is None else ChangeMembership(members=current)
+
+
+def repairs(server: Server, arrived: Set[ServerId], declared_lost: Set[ServerId]) -> list[Change]:
+    """Return the changes that admit the ``newcomers``, and remove servers declared lost (§6)."""
+    changes = [Change(joining=i) for i in sorted(arrived)]
+    if lost := server.configuration.old & declared_lost:
+        changes.append(Change(leaving=member_numbers(lost)))
+    return changes
+
+
+def may_take_over(server: Server) -> bool:
+    """Return whether a server is in every quorum of C_old and of C_new, as in a pair (§6).
+
+    The joint configuration alone is not enough: C_new may already be committed elsewhere, or C_old
+    may still decide.
+    """
+    old, new = server.configuration.old, server.configuration.new
+    return all(server.server_id in voters and len(voters) <= 2 for voters in (old, new or old))
 
 
 def response_for_lost_partner(
-    server: Server, arrived: Set[ServerId], to: ServerId, request: Message
+    server: Server, declared_lost: Set[ServerId], to: ServerId, request: Message
 ) -> Message | None:
-    """Return a response on behalf of a peer that lost its disk, in a cluster of two; or ``None``.
-
-    The survivor needs it for a quorum (§6). It assumes the response only while a new directory of
-    ``to`` is among the ``newcomers``, and only if it is itself in every quorum of C_old and of
-    C_new. The joint configuration alone is not enough: C_new may already be committed elsewhere, or
-    C_old may still decide.
-    """
-    old, new = server.configuration.old, server.configuration.new
-    is_in_every_quorum = all(
-        server.server_id in voters and len(voters) <= 2 for voters in (old, new or old)
-    )
-    has_successor = any(i != to and member_of(i) == member_of(to) for i in arrived)
-    if not (is_in_every_quorum and has_successor and is_member(server.configuration, to)):
+    """Return a response on behalf of a partner that an operator declared lost, or ``None`` (§6)."""
+    if not (to in declared_lost and may_take_over(server) and is_member(server.configuration, to)):
         return None
     match request:
         case PreVote(term=term):

@@ -1,8 +1,9 @@
 """Offline backup and restore: save a data directory's state, or create directories from a backup.
 
 A restored cluster is a new cluster. Its servers start with the saved state as their snapshot, with
-the given members, and with a new cluster name. So a surviving server of the old cluster can neither
-join it nor be mistaken for one of its members.
+the given members, and with a new name and ID. So a surviving server of the old cluster can neither
+join it nor be mistaken for one of its members. Each host derives the ID from what it was given, so
+one that restores another file is in another cluster.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import shutil
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile, mkdtemp
 from typing import IO, cast
@@ -24,6 +26,7 @@ from impl.config.address import Address, ConfigError
 from impl.machine import StateMachine, machine_time_ms, restore_at_once
 from impl.membership import address_book
 from impl.membership.address_book import MemberAddresses, WithAddresses
+from impl.membership.identity_files import store_identity
 from impl.node.writes import commands_in
 from impl.storage.application_marker import REPLICA, application_of, bind_directory, check
 from impl.storage.files import (
@@ -38,7 +41,15 @@ from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
 from spec.events import PersistSnapshot, PersistTermAndVote
-from spec.identity import numbers_in
+from spec.identity import (
+    NONCE_BITS,
+    ClusterId,
+    founder_of,
+    incarnation_of,
+    is_incarnation,
+    member_numbers,
+    numbers_in,
+)
 from spec.log import last_index, last_term
 from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
 
@@ -184,20 +195,29 @@ def restore(
     """
     for directory in directories.values():
         _require_unused(directory)
-    machine = _state_for(saved, members, cluster)
+    listed = ",".join(f"{member}={members[member]}" for member in sorted(members))
+    origin = f"{saved.sha256} {cluster} {listed}"
+    founders = frozenset(_incarnation(member, origin) for member in members)
+    machine = _state_for(saved, members, origin)
     with ExitStack() as undo:
         drafts = {
             member: _staging_directory(directory, undo) for member, directory in directories.items()
         }
         for member, draft in drafts.items():
-            _fill(draft, machine, saved, cluster, frozenset(members), member)
+            _fill(draft, machine, saved, cluster, founders, member)
         for draft in drafts.values():
             _publish_staged(draft, undo)
         undo.pop_all()
 
 
+def _incarnation(member: ServerId, origin: str) -> ServerId:
+    """Derive the incarnation of a restored directory, so that all hosts agree on it."""
+    digest = sha256(f"{origin} {member}".encode()).digest()
+    return incarnation_of(member, int.from_bytes(digest) % (1 << NONCE_BITS))
+
+
 def _state_for(
-    saved: VerifiedSnapshot, members: Mapping[ServerId, Address], cluster: str
+    saved: VerifiedSnapshot, members: Mapping[ServerId, Address], origin: str
 ) -> StateMachine:
     """Return the saved state, adapted to be the initial state of a new cluster."""
     if saved.about.application:
@@ -209,7 +229,7 @@ def _state_for(
     else:
         machine = read_state(saved)
         try:
-            cast(KeyValueStore, machine.machine).start_new_cluster(saved.about.saved_at_ms, cluster)
+            cast(KeyValueStore, machine.machine).start_new_cluster(saved.about.saved_at_ms, origin)
         except ValueError:
             text = f"{saved.path}: saved_at is not a valid time: {saved.about.saved_at}"
             raise StorageDamaged(text) from None
@@ -278,11 +298,11 @@ def _fill(
     machine: StateMachine,
     saved: VerifiedSnapshot,
     cluster: str,
-    members: frozenset[ServerId],
+    founders: ClusterId,
     member: ServerId,
 ) -> None:
-    """Create the directory of one member, with only a snapshot in it."""
-    configuration = Configuration(old=members)
+    """Create the directory of one member, with its identity and a snapshot."""
+    configuration = Configuration(old=member_numbers(founders))
     bind_directory(directory, saved.about.application)
     storage = open_storage(
         directory, cluster_id=cluster, server_id=member, configuration=configuration
@@ -300,5 +320,7 @@ def _fill(
         )
         term = PersistTermAndVote(current_term=Term(saved.about.term), voted_for=None)
         storage.write([term, PersistSnapshot(snapshot=snapshot)])
+        if all(map(is_incarnation, founders)):
+            store_identity(storage, founder_of(founders, member))
     finally:
         storage.close()

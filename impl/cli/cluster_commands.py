@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import os
 from collections.abc import Callable, Sequence
 from functools import partial
+from statistics import mode
 from typing import Any
 
 import click
@@ -66,7 +68,7 @@ def health(endpoints_only: bool, strict: bool, form: str, access: ClusterAccess)
     """Check that every member is ready, as /readyz does.
 
     Exits with 0 if all are, with 1 if only some are, and with 3 if none is. A learner does not
-    count, unless it is one of the endpoints.
+    count, unless it is one of the endpoints. A node of another cluster counts as not ready.
     """
     answers = asyncio.run(_status_of_all(access, discovers=not endpoints_only))
     statuses = [answer for answer in answers.values() if isinstance(answer, dict)]
@@ -129,9 +131,32 @@ async def _status_of_all(
     for endpoint, answer in statuses.items():
         if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
             continue  # a removed node is expected to be down
-        key = answer["member"] if isinstance(answer, dict) else endpoint
+        key = _node_of(answer) if isinstance(answer, dict) else endpoint
         by_node.setdefault(key, endpoint)
+    _report_other_clusters({at: each for at, each in statuses.items() if isinstance(each, dict)})
     return {by_node[key]: statuses[by_node[key]] for key in sorted(by_node, key=str)}
+
+
+def _node_of(answer: dict[str, Any]) -> str:
+    """Return what distinguishes a node from all others, even from one with its member number."""
+    names = "member", "cluster", "cluster_id", "server_id", "client"
+    return " ".join(str(answer.get(name)) for name in names)
+
+
+def _report_other_clusters(answers: dict[str, dict[str, Any]]) -> None:
+    """Add a problem to the status of each node that is not in the cluster of most nodes."""
+    for field in ("cluster_id", "cluster"):
+        clusters = {at: answer[field] for at, answer in answers.items() if answer.get(field)}
+        if len(set(clusters.values())) < 2:
+            continue
+        usual = mode(clusters.values())
+        example = next(at for at, cluster in clusters.items() if cluster == usual)
+        for at, cluster in clusters.items():
+            if cluster != usual:
+                text = f"it is in cluster {cluster}, but {example} is in cluster {usual}"
+                problem = {"kind": "foreign-cluster", "text": text, "is_ready": False}
+                answers[at].setdefault("problems", []).append(problem)
+        return
 
 
 def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
@@ -244,6 +269,52 @@ def transfer(number: int, access: ClusterAccess) -> None:
     """Transfer leadership to member N."""
     _ask_once(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} is the leader")
+
+
+# --- Without a quorum ---------------------------------------------------------------------------
+
+
+@click.command()
+@connection_options
+@output_options
+def init(form: str, access: ClusterAccess) -> None:
+    """Create a cluster from its initial members, once.
+
+    Start all of them first, with empty directories, the same --members, and --bootstrap false.
+    Exits with 1, and changes nothing, if one is missing or is in a cluster already.
+    """
+    show([json.loads(_ask_once(access, "RAFT", "INIT", extra_s=CATCH_UP_S))], form)
+
+
+@member.command("takeover")
+@_NUMBER
+@connection_options
+@output_options
+def member_takeover(number: int, form: str, access: ClusterAccess) -> None:
+    """Let member N of a pair continue alone, because the other's data is lost for good.
+
+    The other's directory is never admitted again. Started with an empty one, it rejoins by itself.
+    Never run this for both members, or for an older copy: acknowledged writes would be lost.
+    """
+    answers = asyncio.run(_status_of_all(access, discovers=False))
+    running = {at: answer for at, answer in answers.items() if isinstance(answer, dict)}
+    survivors = [at for at, answer in running.items() if answer["member"] == number]
+    if len(survivors) > 1:
+        raise Refused(f"{' and '.join(survivors)} run as n{number}: give only one as --endpoints")
+    if survivors:
+        access = dataclasses.replace(access, endpoints=(Address.parse(survivors[0]),))
+    _change(access, ["TAKEOVER", str(number)], False, form)
+
+
+@click.command("accept-rollback")
+@connection_options
+@output_options
+def accept_rollback(form: str, access: ClusterAccess) -> None:
+    """Continue from older copies of the data directories, such as volume snapshots.
+
+    All members must be running. The newest copy counts; writes that no copy has are lost.
+    """
+    show([json.loads(_ask_once(access, "RAFT", "ACCEPT-ROLLBACK", extra_s=CATCH_UP_S))], form)
 
 
 # --- Data, for scripts --------------------------------------------------------------------------

@@ -38,6 +38,12 @@ Seconds = NewType("Seconds", float)
 Size = NewType("Size", int)
 
 
+def _parse_cluster_id(text: str) -> str:
+    if not re.fullmatch(r"[0-9a-f]{16}", text):
+        raise ConfigError(f"{text[:80]!r} is not a cluster ID: give 16 hexadecimal digits")
+    return text
+
+
 def parse_cluster(text: str) -> str:
     """Read the name of a cluster, which is part of files, frames and certificates.
 
@@ -160,9 +166,14 @@ class Settings:
     )
     bootstrap: bool = setting(
         _parse_switch,
-        "let initial members with empty directories create a new cluster; set it to false once "
-        "the cluster exists",
+        "let a majority of the initial members create a cluster when their directories are empty; "
+        "if false, only `raftctl init` creates one",
         True,
+    )
+    cluster_id: str | None = setting(
+        _parse_cluster_id,
+        "join only the cluster with this ID, even if it is at no address in members",
+        None,
     )
 
     listen_peers: Address | None = setting(

@@ -6,158 +6,31 @@ import os
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from errno import EFBIG, EMFILE, ENOSPC
-from typing import Protocol
 
-from impl.config.settings import Settings
 from impl.config.tls import Validity
+from impl.health.identity_checks import check_identity, takeover_advice
+from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
-from impl.membership.admission import FOREIGN, LOST, OUTDATED, REPLACED, Admission, show_cluster
-from impl.membership.legacy_handshake import introduction_in
-from impl.node.node import Node
-from impl.storage.storage import SqliteStorage
-from impl.storage.writer_threads import DiskThread
-from impl.transport.links import ONE_WAY, Peers
-from spec.fencing import Cause
+from impl.membership.admission import (
+    DIVERGED,
+    FOREIGN,
+    LOST,
+    OUTDATED,
+    REPLACED,
+)
+from impl.transport.links import ONE_WAY
 from spec.identity import member_of, numbers_in
 from spec.quorum import is_quorum, members
-from spec.replacement import is_voter
 from spec.state import ServerId
 
 NEARLY_FULL = 0.8
 """The fraction of ``maxmemory`` above which a node warns."""
 
 
-class Monitored(Protocol):
-    """The parts of an ``impl.member.Member`` that the checks read."""
-
-    settings: Settings
-    node: Node
-    peers: Peers
-    admission: Admission
-    storage: SqliteStorage
-    disk: DiskThread
-
-
 def check_data(member: Monitored) -> Iterator[Problem]:
     """Report disk problems, data loss, and nodes that belong to no cluster or to another one."""
     yield from _check_disk(member)
-    for peer, reason in sorted(member.admission.exclusions.items()):
-        if text := _loss_of_peer(member, peer, reason):
-            yield Problem(kind="lost-data", text=text)
-    if text := _own_loss(member):
-        yield Problem(kind="lost-data", text=text, is_ready=False)
-    elif text := _why_no_cluster(member):
-        yield Problem(kind="no-cluster", text=text, is_ready=False)
-    yield from _rejected_peers(member)
-
-
-def _loss_of_peer(member: Monitored, peer: ServerId, reason: str) -> str:
-    if reason not in (LOST, REPLACED):
-        return ""
-    offer = member.peers.offers().get(peer)
-    fence = offer and offer.evidence and offer.evidence.fence
-    if fence and fence.cause is Cause.CONTRADICTED:
-        return f"n{peer} holds acknowledged writes that the cluster has lost: see its status"
-    if reason == LOST and not member.admission.introductions[peer].has_entries and not fence:
-        return f"n{peer} has lost its data, and can rejoin when all members run this version"
-    return (
-        f"n{peer} has lost entries that it had acknowledged: its directory may be an older copy; "
-        "stop it, and restart it with an empty one"
-    )
-
-
-def _why_no_cluster(member: Monitored) -> str:
-    """Return why an empty node is still in no cluster after it has had time to join one."""
-    admission, where = member.admission, member.settings.data_dir
-    own, others = admission.introduction, admission.introductions
-    if own.has_entries or not admission.has_waited or member.node.leader_id is not None:
-        return ""
-    differing = [
-        m
-        for m, p in sorted(others.items())
-        if p.initial_members not in (set(), own.initial_members)
-    ]
-    if own.initial_members and differing:
-        return (
-            f"n{differing[0]} was started with different --members: use the same list on all "
-            "initial members"
-        )
-    if any(peer.has_entries for peer in others.values()) or member.settings.join:
-        return ""
-    if own.identity.has_seen_cluster:
-        return (
-            f"{where} is empty, and no member of its cluster that has data is connected: "
-            "start one; for a new cluster, stop all nodes and remove their directories"
-        )
-    if not member.settings.bootstrap:
-        return (
-            f"{where} is empty, and no member of an existing cluster is connected: start one; for "
-            "a new cluster, start the initial members once with --bootstrap true"
-        )
-    return ""
-
-
-def _rejected_peers(member: Monitored) -> Iterator[Problem]:
-    """Report peers that were rejected as outdated or foreign, whichever side connected."""
-    admission, peers = member.admission, member.peers
-    connections = [(m, link.answer, str(link.address)) for m, link in peers.links.items()]
-    connections += [(each.peer, each.offer, each.address) for each in peers.incoming if each.peer]
-    own, texts = show_cluster(admission.identity.cluster) or "without an ID", {}
-    for peer, offer, address in connections:
-        if offer is None:
-            continue
-        if admission.identity.cluster is not None and offer.introduction is None:
-            texts[peer] = f"n{peer} at {address} {OUTDATED}, and is refused: upgrade it"
-        elif admission.is_foreign(peer, offer):
-            other = show_cluster(introduction_in(peer, offer).identity.cluster) or "without an ID"
-            texts[peer] = (
-                f"n{peer} at {address} {FOREIGN} ({other}, not {own}), and is refused: check its "
-                "address; if it belongs here, save a snapshot of it, and start it empty"
-            )
-    for peer in sorted(texts):
-        yield Problem(kind="foreign-cluster", text=texts[peer])
-
-
-def _own_loss(member: Monitored) -> str:
-    where, admission, fence = member.settings.data_dir, member.admission, member.node.fence
-    if member.storage.gone is not None and member.disk.access_error:
-        cause = f"was modified externally and cannot be reopened ({member.disk.access_error})"
-        return f"{member.storage.gone} {cause}, so this node has stopped writing: repair its disk"
-    if member.storage.gone is not None:
-        return (
-            f"{member.storage.gone} was removed or changed, so this node has stopped writing: put "
-            "it back, or save a snapshot and start the node again with an empty directory"
-        )
-    if fence is not None and fence.cause is Cause.CONTRADICTED:
-        return (
-            f"n{fence.witness} leads without acknowledged writes that {where} has, so a member "
-            "has lost data: stop this node, and save them with `snapshot save --data-dir`"
-        )
-    replaced_at = [
-        peer for peer, offer in sorted(member.peers.offers().items()) if offer.is_replaced
-    ]
-    peer = fence.witness if fence is not None else next(iter(replaced_at), None)
-    if peer is not None:
-        return (
-            f"{where} lacks data that n{peer} has seen on this node: it is an older copy; stop "
-            "the node, and start it with the right directory or with an empty one"
-        )
-    if admission.introduction.has_entries and is_voter(member.node.server):
-        return ""
-    is_removed = member.node.removed_by is not None
-    if (
-        (peer := admission.predecessor_witness()) is None
-        or is_removed
-        or admission.introduction.is_member
-    ):
-        return ""
-    needs = (
-        "a quorum of the others" if admission.identity.cluster else "this version on all members"
-    )
-    return (
-        f"{where} has no data, but n{peer} knows that this node had some: if it is the right "
-        f"directory, the node catches up and becomes a member again; that needs {needs}"
-    )
+    yield from check_identity(member)
 
 
 def _check_disk(member: Monitored) -> Iterator[Problem]:
@@ -257,7 +130,8 @@ def check_membership(member: Monitored) -> Problem | None:
         if missing and len(missing) == len(member.peers.addresses):
             text += f"; no member can be reached: {', '.join(missing.values())}"
             return Problem(kind="no-quorum", text=text, is_ready=False)
-        if not member.settings.join:
+        counted = [peer.members for peer in member.admission.participants()]
+        if not member.settings.join and not any(member.settings.member in each for each in counted):
             text += "; run member add to make it a member"
         return Problem(kind="not-voter", text=text, is_ready=False)
     if (leader := node.removed_by) is not None:
@@ -267,9 +141,8 @@ def check_membership(member: Monitored) -> Problem | None:
         )
         return Problem(kind="removed", text=text, is_ready=False)
     if not reaches_quorum(member):
-        return Problem(
-            kind="no-quorum", text=f"no quorum: {describe_reachability(member)}", is_ready=False
-        )
+        text = f"no quorum: {describe_reachability(member)}{takeover_advice(member)}"
+        return Problem(kind="no-quorum", text=text, is_ready=False)
     return None
 
 
@@ -278,7 +151,7 @@ def check_peers(member: Monitored) -> Iterator[Problem]:
     everyone = numbers_in(member.node.server.configuration)
     remedy = "start it, repair the network, or replace it, before another member is stopped"
     for peer, reason in member.peers.failures().items():
-        if peer in everyone and reason not in (FOREIGN, LOST, OUTDATED, REPLACED):
+        if peer in everyone and reason not in (DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED):
             yield Problem(kind="away", text=f"n{peer} cannot be reached ({reason}): {remedy}")
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 
 from impl.health import checks
-from impl.health.checks import Monitored
+from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
 from impl.node.requests import NotDone, Outcome
 from spec.fencing import Cause
@@ -64,6 +64,11 @@ class Monitor:
     def is_stopped(self) -> bool:
         """Whether the node is barred from Raft because of lost data, until an operator acts."""
         return self._node.fence is not None and self._node.fence.cause is not Cause.NO_CLUSTER
+
+    @property
+    def was_ready(self) -> bool:
+        """Whether the node was ready at the last tick."""
+        return self._unready_since is None
 
     @property
     def is_down(self) -> bool:

@@ -1,7 +1,8 @@
 """Cluster membership. The rules are in ``spec.identity``, ``fencing``, ``replacement``.
 
 ``identity_files`` stores a directory's identity and its evidence about lost data. ``admission``
-stands between the node and its connections, and decides whose messages count. ``reconciler`` lets a
-leader replace members that have lost their disks. ``legacy_handshake`` translates the handshake of
-earlier releases. ``address_book`` is the replicated list of the members' addresses.
+stands between the node and its connections, and decides whose messages count. ``invitation`` says
+which cluster an empty node may join. ``reconciler`` makes every change of the members.
+``legacy_handshake`` translates the handshake of earlier releases. ``address_book`` is the
+replicated list of the members' addresses.
 """

@@ -10,11 +10,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from functools import partial
-from hashlib import sha256
 
 from impl.membership.identity_files import IdentityStore
+from impl.membership.invitation import Invitation, show_cluster
 from impl.membership.legacy_handshake import (
     evidence_in,
+    for_any_release,
     has_had_data,
     introduction_in,
     says_data_was_lost,
@@ -23,36 +24,43 @@ from impl.node.node import Node
 from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers
 from impl.transport.wire import NodeMessage, PeerMessage
+from spec.divergence import overwrites_committed
+from spec.fast_replace import replace
 from spec.fencing import (
     Cause,
     Fence,
+    after_rollback,
+    after_takeover,
     check_evidence,
-    check_message,
+    defers_to,
     fence_of,
+    have_diverged,
+    why_ignored,
     with_history,
     with_own_mark,
     with_witnessed,
 )
 from spec.identity import (
-    ClusterId,
     Identity,
     Introduction,
     as_identified,
     exchanges_messages,
+    initialized,
     introduce,
     is_foreign,
     is_incarnation,
     may_campaign,
+    member_numbers,
     member_of,
     next_identity,
-    numbers_in,
     propose_cluster_id,
 )
+from spec.log import last_term
 from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
-from spec.quorum import is_member
-from spec.replacement import newcomers, response_for_lost_partner
-from spec.state import Configuration, Server, ServerId
+from spec.quorum import is_quorum
+from spec.replacement import response_for_lost_partner
+from spec.state import Configuration, Log, Server, ServerId
 
 log = logging.getLogger(__name__)
 
@@ -68,11 +76,14 @@ FOREIGN = "belongs to another cluster"
 OUTDATED = "runs a version without cluster IDs"
 UNDECIDED = "has not joined a cluster yet"
 REPLACED = "has a directory that was replaced"
-
-
-def show_cluster(cluster: ClusterId | None) -> str:
-    """Return a cluster ID as operators see it; empty if there is none."""
-    return "" if cluster is None else sha256(repr(sorted(cluster)).encode()).hexdigest()[:16]
+DIVERGED = "has a log that contradicts this node's"
+LATE = "started after the cluster was created, and has no vote until a quorum admits it"
+_REASONS = {
+    Cause.NO_CLUSTER: UNDECIDED,
+    Cause.STALE_COPY: LOST,
+    Cause.REPLACED: REPLACED,
+    Cause.CONTRADICTED: DIVERGED,
+}
 
 
 class Admission:
@@ -82,15 +93,22 @@ class Admission:
     """
 
     def __init__(
-        self, peers: Peers, records: IdentityStore, initial: Configuration, *, may_bootstrap: bool
+        self, peers: Peers, records: IdentityStore, initial: Configuration, invitation: Invitation
     ) -> None:
         """Set up peer admission; ``initial`` is the data directory's first configuration."""
         self._peers, self._records, self._initial = peers, records, initial
-        self._may_bootstrap = may_bootstrap
+        self._invitation = invitation
+        invitation.check_directory(records.identity)
         self.flush = peers.flush
         self.evidence = records.evidence
         self.introductions: dict[ServerId, Introduction] = {}
         """The introductions of the connected peers, by member number."""
+        self.invited: dict[ServerId, Introduction] = {}
+        """Those whose cluster this node may join, while it has none for good."""
+        self.is_ready: Callable[[], bool] = lambda: False
+        """Returns whether this node serves clients."""
+        self.overwriting: set[ServerId] = set()
+        """The connected peers that have tried to overwrite committed entries of this node."""
         self.exclusions: dict[ServerId, str] = {}
         """Why connected peers take no part, by member number."""
         self.has_waited = False
@@ -107,6 +125,8 @@ class Admission:
         """The last introduction, with what it was derived from."""
         self._checked: dict[ServerId, tuple[Introduction, Offer]] = {}
         """The last offer of each peer whose evidence was checked, with this node's introduction."""
+        self._summarized: Log | None = None
+        """The log that the evidence describes, while its last term has no command."""
 
     def attach(self, node: Node) -> None:
         """Start to decide which peers are admitted, and to deliver their messages to ``node``."""
@@ -117,7 +137,9 @@ class Admission:
 
     def start(self) -> None:
         """Fence the node (bar it from Raft) if need be, and start the wait before bootstrapping."""
+        self.note_history()
         self._update_fence()
+        self._update_campaigning({})
         wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
         self._node.clock.call_later(wait_s, self._end_wait)
 
@@ -135,7 +157,7 @@ class Admission:
         """What this node tells its peers about itself in the handshake, such as its identity."""
         identity, server, last = self.identity, self._node.server, self._introduced
         if last is None or last[0] is not identity or last[1] is not server:
-            own = introduce(identity, server, may_bootstrap=self._may_bootstrap)
+            own = introduce(identity, server, may_bootstrap=self._invitation.may_bootstrap)
             last = self._introduced = identity, server, own
         return last[2]
 
@@ -154,10 +176,50 @@ class Admission:
 
     def predecessor_witness(self) -> ServerId | None:
         """Return a connected peer that has seen an earlier directory of this member, if any."""
-        offers = self._peers.offers()
-        return next(
-            (m for m in sorted(offers) if says_data_was_lost(self.identity, offers[m])), None
-        )
+        for member, offer in sorted(self._peers.offers().items()):
+            if says_data_was_lost(self.identity, offer) and not self.is_foreign(member, offer):
+                return member
+        return None
+
+    def is_late(self, member: ServerId) -> bool:
+        """Return whether an initial member has had no directory in this cluster so far."""
+        identity = self.identity
+        if identity.cluster is None or identity.is_upgraded:
+            return False
+        is_founder = member in member_numbers(identity.cluster)
+        return member in self._node.server.configuration.old and not is_founder
+
+    def serves_without(self, member: ServerId) -> bool:
+        """Return whether this node is ready, and reaches a quorum that does not need a member."""
+        server = self._node.server
+        others = {i for i in (server.server_id, *self._routes) if member_of(i) != member}
+        return self.is_ready() and is_quorum(server.configuration, others)
+
+    # --- An operator's decisions ------------------------------------------------------------
+
+    def create_cluster(self) -> bool:
+        """Begin to store the ID of a new cluster, if that is possible now; return whether it is."""
+        identity = initialized(self.introduction, self.invited.values())
+        if identity is None or self._is_storing:
+            return False
+        self._store_identity(identity)
+        return True
+
+    def declare_lost(self, servers: frozenset[ServerId]) -> None:
+        """Take over from these servers, and never admit them again."""
+        self.evidence = after_takeover(self.evidence, servers)
+        self.tick()
+
+    def stop_awaiting(self, members: frozenset[ServerId]) -> None:
+        """No longer admit the successors of these members, which a takeover has removed."""
+        self.evidence = replace(self.evidence, awaited=self.evidence.awaited - members)
+        self.save()
+
+    def accept_rollback(self) -> None:
+        """Make this node and its peers forget what any of them has acknowledged."""
+        rollbacks = self.evidence.rollbacks + 1
+        self.evidence = after_rollback(self.evidence, self._node.server, rollbacks)
+        self.tick()
 
     # --- The node's network -----------------------------------------------------------------
 
@@ -169,14 +231,30 @@ class Admission:
         if type(message) is InstallSnapshot:  # the receiver needs the history that it covers
             self.note_history()
             self._peers.links[member].offer()
+        elif type(message) is AppendEntries and self._note_opening():
+            self._peers.offer_changes()
         return self._peers.send(member, message)
+
+    def _note_opening(self) -> bool:
+        """Update the evidence if the log's last term is just opening; return whether it did.
+
+        Both ends of a connection must compare the openings before the next AppendEntries.
+        """
+        entries, openings = self._node.server.log, self.evidence.openings
+        if entries is self._summarized:
+            return False
+        if openings and openings[-1].is_complete and openings[-1].term == last_term(entries):
+            self._summarized = None
+            return False
+        self._summarized = entries
+        self.note_history()
+        return self.evidence.openings != openings
 
     def _respond_for_lost_partner(self, to: ServerId, message: PeerMessage) -> bool:
         node = self._node
-        if isinstance(message, NodeMessage) or len(node.server.configuration.old) > 2:
+        if isinstance(message, NodeMessage):
             return False
-        arrived = newcomers(self.identity, node.server, self.participants())
-        response = response_for_lost_partner(node.server, arrived, to, message)
+        response = response_for_lost_partner(node.server, self.evidence.declared_lost, to, message)
         if response is not None:
             node.clock.call_soon(partial(node.receive, to, response))
         return response is not None
@@ -185,11 +263,15 @@ class Admission:
         source = self._sources.get(member)
         if source is None:
             return
-        if type(message) is AppendEntries:
-            self.evidence = check_message(self.evidence, self._node.server, message)
-            if self.evidence.fence is not None:
+        if type(message) is not AppendEntries:
+            self._node.receive(source, message)
+        elif overwrites_committed(self.evidence.history, self._node.server, message):
+            self.overwriting.add(member)
+            self._reevaluate()
+        else:
+            self._node.receive(source, message)
+            if self._note_opening():
                 self._reevaluate()
-        self._node.receive(source, message)
 
     def failures(self) -> Mapping[ServerId, str]:
         """Return the servers that cannot be reached now, each with the reason."""
@@ -199,7 +281,7 @@ class Admission:
             if member in by_member:
                 by_server[server] = by_member[member]
             elif self.server_at(member) not in (None, server):
-                by_server[server] = LOST
+                by_server[server] = LATE if self.is_late(member) else LOST
         return by_server
 
     @property
@@ -224,9 +306,9 @@ class Admission:
         own = self.introduction
         return Offer(
             introduction=own,
-            evidence=self.evidence,
+            evidence=for_any_release(self.evidence),
             checksums=self.checksums,
-            is_replaced=self.exclusions.get(peer) == REPLACED,
+            serves_without=self.serves_without(peer),
             is_empty=not own.has_entries and own.identity.server_id is None,
             had_data=has_had_data(self.evidence, peer),
         )
@@ -237,8 +319,11 @@ class Admission:
         self.on_offer_received()
 
     def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
-        """Return whether a peer's handshake shows that it belongs to another cluster."""
-        return is_foreign(self.introduction, introduction_in(peer, offer))
+        """Return whether a peer is in another cluster, or in one that this node may not join."""
+        own, theirs = self.introduction, introduction_in(peer, offer)
+        if own.has_entries or exchanges_messages(own, theirs):
+            return is_foreign(own, theirs)
+        return not self._invitation.covers(peer, offer)
 
     def is_admitted(self, peer: ServerId) -> bool:
         """Return whether messages from this member number count."""
@@ -247,6 +332,7 @@ class Admission:
     def _on_connection(self, member: ServerId) -> None:
         """Treat what was in flight as lost, since a connection has opened or closed."""
         self._checked.pop(member, None)
+        self.overwriting.discard(member)
         if (source := self._sources.get(member)) is not None:
             self._node.disconnected(source)
         self._routes = {server: at for server, at in self._routes.items() if at != member}
@@ -265,6 +351,7 @@ class Admission:
 
     def save(self) -> None:
         """Store the evidence that reveals lost data, including all that peers have acknowledged."""
+        self.note_history()
         self._collect_evidence(self._peers.offers())
         if self._node.is_term_durable or self.evidence.fence is not None:
             self._records.write_evidence(self.evidence)
@@ -282,11 +369,14 @@ class Admission:
         offers = self._peers.offers()
         before = self._node.fence, self._routes
         self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
+        self.note_history()
+        self.invited = self._invited_among(offers)
         if not self._records.error:  # after an error, only ``tick`` tries again
             self._choose_identity()
         self._collect_evidence(self._unchecked(offers))
         self._update_fence()
         self._update_routes(offers)
+        self._update_campaigning(offers)
         if (self._node.fence, self._routes) != before:
             self._peers.offer_changes()
 
@@ -300,20 +390,41 @@ class Admission:
         self._checked = {member: (own, offer) for member, offer in offers.items()}
         return {m: offer for m, offer in offers.items() if checked.get(m) != (own, offer)}
 
+    def _invited_among(self, offers: Mapping[ServerId, Offer]) -> dict[ServerId, Introduction]:
+        if self.introduction.has_entries and self.identity.cluster is not None:
+            return {}
+        return {
+            member: self.introductions[member]
+            for member, offer in offers.items()
+            if self._invitation.covers(member, offer)
+            and not have_diverged(self.evidence, evidence_in(member, offer))
+        }
+
     def _choose_identity(self) -> None:
         if self._is_storing:
             return
-        own, others = self.introduction, self.introductions.values()
-        had_data = not own.has_entries and self.predecessor_witness() is not None
-        wanted = next_identity(own, others, has_waited=self.has_waited, had_data=had_data)
-        wanted = propose_cluster_id(wanted, self._node.server, others)
-        if wanted == own.identity and not self._records.error:
-            return
-        is_other = (wanted.server_id, wanted.cluster) != (
-            self.identity.server_id,
-            self.identity.cluster,
+        own, others = self.introduction, self.introductions
+        wanted = next_identity(
+            own,
+            self.invited.values(),
+            [peer for member, peer in others.items() if member not in self.invited],
+            has_waited=self.has_waited,
+            had_data=not own.has_entries and self.predecessor_witness() is not None,
         )
-        self._is_switching |= is_other and not own.has_entries
+        wanted = propose_cluster_id(wanted, self._node.server, others.values())
+        if (
+            own.has_entries
+            and wanted.server_id != own.identity.server_id
+            and self._node.disk_busy_s
+        ):
+            return  # a restart takes the whole log for durable
+        if wanted != own.identity or self._records.error:
+            self._store_identity(wanted)
+
+    def _store_identity(self, wanted: Identity) -> None:
+        changes_cluster = wanted.cluster != self.identity.cluster
+        self._is_switching |= wanted.server_id != self.identity.server_id
+        self._is_switching |= changes_cluster and not self.introduction.has_entries
         self._is_storing = True
         self._update_fence()
         self._records.write_identity(wanted, partial(self._on_identity_stored, self.identity))
@@ -334,7 +445,7 @@ class Admission:
 
     def _collect_evidence(self, offers: Mapping[ServerId, Offer]) -> None:
         server, own = self._node.server, self.introduction
-        evidence = with_history(self.evidence, server)
+        evidence = self.evidence
         if self._node.is_term_durable and self._node.fence is None:
             evidence = with_own_mark(evidence, server)
         for member, offer in offers.items():
@@ -350,9 +461,16 @@ class Admission:
         if fence is None and self._is_switching:
             fence = Fence(cause=Cause.NO_CLUSTER)
         self._node.set_fence(fence)
-        self._node.may_campaign = may_campaign(
-            self.identity, self._node.server, has_waited=self.has_waited
+
+    def _update_campaigning(self, offers: Mapping[ServerId, Offer]) -> None:
+        server = self._node.server
+        defers = any(
+            defers_to(server, peer, evidence_in(member, offers[member]))
+            for peer, member in self._routes.items()
+            if member in offers
         )
+        is_allowed = may_campaign(self.identity, server, has_waited=self.has_waited)
+        self._node.may_campaign = is_allowed and not defers
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
         """Map each peer connection to its Raft server ID, and notify the node of changes."""
@@ -388,22 +506,14 @@ class Admission:
             return OUTDATED
         if is_foreign(own, peer):
             return FOREIGN
-        if evidence_in(member, offer).fence is not None:
-            return LOST
         if own.identity.server_id is None:
             return ""
         if not exchanges_messages(own, peer):
             is_lost = own.identity.cluster is None and has_had_data(self.evidence, member)
             return LOST if is_lost else UNDECIDED
-        return REPLACED if self._was_replaced(member, peer, offer) else ""
-
-    def _was_replaced(self, member: ServerId, peer: Introduction, offer: Offer) -> bool:
-        """Return whether a peer considers itself a member, but a newer incarnation replaced it."""
-        server, server_id = self._node.server, peer.identity.server_id
-        return (
-            peer.is_member
-            and server_id is not None
-            and not is_member(server.configuration, server_id)
-            and member in numbers_in(server.configuration)
-            and evidence_in(member, offer).own.committed[0] < server.configuration_index
+        cause = why_ignored(
+            self.evidence, peer.identity.server_id or member, evidence_in(member, offer)
         )
+        if cause is not None:
+            return _REASONS[cause]
+        return DIVERGED if member in self.overwriting else ""

@@ -25,15 +25,17 @@ from spec.state import ServerId
 class _Marks(msgspec.Struct):
     """The contents of ``store/marks``, the file by which lost or stale data is detected.
 
-    All fields but ``evidence`` are those of the earlier format (commit 60b23bd).
+    The fields before ``evidence`` are those of the earlier format (commit 60b23bd).
     """
 
     origin: int
     born: int | None = None
     missed_by: ServerId | None = None
-    """The peer that has shown that the directory is a stale copy."""
+    """The peer that has shown that the directory is outdated."""
     marks: dict[ServerId, object] = {}
     evidence: Evidence | None = None
+    cause: Cause = Cause.STALE_COPY
+    """Why the directory is fenced, if ``missed_by`` is set."""
 
 
 class IdentityStore:
@@ -66,8 +68,7 @@ class IdentityStore:
 
         def write() -> None:
             try:
-                content = msgspec.json.encode(identity, order="deterministic")
-                self._storage.write_identity(content, has_cluster=identity.cluster is not None)
+                store_identity(self._storage, identity)
             except StorageError as error:
                 self.error = str(error)
             else:
@@ -83,7 +84,7 @@ class IdentityStore:
     def write_evidence(self, evidence: Evidence) -> None:
         """Store the records that detect data loss, if they have changed.
 
-        They are fsynced only if they name a new peer, or bar this node from Raft.
+        They are not fsynced if only indices and terms have advanced.
         """
         before = self._marks
         content = self._encode(evidence)
@@ -110,15 +111,27 @@ class IdentityStore:
         self._marks = _Marks(
             origin=self._marks.origin,
             born=self._marks.born,
-            missed_by=fence.witness if fence and fence.cause is Cause.STALE_COPY else None,
+            missed_by=fence.witness if fence else None,
+            cause=fence.cause if fence else Cause.STALE_COPY,
             evidence=replace(evidence, fence=None),
         )
         return msgspec.json.encode(self._marks)
 
 
+def store_identity(storage: SqliteStorage, identity: Identity) -> None:
+    """Make a directory's identity durable. Raises ``StorageError``."""
+    content = msgspec.json.encode(identity, order="deterministic")
+    storage.write_identity(content, has_cluster=identity.cluster is not None)
+
+
 def _outline(marks: _Marks) -> object:
-    witnessed = marks.evidence.witnessed if marks.evidence else ()
-    return marks.missed_by, [mark.incarnation for mark in witnessed]
+    """Return the parts that change rarely, and must survive a power loss."""
+    evidence = marks.evidence
+    if evidence is None:
+        return marks.missed_by
+    peers = [mark.incarnation for mark in evidence.witnessed]
+    commands = evidence.declared_lost, evidence.awaited, evidence.rollbacks
+    return marks.missed_by, peers, commands, evidence.members, evidence.openings
 
 
 def _load_identity(
@@ -131,7 +144,7 @@ def _load_identity(
     content = storage.read_identity()
     if content is None:
         identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
-        storage.write_identity(msgspec.json.encode(identity), has_cluster=False)
+        store_identity(storage, identity)
     else:
         identity = msgspec.json.decode(content, type=Identity)
     if has_entries and identity.server_id is None:
@@ -150,5 +163,5 @@ def _evidence_in(marks: _Marks, identity: Identity) -> Evidence:
     if evidence.own.incarnation != identity.incarnation:
         evidence = replace(evidence, own=blank)
     if marks.missed_by is not None:
-        evidence = replace(evidence, fence=Fence(cause=Cause.STALE_COPY, witness=marks.missed_by))
+        evidence = replace(evidence, fence=Fence(cause=marks.cause, witness=marks.missed_by))
     return evidence

@@ -7,7 +7,8 @@ release an empty directory is detected if it has version 5, and a stale copy is 
 from __future__ import annotations
 
 from impl.transport.handshake import Offer
-from spec.fencing import Evidence, HighWaterMark, has_met_predecessor
+from spec.fast_replace import replace
+from spec.fencing import Cause, Evidence, HighWaterMark, has_met_predecessor
 from spec.identity import Identity, Introduction, member_of
 from spec.state import ServerId
 
@@ -24,6 +25,13 @@ def introduction_in(member: ServerId, offer: Offer) -> Introduction:
 def evidence_in(member: ServerId, offer: Offer) -> Evidence:
     """Return the data-loss evidence in a peer's handshake; it is blank for an earlier release."""
     return offer.evidence or Evidence(own=HighWaterMark(incarnation=member))
+
+
+def for_any_release(evidence: Evidence) -> Evidence:
+    """Return evidence that commit e2fe87c8 can decode too: it lacks ``Cause.REPLACED``."""
+    if evidence.fence is None or evidence.fence.cause is not Cause.REPLACED:
+        return evidence
+    return replace(evidence, fence=replace(evidence.fence, cause=Cause.STALE_COPY))
 
 
 def says_data_was_lost(identity: Identity, offer: Offer) -> bool:

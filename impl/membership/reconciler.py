@@ -1,7 +1,7 @@
 """The leader's reconciliation loop: moves the configuration towards the desired membership.
 
 The rules are in ``spec.replacement``. It needs no durable state: any leader sees the same
-newcomers, and takes the next step.
+newcomers, and takes the next step. An operator's request ends with the leader that received it.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from impl.membership.address_book import WithAddresses
 from impl.membership.admission import Admission
 from impl.node.node import Node
 from spec.identity import member_numbers, member_of
-from spec.replacement import newcomers, next_learners, next_members
-from spec.state import ServerId
+from spec.replacement import Change, newcomers, next_learners, next_members, repairs
+from spec.state import Leader, ServerId
 
 log = logging.getLogger(__name__)
 
 
 @dataclass(eq=False)
 class Reconciler:
-    """Replicates to learners, and replaces the members that have lost their disks."""
+    """Replicates to learners, replaces lost disks, and makes the changes that operators request."""
 
     node: Node
     admission: Admission
@@ -33,36 +33,45 @@ class Reconciler:
     def __post_init__(self) -> None:
         self._asked_at = -float("inf")
         self._arrived: frozenset[ServerId] = frozenset()
+        self._wanted: list[Change] = []
+        self.requested: list[Change] = []
+        """The changes for which an operator waits. Call ``tick`` after changing the list."""
+
+    @property
+    def joining(self) -> frozenset[ServerId]:
+        """The servers that catch up in order to become voters."""
+        return frozenset(change.joining for change in self._wanted if change.joining is not None)
 
     def tick(self) -> None:
-        """If leading, take the next step to add learners or replace members that lost their disks.
+        """If leading, take the next step towards the wanted learners and members.
 
         Call it several times a second.
         """
         node, admission = self.node, self.admission
-        if not node.leads:
+        if not isinstance(role := node.server.role, Leader):
             return
         book = self.machine.book if self.machine else {}
-        expected = (
-            [m for m, place in book.items() if place.returns] if self.machine else self.listed
-        )
+        returning = {member for member, place in book.items() if place.returns}
+        expected = returning | admission.evidence.awaited if self.machine else self.listed
         arrived = newcomers(admission.identity, node.server, admission.participants(), expected)
         self._log(arrived)
+        before, declared_lost = self._wanted, admission.evidence.declared_lost
+        self._wanted = [*self.requested, *repairs(node.server, arrived, declared_lost)]
         learners = {admission.server_at(m) for m, place in book.items() if place.learner}
-        if event := next_learners(node.server, arrived.union(filter(None, learners))):
+        if event := next_learners(node.server, self.joining.union(filter(None, learners))):
             node.handle(event)
         now = node.clock.now()
-        is_due = now - self._asked_at > node.timing.election_timeout_s[0]
-        if is_due and (change := next_members(node.server, arrived)):
+        is_round_over = now - self._asked_at > node.timing.election_timeout_s[0]
+        is_due = is_round_over or role.target is None or self._wanted != before
+        if is_due and (change := next_members(node.server, self._wanted)):
             self._asked_at = now
             node.handle(change)
 
     def _log(self, arrived: frozenset[ServerId]) -> None:
         current = member_numbers(self.node.server.configuration.old)
         for member in sorted(current.intersection(map(member_of, arrived - self._arrived))):
-            text = (
-                "n%d has lost its data or started late: it will catch up and replace its "
-                "previous incarnation"
-            )
-            log.warning(text, member)
+            if self.admission.is_late(member):
+                log.info("n%d has started late: it will catch up and become a voter", member)
+            else:
+                log.warning("n%d has lost its data: it will catch up and become a voter", member)
         self._arrived = arrived

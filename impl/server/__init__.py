@@ -1,5 +1,6 @@
 """The server process: a member, the store and the Redis listener, assembled.
 
 Begin with ``server``. ``raft_commands`` implements the RAFT commands for operators, and
-``reconfiguration`` adds and removes members. ``limits`` gathers the bounds of all parts.
+``reconfiguration`` adds and removes members. ``recovery`` has the commands that need no quorum.
+``limits`` gathers the bounds of all parts.
 """

@@ -2,6 +2,7 @@
 
     RAFT STATUS | LEADER | MEMBER LIST
     RAFT MEMBER LEARN n=host:port | ADD n=host:port | PROMOTE n | REMOVE n | REPLACE n m=host:port
+    RAFT INIT | MEMBER TAKEOVER n | ACCEPT-ROLLBACK
     RAFT TRANSFER n
     RAFT LOG first count
     RAFT SNAPSHOT TAKE [SERIAL] | READ sha256 offset
@@ -33,6 +34,7 @@ from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
+from impl.server import recovery
 from impl.server.reconfiguration import MembershipChanges, Refusal, require_done, wait_until
 from impl.storage.files import StorageError
 from spec.identity import member_numbers, member_of, numbers_in
@@ -109,6 +111,10 @@ class Administration:
                     return _json(self._log(parse_number(first), parse_number(count)))
                 case "SNAPSHOT", [subcommand, *rest]:
                     return await self._snapshot(subcommand.upper(), rest)
+                case "INIT", []:
+                    return _json(await recovery.initialize(self.member))
+                case "ACCEPT-ROLLBACK", []:
+                    return _json(await recovery.accept_rollback(self.member))
                 case "COMPACT", []:
                     return _json(await self._compact())
                 case "TRANSFER", [number]:
@@ -117,7 +123,8 @@ class Administration:
                     raise Refusal(
                         "ERR",
                         "unknown RAFT command: give STATUS, LEADER, MEMBER LIST, MEMBER "
-                        "LEARN|ADD|PROMOTE|REMOVE|REPLACE, TRANSFER, LOG, SNAPSHOT, or COMPACT",
+                        "LEARN|ADD|PROMOTE|REMOVE|REPLACE|TAKEOVER, TRANSFER, LOG, SNAPSHOT, "
+                        "COMPACT, INIT, or ACCEPT-ROLLBACK",
                     )
         except UnicodeDecodeError:
             return b"-ERR an argument is not valid UTF-8\r\n"
@@ -139,7 +146,8 @@ class Administration:
 
     def _row(self, member: ServerId, place: MemberAddresses) -> dict[str, Any]:
         is_member = member in numbers_in(self.node.server.configuration)
-        role = "member" if is_member else "learner" if place.is_joining else "removed"
+        is_joining = place.is_joining or member in self.member.admission.evidence.awaited
+        role = "member" if is_member else "learner" if is_joining else "removed"
         return {
             "member": member,
             "role": "leader" if member == self.node.leader else role,
@@ -157,6 +165,11 @@ class Administration:
             await wait_until(lambda: self.machine.book, TRANSFER_S)
             rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
             return [row for row in rows if row["role"] != "removed"]
+        if subcommand == "TAKEOVER" and len(words) == 1:
+            own, survivor = self.member.settings.member, parse_member(words[0])
+            if survivor != own:
+                raise Refusal("REFUSED", f"this is n{own}: send the command to n{survivor}")
+            return await recovery.take_over(self.member)
         return await self._changes.ask(subcommand, words)
 
     async def _require_membership(self) -> None:

@@ -1,4 +1,4 @@
-"""Membership changes requested by operators, executed one at a time.
+"""Membership changes requested by operators. ``impl.membership.reconciler`` makes them.
 
 Raft decides whether a change is safe. This module also checks availability: it refuses a change if
 no quorum of the new members is reachable, because the cluster would stop as soon as the change
@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -20,10 +19,11 @@ from impl.config.address import Address, ConfigError, parse_member, parse_member
 from impl.health.checks import unreachable
 from impl.member import Member
 from impl.membership.address_book import MemberAddresses, WithAddresses, address_command
+from impl.membership.reconciler import Reconciler
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
-from spec.fast_replace import replace
 from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
+from spec.replacement import Change, members_after
 from spec.state import Configuration, Leader, ServerId
 
 log = logging.getLogger("impl.admin.changes")
@@ -43,11 +43,10 @@ class Refusal(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
-    """A requested membership change."""
+class _Request:
+    """A requested membership change, by member numbers."""
 
-    staying: frozenset[ServerId]
-    """The server IDs of the remaining members. The other fields use member numbers."""
+    leaving: frozenset[ServerId]
     new: Mapping[ServerId, Address]
     cancelled: Mapping[ServerId, Address] = field(default_factory=dict)
     """Learners and rejoining members that must no longer be added."""
@@ -63,7 +62,10 @@ class MembershipChanges:
 
     def __post_init__(self) -> None:
         self.node, self.network = self.member.node, self.member.peers
-        self._busy = False
+
+    @property
+    def _reconciler(self) -> Reconciler:
+        return self.member.reconciler
 
     async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
         """Execute ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
@@ -75,20 +77,20 @@ class MembershipChanges:
             case "LEARN", [place]:
                 return await self._learner(_parse_one_member(place), dry_run)
             case "ADD", [place]:
-                change = self._adding(current, _parse_one_member(place))
+                request = self._adding(current, _parse_one_member(place))
             case "PROMOTE", [number]:
-                change = self._promoting(current, parse_member(number))
+                request = self._promoting(current, parse_member(number))
             case "REMOVE", [number]:
-                change = self._removing(current, member := parse_member(number))
-                if not change.staying:
+                request = self._removing(current, member := parse_member(number))
+                if member_numbers(current.old) == {member}:
                     raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
             case "REPLACE", [number, place]:
                 removed = self._removing(current, parse_member(number))
                 added = self._adding(current, _parse_one_member(place))
-                change = _Change(removed.staying, added.new, removed.cancelled)
+                request = _Request(removed.leaving, added.new, removed.cancelled)
             case _:
                 raise Refusal("ERR", f"MEMBER {subcommand} is not known or has the wrong arguments")
-        return await self._change(current, change, dry_run)
+        return await self._change(request, dry_run)
 
     async def require_leadership(self) -> None:
         """Raise ``Refusal`` unless this node is the leader. Wait for an election to end first."""
@@ -111,61 +113,53 @@ class MembershipChanges:
         """Propose commands, and wait for their outcome."""
         return await outcome_of(partial(self.node.write, commands))
 
-    def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Change:
+    def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Request:
         if new[0] in member_numbers(current.old):
             raise Refusal("REFUSED", f"n{new[0]} is a member already")
         if new[1].is_wildcard:
             raise Refusal(
                 "REFUSED", f"peers cannot connect to {new[1]}: give the host of n{new[0]}"
             )
-        return _Change(current.old, dict([new]))
+        return _Request(frozenset(), dict([new]))
 
-    def _promoting(self, current: Configuration, member: ServerId) -> _Change:
+    def _promoting(self, current: Configuration, member: ServerId) -> _Request:
         place = self.machine.book.get(member)
         if place is None or not place.learner:
             raise Refusal("REFUSED", f"n{member} is not a learner: add it with --learner first")
         return self._adding(current, (member, place.peers))
 
-    def _removing(self, current: Configuration, member: ServerId) -> _Change:
+    def _removing(self, current: Configuration, member: ServerId) -> _Request:
         place = self.machine.book.get(member)
-        cancelled = {member: place.peers} if place and place.is_joining else {}
-        staying = frozenset(i for i in current.old if member_of(i) != member)
-        if staying == current.old and not cancelled:
+        awaited = self.member.admission.evidence.awaited
+        is_joining = member in awaited | member_numbers(self._reconciler.joining)
+        cancelled = {member: place.peers} if place and (place.is_joining or is_joining) else {}
+        if member not in member_numbers(current.old) and not cancelled:
             raise Refusal("REFUSED", f"n{member} is not a member")
-        return _Change(staying, {}, cancelled)
+        return _Request(frozenset({member}), {}, cancelled)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
-        change = self._adding(self.node.server.configuration, new)
-        await self._reach(change)
+        request = self._adding(self.node.server.configuration, new)
+        await self._reach(request)
         if not dry_run:
             place = MemberAddresses(new[1], learner=True)
             require_done(await self.propose(address_command(new[0], place)))
             self.member.reconciler.tick()
         return {"learner": new[0], "done": not dry_run}
 
-    async def _change(
-        self, current: Configuration, change: _Change, dry_run: bool
-    ) -> dict[str, Any]:
-        if self._busy or current.new is not None:
-            raise Refusal("REFUSED", "a membership change is in progress: wait until it completes")
-        self._busy = True
-        try:
-            after = change.staying | await self._reach(change)
-            self._require_reachable_quorum(after)
-            index = 0
-            if not dry_run:
-                updates = [
-                    address_command(m, MemberAddresses(address))
-                    for m, address in change.cancelled.items()
-                ]
-                for m, address in change.new.items():  # a learner stays one if this is interrupted
-                    is_learner = m in self.machine.book and self.machine.book[m].learner
-                    updates.append(address_command(m, MemberAddresses(address, learner=is_learner)))
-                if updates:
-                    require_done(await self.propose(*updates))
-                index = await self._execute(current, after)
-        finally:
-            self._busy = False
+    async def _change(self, request: _Request, dry_run: bool) -> dict[str, Any]:
+        self._require_no_conflict(request)
+        joining = await self._reach(request)
+        change = Change(joining=min(joining, default=None), leaving=request.leaving)
+        current = self.node.server.configuration
+        after = members_after(current.old, change)
+        self._require_reachable_quorum(after)
+        index = 0
+        if not dry_run:
+            self._cancel_additions(request.leaving)
+            await self._update_book(request)
+            self._require_no_conflict(request)
+            index = await self._execute(change)
+            after = self.node.server.configuration.old
         return {
             "before": sorted(member_numbers(current.old)),
             "quorum_before": len(current.old) // 2 + 1,
@@ -175,22 +169,51 @@ class MembershipChanges:
             "index": index,
         }
 
-    async def _reach(self, change: _Change) -> frozenset[ServerId]:
+    def _require_no_conflict(self, request: _Request) -> None:
+        """Refuse a second change, except for a removal while a new member catches up."""
+        pending = self._reconciler.requested
+        joining = [member_of(change.joining) for change in pending if change.joining is not None]
+        text = "a membership change is in progress: wait until it completes"
+        if self.node.server.configuration.new is not None or len(joining) < len(pending):
+            raise Refusal("REFUSED", text)
+        if joining and request.new and joining[0] not in request.leaving:
+            raise Refusal("REFUSED", f"{text}, or cancel it by removing n{joining[0]}")
+
+    def _cancel_additions(self, members: frozenset[ServerId]) -> None:
+        self.member.admission.stop_awaiting(members)
+        for change in list(self._reconciler.requested):
+            if change.joining is not None and member_of(change.joining) in members:
+                self._withdraw(change)
+
+    def _withdraw(self, change: Change) -> None:
+        if change in self._reconciler.requested:
+            self._reconciler.requested.remove(change)
+            self._reconciler.tick()
+
+    async def _update_book(self, request: _Request) -> None:
+        places = {member: MemberAddresses(address) for member, address in request.cancelled.items()}
+        for member, address in request.new.items():  # a learner stays one if this is interrupted
+            is_learner = member in self.machine.book and self.machine.book[member].learner
+            places[member] = MemberAddresses(address, learner=is_learner)
+        if places:
+            require_done(await self.propose(*map(address_command, places, places.values())))
+
+    async def _reach(self, request: _Request) -> frozenset[ServerId]:
         """Connect to the new members, so that a wrong address changes nothing; return their IDs."""
-        for member, address in change.new.items():
+        for member, address in request.new.items():
             if self.network.addresses.get(member) != address:
                 self.network.add(member, address, is_trial=True)
         server_at = self.member.admission.server_at
 
         def obstacles() -> list[str]:
             failures = self.network.failures()
-            missing = [m for m in change.new if m in failures or server_at(m) is None]
+            missing = [m for m in request.new if m in failures or server_at(m) is None]
             return [f"n{m} {failures.get(m, 'has not answered')}" for m in missing]
 
         if not await wait_until(lambda: not obstacles(), CONNECT_S):
             remedy = "start it with --join and check its address; nothing was changed"
             raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
-        return frozenset(filter(None, map(server_at, change.new)))
+        return frozenset(filter(None, map(server_at, request.new)))
 
     def _require_reachable_quorum(self, after: frozenset[ServerId]) -> None:
         missing = unreachable(self.member, after)
@@ -203,19 +226,25 @@ class MembershipChanges:
                 "bring them back first",
             )
 
-    async def _execute(self, current: Configuration, after: frozenset[ServerId]) -> int:
-        """Request the new configuration, wait until C_new is committed, and return its index.
+    async def _execute(self, change: Change) -> int:
+        """Pass a change to the reconciler, wait until C_new is committed, and return its index."""
+        self._reconciler.requested.append(change)
+        try:
+            return await self._await_commit(change)
+        finally:
+            self._withdraw(change)
 
-        New members catch up first. If a catch-up round takes longer than an election timeout, the
-        request is repeated, which starts another round (D4.2.1). The change is abandoned if a new
-        member stays unreachable.
-        """
-        node, new, wanted = self.node, after - current.old, Configuration(old=after)
-        now = node.clock.now
-        term, asked_at, reached_at = node.server.current_term, -math.inf, now()
+    async def _await_commit(self, change: Change) -> int:
+        """Wait for a change. Before it is in the log, give up if it is cancelled or hopeless."""
+        now, joining = self.node.clock.now, [change.joining] if change.joining else []
+        term, reached_at = self.node.server.current_term, now()
         while True:
-            server = node.server
-            if server.configuration == wanted and server.configuration_index <= server.commit_index:
+            self._reconciler.tick()
+            server = self.node.server
+            latest = server.configuration.new or server.configuration.old
+            after = members_after(latest, change)
+            is_committed = server.configuration_index <= server.commit_index
+            if server.configuration == Configuration(old=after) and is_committed:
                 return server.configuration_index
             if server.current_term != term or not isinstance(server.role, Leader):
                 raise Refusal(
@@ -223,16 +252,12 @@ class MembershipChanges:
                     "the leader changed meanwhile: the change may or may not have happened; "
                     "check `member list`, then retry",
                 )
-            if server.configuration not in (current, wanted, replace(current, new=after)):
-                raise Refusal("REFUSED", "another change came first: check `member list`")
-            if server.configuration == current:
-                if now() - asked_at > node.timing.election_timeout_s[0]:
-                    refusal, asked_at = node.change_membership(after), now()
-                    if refusal and server.role.target is None:
-                        raise Refusal("REFUSED", f"{refusal}; nothing was changed")
-                if not (unreached := ", ".join(unreachable(self.member, new).values())):
+            if after != latest:
+                if change not in self._reconciler.requested or not after:
+                    raise Refusal("REFUSED", "a removal has cancelled it; nothing was changed")
+                if not (unreached := ", ".join(unreachable(self.member, joining).values())):
                     reached_at = now()
-                elif now() - reached_at > CONNECT_S and not node.change_membership(current.old):
+                elif now() - reached_at > CONNECT_S:
                     raise Refusal("REFUSED", f"{unreached}; nothing was changed")
             await asyncio.sleep(POLL_S)
 

@@ -31,7 +31,7 @@ from impl.health.status import PeerStatus, Status, resident_bytes, version
 from impl.health_conditions import Problem, printable
 from impl.member import Member, open_directory
 from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
-from impl.membership.admission import show_cluster
+from impl.membership.invitation import show_cluster
 from impl.node.node import Observer, Probes
 from impl.redis.auth import VERSION
 from impl.redis.change_stream import Watchers
@@ -150,7 +150,8 @@ class Server:
     def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
         """Return what to tell a peer: this node's lasting problems, and if the peer was removed."""
         is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
-        return self.health.lasting(), is_removed
+        is_awaited = peer in self.member.admission.evidence.awaited
+        return self.health.lasting(), is_removed and not is_awaited
 
     @property
     def _validities(self) -> list[tls.Validity]:
@@ -278,7 +279,7 @@ class Server:
 
     def status(self) -> Status:
         node, server = self.node, self.node.server
-        target = server.role.target if isinstance(server.role, Leader) else None
+        joining = self.member.reconciler.joining if node.leads else frozenset()
         everyone = numbers_in(server.configuration)
         identity, problems = self.member.admission.identity, self.health.problems()
         unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
@@ -293,7 +294,7 @@ class Server:
             leader=node.leader,
             members=everyone,
             joint=server.configuration.new is not None,
-            learners=tuple(sorted(member_numbers(target or ()) - set(everyone))),
+            learners=tuple(sorted(member_numbers(joining) - set(everyone))),
             commit_index=server.commit_index,
             applied_index=node.applied_index,
             last_index=last_index(server.log),

@@ -5,15 +5,20 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import count
 from typing import Generic, TypeVar
 
+from impl.errors import OutcomeUnknown
+from impl.server import recovery
+from impl.server.reconfiguration import Refusal
 from impl.testing.disk import Disks
 from impl.testing.final_checks import agree
 from impl.testing.network import NetworkLoop
-from impl.testing.nodes import M, Node, ReplicaNode, ServerNode
+from impl.testing.nodes import EmbeddedNode, M, Node, ReplicaNode, ServerNode
 from spec.identity import numbers_in
 from spec.properties.base import Step
+from spec.quorum import is_member
 
 N = TypeVar("N", bound=Node)
 
@@ -116,22 +121,53 @@ class Cluster(ABC, Generic[N]):
         return node
 
     async def recover(self, node: N) -> None:
-        """Wait until a node that lost data is a voter again; wipe it if its status says to."""
+        """Wait until a node that lost data is a voter again; do what the status advises."""
         deadline = self.loop.time() + PROCEDURE_S
         while not self._has_recovered(node):
             assert self.loop.time() < deadline, f"{node} does not rejoin after losing its data"
-            problem = node.problems().get("lost-data") if node.task else None
-            if problem and "or with an empty one" in problem.text:
-                node.kill()
-                node.wipe()
-                node.start()
+            await self.follow_advice(node)
             await asyncio.sleep(POLL_S)
+
+    async def follow_advice(self, node: N) -> None:
+        """Take the next step that the status advises for a node that has lost its data."""
+        advice = _advice_of(node)
+        must_be_emptied = "or with an empty one" in advice
+        is_uninvited = "list its members" in advice and node.flags["members"] != self.members()
+        if must_be_emptied or is_uninvited:
+            node.kill()
+            if must_be_emptied:
+                node.wipe()
+            node.flags["members"] = self.members()
+            node.start()
+        elif node.task:
+            for other in self.others(node):
+                is_asked = f"takeover {other.member}" in _advice_of(other)
+                if is_asked and _has_lost_voter(other, node):
+                    await self.take_over(other)
+
+    async def take_over(self, survivor: N) -> None:
+        """Tell the survivor of a pair to take over. It may refuse, or crash meanwhile."""
+        assert isinstance(survivor, EmbeddedNode)
+        with suppress(Refusal, OutcomeUnknown):
+            await survivor.call(lambda: recovery.take_over(survivor.process))
 
     def _has_recovered(self, node: N) -> bool:
         if node.task is None or "lost-data" in node.problems():
             return False
         applied = max(other.raft.applied_index for other in self.nodes if other.task)
         return node.member in self.voters() and node.raft.applied_index == applied
+
+
+def _advice_of(node: Node) -> str:
+    problems = node.process.health.problems() if node.task else ()
+    return "; ".join(problem.text for problem in problems)
+
+
+def _has_lost_voter(survivor: Node, node: Node) -> bool:
+    """Return whether a survivor counts a directory that the node no longer has."""
+    configuration = survivor.raft.server.configuration
+    is_counted = is_member(configuration, node.raft.server.server_id) and not node.raft.fence
+    return node.member in numbers_in(configuration) and not is_counted
 
 
 class ReplicaCluster(Cluster[ReplicaNode[M]]):
@@ -158,6 +194,9 @@ class Operator(Cluster[ServerNode]):
 
     def _create(self, member: int, port: int) -> ServerNode:
         return ServerNode(self.loop, self._disks, member, port)
+
+    async def take_over(self, survivor: ServerNode) -> None:
+        await survivor.ask("RAFT", "MEMBER", "TAKEOVER", survivor.member)
 
     async def transfer(self, to: ServerNode) -> None:
         """Ask for a leadership transfer, which may be refused."""

@@ -7,6 +7,7 @@ import asyncio
 from impl.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.background import until
 from impl.testing.clusters import PROCEDURE_S
+from impl.testing.nodes import ServerNode
 from impl.testing.situations import Situation
 from impl.testing.system_under_test import NodeSelector, System
 
@@ -59,12 +60,27 @@ async def replace_disk(system: System, selector: NodeSelector, downtime_s: float
     await asyncio.sleep(downtime_s)
     system.note(f"{node} restarts with an empty disk")
     node.start()
+    await rejoin(system, node)
     if node in voters:
-        is_ready = await until(system.loop, lambda: system.is_ready(node), PROCEDURE_S)
-        assert is_ready, f"a node with a new disk does not become ready: {node}"
         system.note(f"{node} is ready")
         system.situations.reach(Situation.NEW_DISK)
     injector.is_suspended = False
+
+
+async def rejoin(system: System, node: ServerNode) -> None:
+    """Follow the status of a node that has lost its data, until it is back in its former role."""
+
+    def is_back() -> bool:
+        if node in system.voters():
+            return system.is_ready(node)
+        return node.task is not None and node.raft.leader is not None
+
+    deadline = system.loop.now + PROCEDURE_S
+    while not await until(system.loop, is_back, 0.5):
+        system.loop.raise_errors()
+        assert system.loop.now < deadline, f"a node with a new disk does not become ready: {node}"
+        if (node, "process") not in system.injector.nemesis.busy:
+            await system.operator.follow_advice(node)
 
 
 async def restart_removed(system: System, empty: bool) -> None:

@@ -137,15 +137,13 @@ class Monitor:
         if step.after is not step.before:
             cluster = self._clusters[node.process.admission.identity.cluster]
             self._record(cluster, step)
-            if isinstance(step.event, Receive) and len(step.before.configuration.old) == 2:
+            lost = node.process.admission.evidence.declared_lost
+            if isinstance(step.event, Receive) and step.event.source in lost:
                 self._mirror_lost_partner(cluster, step.after, step.event.source)
 
     def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
         """Model a lost server of a two-node cluster as a copy of the peer that responds for it."""
-        is_lost = not any(
-            node.process.admission.identity.server_id == source for node in self._last_steps
-        )
-        if is_lost and source in cluster.servers:
+        if source in cluster.servers:
             cluster.servers[source] = recover(
                 server_id=source,
                 configuration=survivor.first_configuration,

@@ -73,8 +73,8 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """The version of the newest messages that the sender understands."""
     introduction: Introduction | None = None
     evidence: Evidence | None = None
-    is_replaced: bool = False
-    """Whether another directory has replaced the receiver in the sender's configuration."""
+    serves_without: bool | None = None
+    """Whether the sender is ready, with a quorum that does not need the receiver."""
     run: int | None = None
     """Generated at each start of the sender's process."""
     serial: int = 0

@@ -28,6 +28,7 @@ from impl.transport.handshake import HandshakeError, Offer, RejectReason
 from impl.transport.resolver import Resolver
 from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
 from spec.fast_replace import replace
+from spec.fencing import Process, is_duplicate
 from spec.messages import AppendEntriesMismatch
 from spec.state import ServerId, Term
 
@@ -603,9 +604,18 @@ class Peers:
     def _is_duplicate(self, peer: ServerId, offer: Offer) -> bool:
         """Return whether a handshake is from another process than the one we reach as that peer."""
         answer = self.links[peer].answer
-        if answer is None or self._is_foreign(peer, answer) or self._is_foreign(peer, offer):
+        if answer is None:
             return False
-        return answer.process != offer.process
+        caller = Process(run=offer.process, is_foreign=self._is_foreign(peer, offer))
+        reached = Process(run=answer.process, is_foreign=self._is_foreign(peer, answer))
+        return is_duplicate(caller, reached)
+
+    def is_at_given_address(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether a handshake is from the process at the peer's address in the settings."""
+        link = self.links[peer]
+        answer = link.answer or Offer()  # version 3 sends none
+        is_reached = link.is_open and link.address == self.given.get(peer)
+        return is_reached and answer.process == offer.process
 
     def recheck_duplicates(self, peer: ServerId) -> None:
         """Close a peer's connections that are newly, or no longer, from a duplicate process.
@@ -657,7 +667,10 @@ class Peers:
                 link.keep_alive()
                 if link.answer and self._is_wrong_process(peer, link.answer):
                     link.try_next_address()
-            for connection in list(self.incoming):
-                idle = self.now() - connection.heard_at
-                if connection.peer is not None and idle > self.limits.idle_s:
-                    connection.refuse(RejectReason.SILENT, "idle timeout")
+            self._close_idle_connections()
+
+    def _close_idle_connections(self) -> None:
+        for connection in list(self.incoming):
+            idle = self.now() - connection.heard_at
+            if connection.peer is not None and idle > self.limits.idle_s:
+                connection.refuse(RejectReason.SILENT, "idle timeout")

@@ -22,8 +22,18 @@ from spec.replacement import response_for_lost_partner
 from spec.state import Index, ServerId, Term
 
 MUTANTS = [mutant for mutant in every() if mutant.scenario]
-QUICK_SCENARIOS = {"grow", "longer-list", "learner", "stuck", "stranger", "duplicate", "stale-pair"}
-SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15"}
+QUICK_SCENARIOS = {
+    "grow",
+    "longer-list",
+    "learner",
+    "stuck",
+    "stranger",
+    "duplicate",
+    "stale-pair",
+    "upgrade-pair",
+    "upgrade-learner",
+}
+SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15", "D22"}
 Capture = pytest.CaptureFixture[str]
 
 
@@ -80,8 +90,7 @@ def test_survivor_of_a_pair_assumes_the_pre_vote_of_its_partner() -> None:
         term=Term(1), candidate_id=ServerId(1), last_log_index=Index(0), last_log_term=Term(0)
     )
     granted = PreVoteResponse(term=Term(1), vote_granted=True)
-    successor = Machine(2).incarnation(1)
-    assert response_for_lost_partner(survivor, {successor}, ServerId(2), request) == granted
+    assert response_for_lost_partner(survivor, {ServerId(2)}, ServerId(2), request) == granted
     assert response_for_lost_partner(survivor, set(), ServerId(2), request) is None
 
 

@@ -53,6 +53,11 @@ def test_recording_with_a_replaced_disk_and_a_new_member_validates(
         if not keeps_records:
             record(lost, "successor")
         lost.start(nodes.first)
+        if size == 2:
+            (survivor,) = (str(node.member) for node in nodes.values() if node is not lost)
+            eventually(
+                lambda: nodes.run("member", "takeover", survivor).returncode == 0, "it took over"
+            )
         write_everywhere(nodes)
         new = nodes.new(size + 1)
         record(new, "new")

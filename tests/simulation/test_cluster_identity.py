@@ -53,6 +53,11 @@ def test_the_first_member_of_a_grown_cluster_rejoins_after_losing_its_disk(run_s
         first.start()
         await asyncio.sleep(0.01)
         assert await first.ask("SET", "k", "B", "NX") != b"OK"
+        cluster_id = operator.nodes[1].server.status().cluster_id
+        assert f"--cluster-id {cluster_id}" in first.problems()["no-cluster"].text
+        await first.stop()
+        first.flags["cluster_id"] = cluster_id
+        first.start()
         await all_have(operator, b"A")
         assert len(cluster_ids(operator.nodes)) == 1
 
@@ -85,7 +90,7 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(
     run_scenario(scenario)
 
 
-@pytest.mark.parametrize("size", [2, 3, 5])
+@pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", [1, 2])
 def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(run_scenario, size, seed) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
@@ -113,6 +118,8 @@ def test_two_node_cluster_recovers_if_the_wiped_follower_returns_within_the_time
         assert await leader.ask("SET", "k", "v") == b"OK"
         wipe(follower)
         follower.start()
+        await asyncio.sleep(0.1)
+        await operator.take_over(leader)
         await all_have(operator, b"v")
 
     run_scenario(
@@ -130,6 +137,8 @@ def test_a_cluster_that_has_shrunk_to_two_survives_a_lost_disk(run_scenario) -> 
         assert await first.ask("SET", "k", "v") == b"OK"
         wipe(second)
         second.start()
+        await asyncio.sleep(0.1)
+        await operator.take_over(first)
         await all_have(operator, b"v")
 
     run_scenario(scenario)

@@ -79,7 +79,7 @@ async def elect_without_a_write(
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_member_that_lost_its_disk_rejoins_automatically(run_scenario, size: int) -> None:
+def test_a_member_that_lost_its_disk_rejoins(run_scenario, size: int) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:
         assert await nodes[0].ask("SET", "k", "v") == b"OK"
         for node in nodes:  # one of them leads
@@ -88,6 +88,8 @@ def test_a_member_that_lost_its_disk_rejoins_automatically(run_scenario, size: i
             node.start()
             await until(lambda n=node: n.task and "lost-data" in n.problems())
             assert "has no data, but" in lost_data(node)
+            if size == 2:
+                await operator.take_over(*operator.others(node))
             await all_have(operator, b"v")
 
     run_scenario(scenario, size)

@@ -1,0 +1,51 @@
+"""Which cluster a node's settings allow it to join or to create; see ``spec.identity``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from hashlib import sha256
+
+from impl.config.address import ConfigError
+from impl.config.settings import Settings
+from impl.membership.legacy_handshake import introduction_in
+from impl.transport.handshake import Offer
+from impl.transport.links import Peers
+from spec.identity import ClusterId, Identity
+from spec.state import ServerId
+
+
+def show_cluster(cluster: ClusterId | None) -> str:
+    """Return a cluster ID as operators see it; empty if there is none."""
+    return "" if cluster is None else sha256(repr(sorted(cluster)).encode()).hexdigest()[:16]
+
+
+@dataclass(frozen=True, slots=True)
+class Invitation:
+    """The cluster that the operator has named, by its ID or by the addresses of its members."""
+
+    settings: Settings
+    peers: Peers
+
+    @property
+    def may_bootstrap(self) -> bool:
+        """Whether the node may create a cluster without a command."""
+        return self.settings.bootstrap and self.settings.cluster_id is None
+
+    def covers(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether the node may join the cluster of the peer that sent a handshake."""
+        settings = self.settings
+        if settings.cluster_id is not None:
+            cluster = introduction_in(peer, offer).identity.cluster
+            return show_cluster(cluster) == settings.cluster_id
+        if settings.join and all(member == settings.member for member, _ in settings.members):
+            return True  # it was told to wait for whichever cluster adds it
+        return self.peers.is_at_given_address(peer, offer)
+
+    def check_directory(self, identity: Identity) -> None:
+        """Raise ``ConfigError`` if the data directory has another cluster ID than the settings."""
+        given, stored = self.settings.cluster_id, show_cluster(identity.cluster)
+        if given and stored and given != stored:
+            raise ConfigError(
+                f"{self.settings.data_dir} belongs to cluster {stored}, not {given}: check "
+                "--data-dir and --cluster-id"
+            )
