@@ -147,4 +147,6 @@ def encode(words: Sequence[Word]) -> bytes:
     try:
         return _pack(tuple(words))
     except TypeError:  # send values of other types as text
+        if None in words:
+            raise TypeError("None cannot be sent to the store: use bytes, str or int") from None
         return _pack(tuple(w if isinstance(w, bytes) else str(w) for w in words))

@@ -68,6 +68,8 @@ class Failover:
         """For each avoided address, the time until which other nodes are preferred."""
         self._connection: Connection | None = None
         self._connecting = asyncio.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        """The event loop of the connection."""
 
     def close(self) -> None:
         """Close the connection; pending requests fail with an exception."""
@@ -161,6 +163,12 @@ class Failover:
         async with self._connecting:
             if self._connection is None or not self._connection.is_open:
                 self._connection = await self._connect_anywhere(addresses, causes)
+                self._loop = asyncio.get_running_loop()
+            if self._loop is not asyncio.get_running_loop():
+                raise RuntimeError(
+                    "this Client belongs to another event loop: create one in each loop, or use "
+                    "checked_raft.BlockingClient"
+                )
             if self.is_closed:
                 self._connection.close()
             return self._connection

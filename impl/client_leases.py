@@ -1,19 +1,26 @@
 """Leases in the key-value store, for the locks of ``impl.client``.
 
-Each slot of a lock is the key ``lock:NAME:SLOT``, which expires with its lease. The fencing token
-is the revision at which the key was set.
+``lock:NAME:SLOT``      a holder; it expires with the lease, and its revision is the fencing token
+``lock-queue:NAME``     ``HOLDER:LIMIT`` for each holder and waiter, in the order of their arrival
+``lock-waiter:HOLDER``  exists while a waiter keeps its place
+
+A waiter watches the one before it, so a release wakes only the first. Clients of earlier releases
+know only the slots: they jump the queue, but never share a slot.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing, suppress
-from typing import Any, Protocol, cast
+from dataclasses import dataclass
+from typing import Any, Protocol
 
 from impl.client_connection import Word
 from impl.errors import ClientError, Stopped
-from impl.locks import LockRequest
+from impl.locks import PLACE_S, LockRequest, may_enter
+
+Words = tuple[Word, ...]
 
 
 class Store(Protocol):
@@ -22,9 +29,21 @@ class Store(Protocol):
     @property
     def is_closed(self) -> bool: ...
     async def read(self, *words: Word) -> Any: ...
-    async def write(self, *words: Word) -> object: ...
     async def transact(self, change: Callable[[Any], Awaitable[Any]]) -> Any: ...
     def watch(self, prefix: Word, position: str) -> Any: ...
+
+
+@dataclass
+class _View:
+    """A lock as one request sees it."""
+
+    queue: bytes
+    slots: dict[str, bytes | None]
+    ahead: dict[str, int]
+    """The limit of each earlier waiter."""
+    is_waiting: bool
+    pruned: str
+    """The queue without the earlier requests that have ended."""
 
 
 class ClientLeases:
@@ -32,55 +51,117 @@ class ClientLeases:
 
     def __init__(self, client: Store) -> None:
         self._client = client
-        self._key = ""
+        self._slot = ""
         """The key of the slot that was requested last, and so may be held."""
+        self._awaited = ""
+        """The prefix of the keys that keep this request waiting."""
         self._position = "$"
+        self._is_queued = False
 
     async def acquire(self, request: LockRequest) -> int | None:
         if self._client.is_closed:
             raise Stopped("this client is closed")
-        keys = [f"lock:{request.name}:{slot}" for slot in range(request.limit)]
-        self._position = str(await self._client.read("REVISION"))
-        values = await self._client.read("MGET", *keys)
-        for limit in (value.partition(b" ")[0] for value in values if value):
-            if limit != b"%d" % request.limit:
-                held = limit.decode(errors="replace")
-                raise ValueError(
-                    f"the semaphore {request.name!r} is held with the limit {held}, "
-                    f"not {request.limit}"
-                )
-        slots = dict(zip(keys, values, strict=True))
-        if slots.get(self._key) == _value(request):
-            return await self._set(request, "IFEQ", _value(request))
-        for self._key in (key for key in keys if slots[key] is None):
-            if (token := await self._set(request, "NX")) is not None:
+        while True:
+            if not self._is_queued:
+                await self._enqueue(request)
+            view = await self._look(request)
+            if view.slots.get(self._slot) == _value(request):
+                return await self._extend(request)
+            if not view.is_waiting:  # it has lost its place
+                self._is_queued = False
+                continue
+            held = [_limit_in(value) for value in view.slots.values() if value is not None]
+            if not may_enter(request.name, request.limit, held, view.ahead.values()):
+                before = next(reversed(view.ahead), None)
+                self._awaited = _place(before) if before else f"lock:{request.name}:"
+                return None
+            free = [key for key, value in view.slots.items() if value is None]
+            self._slot = free[len(view.ahead)]
+            if (token := await self._enter(request, view)) is not None:
                 return token
-        return None
 
-    async def _set(self, request: LockRequest, *condition: str | bytes) -> int | None:
-        async def set_key(transaction: Any) -> Any:
-            transaction.write("SET", self._key, _value(request), *condition, "PX", _ms(request))
-            transaction.write("REVISIONS", self._key)
+    async def _enqueue(self, request: LockRequest) -> None:
+        await self._write(
+            ("SET", _place(request.holder), request.name, "PX", _ms(PLACE_S)),
+            ("APPEND", _queue(request.name), _entry(request.holder, request.limit)),
+            *_keep_queue(request.name, PLACE_S),
+        )
+        self._is_queued = True
+
+    async def _look(self, request: LockRequest) -> _View:
+        self._position = str(await self._client.read("REVISION"))
+        queue = await self._client.read("GET", _queue(request.name)) or b""
+        limits: dict[str, int] = {}
+        for entry in queue.decode().split():
+            holder, _, limit = entry.partition(":")
+            limits.pop(holder, None)  # after losing its place, it has joined again
+            limits[holder] = int(limit)
+        order = [*limits, request.holder]
+        earlier = order[: order.index(request.holder)]
+        slots = [f"lock:{request.name}:{n}" for n in range(max([request.limit, *limits.values()]))]
+        keys = [*slots, *map(_place, [*earlier, request.holder])]
+        found = dict(zip(keys, await self._client.read("MGET", *keys), strict=True))
+        ahead = {holder: limits[holder] for holder in earlier if found[_place(holder)] is not None}
+        inside = b" ".join(found[slot] or b"" for slot in slots)
+        ended = {h for h in earlier if h not in ahead and h.encode() not in inside}
+        return _View(
+            queue=queue,
+            slots={slot: found[slot] for slot in slots},
+            ahead=ahead,
+            is_waiting=request.holder in limits and found[_place(request.holder)] is not None,
+            pruned="".join(_entry(h, limit) for h, limit in limits.items() if h not in ended),
+        )
+
+    async def _enter(self, request: LockRequest, view: _View) -> int | None:
+        """Exchange the place in the queue for the slot, unless either has changed meanwhile."""
+
+        async def exchange(transaction: Any) -> Any:
+            place, queue = _place(request.holder), _queue(request.name)
+            if (
+                await transaction.get(self._slot) is None
+                and await transaction.get(place) is not None
+            ):
+                transaction.write("SET", self._slot, _value(request), "PX", _ms(request.ttl_s))
+                transaction.write("DEL", place)
+                transaction.write("SET", queue, view.pruned, "IFEQ", view.queue, "KEEPTTL")
+                for words in _keep_queue(request.name, request.ttl_s):
+                    transaction.write(*words)
+                transaction.write("REVISIONS", self._slot)
             return transaction
 
-        is_set, revisions = (await self._client.transact(set_key)).results
-        return cast(list[int], revisions)[0] if is_set else None
+        results = (await self._client.transact(exchange)).results
+        return int(results[-1][0]) if results else None
+
+    async def _extend(self, request: LockRequest) -> int | None:
+        value = _value(request)
+        is_set, revisions, *_ = await self._write(
+            ("SET", self._slot, value, "IFEQ", value, "PX", _ms(request.ttl_s)),
+            ("REVISIONS", self._slot),
+            *_keep_queue(request.name, request.ttl_s),
+        )
+        self._awaited = self._slot
+        return int(revisions[0]) if is_set else None
 
     async def renew(self, request: LockRequest) -> bool:
-        if self._client.is_closed:
-            return False
-        value = _value(request)
-        words = "SET", self._key, value, "IFEQ", value, "PX", _ms(request)
-        return bool(await self._client.write(*words))
+        return not self._client.is_closed and await self._extend(request) is not None
 
     async def release(self, request: LockRequest) -> None:
-        if self._key:
-            await self._client.write("DELEX", self._key, "IFEQ", _value(request))
+        await self._write(
+            ("DELEX", self._slot or f"lock:{request.name}:0", "IFEQ", _value(request)),
+            ("DEL", _place(request.holder)),
+            ("DELEX", _queue(request.name), "IFEQ", _entry(request.holder, request.limit)),
+        )
+
+    async def keep_places(self, requests: Sequence[LockRequest]) -> None:
+        commands: list[Words] = [("PEXPIRE", _place(r.holder), _ms(PLACE_S)) for r in requests]
+        for name in sorted({request.name for request in requests}):
+            commands += _keep_queue(name, PLACE_S)
+        await self._write(*commands)
 
     async def wait(self, request: LockRequest) -> None:
-        changes = self._client.watch(f"lock:{request.name}:", self._position)
+        changes = self._client.watch(self._awaited, self._position)
         with suppress(TimeoutError, ClientError):  # the caller then checks the lock again
-            async with asyncio.timeout(request.ttl_s), aclosing(changes):
+            async with asyncio.timeout(2 * PLACE_S), aclosing(changes):
                 async for change in changes:
                     if change.value is None:
                         return
@@ -89,10 +170,41 @@ class ClientLeases:
         value: bytes | None = await self._client.read("GET", f"lock:{name}:0")
         return None if value is None else value.decode(errors="replace").split(" ", 2)[-1]
 
+    async def _write(self, *commands: Words) -> Any:
+        """Execute commands atomically, and return their results."""
+
+        async def write(transaction: Any) -> Any:
+            for words in commands:
+                transaction.write(*words)
+            return transaction
+
+        return (await self._client.transact(write)).results
+
+
+def _queue(name: str) -> str:
+    return f"lock-queue:{name}"
+
+
+def _place(holder: str) -> str:
+    return f"lock-waiter:{holder}"
+
+
+def _entry(holder: str, limit: int) -> str:
+    return f"{holder}:{limit} "
+
+
+def _keep_queue(name: str, seconds: float) -> list[Words]:
+    """Return the commands that make a queue last at least so long."""
+    return [("PEXPIRE", _queue(name), _ms(seconds), condition) for condition in ("NX", "GT")]
+
 
 def _value(request: LockRequest) -> bytes:
     return f"{request.limit} {request.holder} {request.label}".encode()
 
 
-def _ms(request: LockRequest) -> int:
-    return round(1000 * request.ttl_s)
+def _limit_in(value: bytes) -> int:
+    return int(value.partition(b" ")[0])
+
+
+def _ms(seconds: float) -> int:
+    return round(1000 * seconds)

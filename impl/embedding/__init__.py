@@ -19,6 +19,7 @@ For a replicated dataclass:
 ``dataclass_state_machine``  its state machine, with ``object_snapshots``
 ``versions``                 admitting calls while members run different code
 ``internal_state``           leases, code versions and membership requests
+``object_leases``            the locks' side of that state
 ``exactly_once_calls``       batching and retrying calls
 ``result_encoding``          the values and exceptions that calls return
 ``codec``                    the encoding of all values; ``format_1`` is its predecessor

@@ -9,16 +9,17 @@ import ssl
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import CancelledError, Future
-from contextlib import AbstractContextManager, contextmanager, suppress
+from contextlib import AbstractContextManager, ContextDecorator, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
-from impl.client import Client
+from impl.client import Change, Client
+from impl.client_connection import Word
 from impl.embedding.lifecycle import Status
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.errors import OutcomeUnknown, Stopped
-from impl.locks import TTL_S, Lease, LockRequest, Locks, make_lock_request
+from impl.locks import TTL_S, USED_TWICE, Lease, LockRequest, Locks, make_lock_request
 
 S = TypeVar("S")
 R = TypeVar("R")
@@ -40,6 +41,27 @@ class BlockingLease(Lease):
         """Sleep, and raise ``LockLost`` as soon as the lease is lost."""
         self._ended.wait(seconds)
         self.check()
+
+
+class _Block(ContextDecorator):
+    """One use of a lock. As a decorator, it makes a new request for each call."""
+
+    def __init__(self, locks: _Threaded, request: LockRequest, timeout_s: float | None) -> None:
+        self._arguments = locks, request, timeout_s
+        self._holding = locks._hold(request, timeout_s)
+        self._is_used = False
+
+    def _recreate_cm(self) -> _Block:
+        return _Block(*self._arguments)
+
+    def __enter__(self) -> BlockingLease:
+        if self._is_used:
+            raise RuntimeError(USED_TWICE)
+        self._is_used = True
+        return self._holding.__enter__()
+
+    def __exit__(self, *raised: Any) -> bool | None:
+        return self._holding.__exit__(*raised)
 
 
 class _Threaded:
@@ -116,19 +138,19 @@ class _Threaded:
         self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Acquire a lock for the block. Raises ``LockLost`` at the end if it was lost."""
-        return self._hold(make_lock_request(name, 1, ttl_s), timeout_s)
+        return _Block(self, make_lock_request(name, 1, ttl_s), timeout_s)
 
     def semaphore(
         self, name: str, limit: int, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Hold a ``lock`` that up to ``limit`` holders share."""
-        return self._hold(make_lock_request(name, limit, ttl_s), timeout_s)
+        return _Block(self, make_lock_request(name, limit, ttl_s), timeout_s)
 
     def election(
         self, name: str, candidate: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
         """Hold the lock ``name`` as an election: ``leader(name)`` then returns ``candidate``."""
-        return self._hold(make_lock_request(name, 1, ttl_s, candidate), timeout_s)
+        return _Block(self, make_lock_request(name, 1, ttl_s, candidate), timeout_s)
 
     def leader(self, name: str) -> str | None:
         """Return the candidate that holds an election now, if any does."""
@@ -144,6 +166,11 @@ class _Threaded:
                 entered.set_result(lease := BlockingLease(inner))
                 try:
                     await left.wait()
+                except asyncio.CancelledError:
+                    if not inner.remaining_s:  # the lock must not be released around the thread
+                        lease._ended.set()
+                        await left.wait()
+                    raise
                 finally:
                     self._loop.call_soon(lease._ended.set)
 
@@ -254,3 +281,9 @@ class BlockingClient(_Threaded):
     ) -> R:
         """Run a method of ``Client``, as in ``call(Client.increment, "visits")``."""
         return self._run(lambda: method(self._client, *args, **named), OutcomeUnknown)
+
+    def watch(self, prefix: Word = "", position: str = "$") -> Iterator[Change]:
+        """Yield the changes to keys that begin with ``prefix``; see ``Client.watch``."""
+        changes = self._client.watch(prefix, position)  # the event loop closes it when it is freed
+        while (change := self._run(lambda: anext(changes, None))) is not None:
+            yield change

@@ -2,6 +2,7 @@
 
 A command in the log is a *batch*: the calls that one member made in one iteration of its event
 loop, under one serial number of its session. So a batch that is sent again is executed once.
+Renewals of leases do no harm if they are repeated, and are commands of their own without a session.
 """
 
 from __future__ import annotations
@@ -29,12 +30,26 @@ from impl.store.sessions import Sessions
 SPARE_BYTES = 1 << 30
 """A process that can still allocate this much is not short of memory."""
 OPEN_SESSION = encode((0, 0, 0, []))
+REPEATABLE = b"\xc1"
+"""Precedes a call without a session. No MessagePack value begins with this byte."""
 BUILTIN = {f".{name}": c for name, c in Schema(Coordination).commands.items()}
 """The commands of ``Coordination``, under names that no method has."""
 for _name, _command in BUILTIN.items():
     _command.name = _name
 
 _decode_batch = Decoder(tuple[int, int, int, list[Call]]).decode
+_decode_repeatable = Decoder(tuple[int, Call]).decode
+
+
+def builtin_call(name: str, *args: object) -> Call:
+    """Return a call of a command of ``Coordination``, in the format that all members can read."""
+    name, _, data = BUILTIN[f".{name}"].encode(args, {})
+    return name, len(args), data
+
+
+def repeatable(nonce: int, name: str, *args: object) -> bytes:
+    """Return a built-in call without a session; its caller can recognize it by ``nonce``."""
+    return REPEATABLE + encode((nonce, builtin_call(name, *args)))
 
 
 class ObjectMachine(Application):
@@ -51,6 +66,7 @@ class ObjectMachine(Application):
         self.time_ms = 0
         self.is_serving = False
         self.on_change: Callable[[], None] = lambda: None
+        self.on_release: Callable[[str], None] = lambda lock: None
         self.members: Callable[[], Iterable[int]] = lambda: self.coordination.commands
         """Returns the current members, which only the host knows."""
         signatures = [
@@ -86,6 +102,8 @@ class ObjectMachine(Application):
         return replies
 
     def _execute_batch(self, batch: bytes, refusal: str) -> Result:
+        if batch.startswith(REPEATABLE):
+            return self._run_builtin(*_decode_repeatable(batch[1:])[1])
         self.unchecked_bytes += len(batch)
         session, serial, oldest, calls = _decode_batch(batch)
         if not session:
@@ -102,7 +120,7 @@ class ObjectMachine(Application):
         commands, size, checksum = self.schema.commands, 0, self.results or 0
         for name, form, data in calls:
             if name in BUILTIN:
-                reply = ObjectMachine.invoke(self, BUILTIN[name], self.coordination, form, data)
+                reply = self._run_builtin(name, form, data)
             elif refusal:
                 reply = result_encoding.of_exception(name, form, Unavailable(refusal))
             elif (command := commands.get(name)) is not None:
@@ -122,6 +140,12 @@ class ObjectMachine(Application):
         if self.results is not None:
             self.results = checksum
         return replies
+
+    def _run_builtin(self, name: str, form: int, data: bytes) -> bytes:
+        reply = ObjectMachine.invoke(self, BUILTIN[name], self.coordination, form, data)
+        if name == ".release":
+            self.on_release(parse(data)[0])
+        return reply
 
     def invoke(self, command: Command, target: object, form: int, data: bytes) -> bytes:
         """Run one command, and return its encoded result or exception."""

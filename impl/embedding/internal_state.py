@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from impl.embedding.commands import command, now
+from impl.locks import PLACE_S, may_enter
 
 KEPT_OUTCOMES = 16
 
@@ -20,11 +22,21 @@ class Grant:
 
 
 @dataclass
+class Waiter:
+    """A place in the queue of a lock."""
+
+    limit: int
+    ends_at: float
+
+
+@dataclass
 class Coordination:
     """The library's own replicated state: lock leases, code versions and membership requests."""
 
     grants: dict[str, dict[str, Grant]] = field(default_factory=dict)
     """By the name of the lock, and then by holder."""
+    waiters: dict[str, dict[str, Waiter]] = field(default_factory=dict)
+    """Like ``grants``, in the order of their arrival."""
     last_token: int = 0
     commands: dict[int, dict[str, list[int]]] = field(default_factory=dict)
     """The commands in each member's code, with the versions of their parameters."""
@@ -37,6 +49,50 @@ class Coordination:
         """Return the leases of a lock that have not ended at a given time."""
         return {holder: g for holder, g in self.grants.get(name, {}).items() if g.ends_at > at}
 
+    def has_place(self, name: str, holder: str, at: float) -> bool:
+        """Return whether a waiter is in the queue of a lock at a given time."""
+        waiter = self.waiters.get(name, {}).get(holder)
+        return waiter is not None and waiter.ends_at > at
+
+    def is_turn_of(self, name: str, holder: str, limit: int, at: float) -> bool:
+        """Return whether a request may enter a lock at a given time. Raises ``ValueError``."""
+        queue = self.waiters.get(name, {})
+        earlier = (queue[other] for other in takewhile(holder.__ne__, queue))
+        held = [grant.limit for grant in self.holders(name, at).values()]
+        return may_enter(name, limit, held, (w.limit for w in earlier if w.ends_at > at))
+
+    @command
+    def acquire_in_turn(
+        self, name: str, holder: str, label: str, limit: int, ttl_s: float
+    ) -> int | None:
+        """Do what ``acquire`` does if it is the request's turn, and otherwise queue the request."""
+        for each in name, next(iter(self.waiters), name):  # the oldest queue may be abandoned
+            self._drop_lapsed_places(each)
+        if not self.has_place(name, holder, now()):
+            self._leave_queue(name, holder)
+        if holder in self.holders(name, now()) or self.is_turn_of(name, holder, limit, now()):
+            self._leave_queue(name, holder)
+            return self.acquire(name, holder, label, limit, ttl_s)
+        self.waiters[name] = self.waiters.pop(name, {})
+        self.waiters[name][holder] = Waiter(limit, now() + PLACE_S)
+        return None
+
+    def _drop_lapsed_places(self, name: str) -> None:
+        queue = self.waiters.get(name, {})
+        while queue and not self.has_place(name, first := next(iter(queue)), now()):
+            self._leave_queue(name, first)
+
+    def _leave_queue(self, name: str, holder: str) -> None:
+        queue = self.waiters.get(name, {})
+        if queue.pop(holder, None) and not queue:
+            del self.waiters[name]
+
+    @command
+    def keep_places(self, places: list[tuple[str, str]]) -> None:
+        for name, holder in places:
+            if self.has_place(name, holder, now()):
+                self.waiters[name][holder].ends_at = now() + PLACE_S
+
     @command
     def acquire(self, name: str, holder: str, label: str, limit: int, ttl_s: float) -> int | None:
         """Grant or extend a lease, and return its fencing token; ``None`` if the lock is taken.
@@ -44,12 +100,9 @@ class Coordination:
         Tokens follow the time, so that they keep growing after an older backup is restored.
         """
         held = self.holders(name, now())
-        if others := [grant.limit for grant in held.values() if grant.limit != limit]:
-            raise ValueError(
-                f"the semaphore {name!r} is held with the limit {others[0]}, not {limit}"
-            )
+        is_free = may_enter(name, limit, [grant.limit for grant in held.values()], ahead=())
         if holder not in held:
-            if len(held) >= limit:
+            if not is_free:
                 return None
             self.last_token = max(self.last_token + 1, int(1000 * now()))
             held[holder] = Grant(self.last_token, label, limit, 0.0)
@@ -68,6 +121,7 @@ class Coordination:
 
     @command
     def release(self, name: str, holder: str) -> None:
+        self._leave_queue(name, holder)
         self.grants.get(name, {}).pop(holder, None)
         if not self.holders(name, now()):
             self.grants.pop(name, None)
