@@ -1,1 +1,4 @@
-"""Applications of ``checked_raft``: ``web_service``, ``scheduler`` and ``test_inventory``."""
+"""Applications of ``checked_raft``.
+
+They are ``web_service``, ``asgi_workers``, ``scheduler`` and ``test_inventory``.
+"""

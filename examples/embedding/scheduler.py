@@ -7,7 +7,7 @@ import asyncio
 import sys
 from dataclasses import dataclass
 
-from checked_raft import LockLost, OutcomeUnknown, Replicated, Unavailable, command, now
+from checked_raft import LockLost, OutcomeUnknown, Replicated, Stopped, Unavailable, command, now
 
 MEMBERS = {n: f"127.0.0.1:{7700 + n}" for n in (1, 2, 3)}
 
@@ -44,4 +44,7 @@ async def main(member: int) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(int(sys.argv[1])))
+    try:
+        asyncio.run(main(int(sys.argv[1])))
+    except Stopped as error:  # this member has failed or was removed
+        sys.exit(str(error))

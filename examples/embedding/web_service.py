@@ -66,9 +66,15 @@ def application(member: int) -> web.Application:
     async def stock(_: web.Request) -> web.Response:
         return web.json_response(await shop.read(lambda inventory: inventory.stock))
 
+    async def health(_: web.Request) -> web.Response:
+        """Fail once the member has stopped, so that a supervisor restarts the process."""
+        reason = shop.status().stopped
+        return web.json_response(reason or "ok", status=503 if reason else 200)
+
     app = web.Application()
     app.cleanup_ctx.append(lifespan)
     app.add_routes([web.post("/{verb:add|take}/{sku}/{count}", change), web.get("/stock", stock)])
+    app.add_routes([web.get("/health", health)])
     return app
 
 

@@ -5,9 +5,14 @@ Every command runs twice: on the object, and on what its snapshot restores.
 
 from __future__ import annotations
 
+import ast
 import dataclasses
+import inspect
+import os
 import random
 import sys
+import textwrap
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -17,6 +22,7 @@ from impl.embedding import result_encoding
 from impl.embedding.codec.base import Packing
 from impl.embedding.commands import Command
 from impl.embedding.dataclass_state_machine import ObjectMachine
+from impl.embedding.schema import Schema
 from impl.errors import CommandRaised
 
 IMPURE = frozenset(
@@ -28,8 +34,34 @@ IMPURE = frozenset(
     }
 )
 """Built-in functions whose results depend on the process."""
-EXEMPT = "logging", "importlib", "warnings"
+EXEMPT = "logging", "importlib", "warnings", "zoneinfo"
 """Modules whose use of these does not reach the object."""
+IMPURE_DEFAULTS = frozenset({"now", "utcnow", "today", "uuid1", "uuid4", "getpid", "gethostname"})
+"""Functions that give each process another default when a class is defined."""
+ODD_TIME_ZONE = "ODD-11:17"
+"""The local time zone during the second run of a command."""
+
+
+def check_defaults(schema: Schema) -> None:
+    """Raise ``TypeError`` for a default such as ``datetime.now()``, if the class has its source."""
+    try:
+        tree = ast.parse(textwrap.dedent(inspect.getsource(schema.kind)))
+    except (OSError, TypeError, SyntaxError):
+        return
+    defaults: list[ast.expr | None] = []
+    for node in ast.iter_child_nodes(tree.body[0]):
+        if isinstance(node, ast.AnnAssign) and ast.unparse(node.target) in schema.fields:
+            defaults.append(node.value)
+        elif isinstance(node, ast.FunctionDef) and node.name in schema.commands:
+            defaults += [*node.args.defaults, *node.args.kw_defaults]
+    for default in filter(None, defaults):
+        for node in ast.walk(default):
+            name = ast.unparse(node.func) if isinstance(node, ast.Call) else ""
+            if name in IMPURE or name.rpartition(".")[2] in IMPURE_DEFAULTS:
+                raise TypeError(
+                    f"the default {ast.unparse(default)} in {schema.name} differs between "
+                    "processes: use a constant, or None"
+                )
 
 
 class StrictMachine(ObjectMachine):
@@ -61,7 +93,7 @@ class StrictMachine(ObjectMachine):
         except Exception:  # it was reported after an earlier command, or is this call's outcome
             return super().invoke(command, target, form, data)
         twin = self._restored(before)
-        with _impure_calls(command) as calls:
+        with _other_time_zone(), _impure_calls(command) as calls:
             twin_reply = super().invoke(command, twin, form, data)
         reply = super().invoke(command, target, form, data)
         call = f"{command.title}({', '.join(map(repr, args))})"
@@ -113,19 +145,40 @@ def _aliases(value: Any, path: str, seen: dict[int, str]) -> Iterator[str]:
 
 
 @contextmanager
+def _other_time_zone() -> Iterator[None]:
+    before = os.environ.get("TZ")
+    os.environ["TZ"] = ODD_TIME_ZONE
+    time.tzset()
+    try:
+        yield
+    finally:
+        if before is None:
+            del os.environ["TZ"]
+        else:
+            os.environ["TZ"] = before
+        time.tzset()
+
+
+@contextmanager
 def _impure_calls(command: Command) -> Iterator[list[str]]:
     """Collect the calls of clocks, random numbers and the like, which two runs may not reveal."""
     calls: list[str] = []
     generator = getattr(random.random, "__self__", None)
 
-    def note(frame: FrameType, event: str, function: Any) -> None:
+    def impure_name(frame: FrameType, event: str, function: Any) -> str | None:
+        if event == "call" and frame.f_code is type(os.environ).__getitem__.__code__:
+            return "os.getenv"
         if event != "c_call":
-            return
+            return None
+        if function.__self__ is generator:
+            return f"random.{function.__name__}"
         name = ".".join(filter(None, (function.__module__, function.__qualname__)))
         is_own = frame.f_code.co_filename == command.function.__code__.co_filename
-        if function.__self__ is generator:
-            name = f"random.{function.__name__}"
-        elif name not in IMPURE and not (is_own and name in ("builtins.id", "builtins.hash")):
+        is_impure = name in IMPURE or (is_own and name in ("builtins.id", "builtins.hash"))
+        return name if is_impure else None
+
+    def note(frame: FrameType, event: str, function: Any) -> None:
+        if (name := impure_name(frame, event, function)) is None:
             return
         caller: FrameType | None = frame
         while caller is not None and caller.f_code is not command.function.__code__:

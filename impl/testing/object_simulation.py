@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
@@ -11,7 +11,7 @@ from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.embedding.schema import Schema
 from impl.testing.clusters import Cluster
-from impl.testing.misuse_detection import StrictMachine
+from impl.testing.misuse_detection import StrictMachine, check_defaults
 from impl.testing.nodes import EmbeddedNode
 from impl.testing.simulation import simulate
 
@@ -85,9 +85,12 @@ class Simulation(Generic[S]):
         strict: bool = True,
         **options: Unpack[Options],
     ) -> None:
-        Schema(kind)
+        schema = Schema(kind)
+        if strict:
+            check_defaults(schema)
         self._kind, self._size, self._seed, self._is_strict = kind, members, seed, strict
         self._options: dict[str, Any] = {**SETTINGS, **options}
+        self._versions: set[type] = {kind}
         self._isolated: set[int] = set()
         self._stack = ExitStack()
         self._nodes: dict[int, ObjectNode[S]] = {}
@@ -158,18 +161,26 @@ class Simulation(Generic[S]):
     def call(
         self, method: Callable[Concatenate[S, P], R], /, *args: P.args, **named: P.kwargs
     ) -> R:
-        """Call a command at some available member."""
-        return self.run(self._any(), lambda replicated: replicated.call(method, *args, **named))
+        """Call a command at an available member, if possible one with its version of the class."""
+        member = self._any(self.members_with(method))
+        name, node = getattr(method, "__name__", ""), self._nodes[member]
+        if any(getattr(kind, name, None) is method for kind in self._versions):
+            method = getattr(node.kind, name, method)
+        return self.run(member, lambda replicated: replicated.call(method, *args, **named))
+
+    def members_with(self, method: Callable[..., object]) -> list[int]:
+        """Return the available members whose version of the class has this very command."""
+        return [m for m in self.available if method in self._nodes[m].host._commands]
 
     def read(self, query: Callable[[S], R]) -> R:
         """Read at some available member."""
         return self.run(self._any(), lambda replicated: replicated.read(query))
 
-    def _any(self) -> int:
+    def _any(self, preferred: Sequence[int] = ()) -> int:
         self._node(1)
         if not self.available:
             raise ValueError("no member is available")
-        return self._simulation.loop.random.choice(self.available)
+        return self._simulation.loop.random.choice(preferred or self.available)
 
     def wait(self, seconds: float) -> None:
         """Let time pass."""
@@ -198,6 +209,7 @@ class Simulation(Generic[S]):
             if node.task is not None:
                 raise ValueError(f"member {member} is running: stop it before its upgrade")
             node.kind = Schema(kind).kind
+            self._versions.add(kind)
         node.flags |= cast(dict[str, Any], options)
         node.start()
         self.wait(0.01)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import json
 import os
 import signal
@@ -87,6 +88,41 @@ def test_blocking_api_is_thread_safe_and_reports_misuse(place):
             lease.sleep(PATIENCE_S)
     with pytest.raises(Stopped):
         shop.status()
+
+
+@pytest.mark.parametrize(("first", "second"), [(1, [1]), ([1], 1)])
+def test_a_start_waits_for_its_predecessor_and_finds_its_data(place, caplog, first, second):
+    with ThreadPoolExecutor(1) as pool:
+        with Blocking(Shop, **place | {"member": first}) as shop:
+            shop.call(Shop.add, "tea")
+            with pytest.raises(checked_raft.DirectoryInUse):
+                Blocking(Shop, **place, start_timeout=0)
+            successor = pool.submit(Blocking, Shop, **place | {"member": second})
+            eventually(lambda: "waiting up to" in caplog.text, "the successor waits")
+        with successor.result() as shop:
+            assert shop.call(Shop.add, "tea") == 2
+    with pytest.raises(StorageError, match=r'give cluster="\S+", member=1'):
+        Blocking(Shop, **place, cluster="another")
+
+
+def test_a_start_writes_nothing_to_a_directory_that_another_process_has_locked(place):
+    place["data_dir"].mkdir()
+    with open(place["data_dir"] / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with pytest.raises(checked_raft.DirectoryInUse):
+            Blocking(Shop, **place, start_timeout=0)
+    assert os.listdir(place["data_dir"]) == ["lock"]
+
+
+def test_closing_keeps_the_lease_of_a_thread_that_is_still_inside(place):
+    with (
+        Blocking(Shop, **place) as shop,
+        pytest.raises(LockLost),
+        shop.election("x", "me", ttl_s=600),
+    ):
+        shop.close()
+    with Blocking(Shop, **place) as shop:
+        assert shop.leader("x") == "me"
 
 
 def test_pending_call_raises_stopped_at_close_only_if_it_was_not_applied(tmp_path):
@@ -224,6 +260,7 @@ def test_web_service_example_survives_the_loss_of_a_process(launch):
     assert eventually(lambda: ask(ports[1], "add/tea/5"), "it answers") == 5
     for port in ports.values():
         assert eventually(lambda port=port: ask(port, "stock", "GET"), "it answers") == {"tea": 5}
+    assert ask(ports[2], "health", "GET") == "ok"
     first.kill()
     assert [ask(ports[2], "take/tea/3"), ask(ports[3], "take/tea/3")] == [2, "status 409"]
 
@@ -247,20 +284,108 @@ def test_the_stateful_example_passes(tmp_path):
     subprocess.run(words, cwd=tmp_path, env=ENVIRONMENT, check=True)
 
 
+def owners(directory):
+    """Return the process that has last opened each member's directory, once all three exist."""
+    return {int((directory / str(n) / "lock").read_text()) for n in (1, 2, 3)}
+
+
+def count_at(port, path):
+    """Return the first answer. A request may fail, or even count, while a worker is replaced."""
+
+    def answer():
+        found = ask(port, path)
+        return int(found["stock"] if isinstance(found, dict) else found)
+
+    return eventually(answer, "it answers")
+
+
 def test_flask_program_of_the_guide_runs_under_gunicorn(launch, tmp_path):
-    pytest.importorskip("flask"), pytest.importorskip("gunicorn")
     (program,) = (block for block in blocks(PAGE, "python") if "Flask" in block)
     (tmp_path / "inventory.py").write_text(example("web_service"))
     words = "-m", "gunicorn", "--workers", 3, "--bind", f"127.0.0.1:{(port := free_port())}"
-    server = launch(program, *words, "app:app", name="app.py")
-    assert eventually(lambda: ask(port, "add/tea"), "it answers") == {"stock": 1}
-    former = {lock.read_text() for lock in tmp_path.glob("data/*/lock")}
+    server = launch(program, *words, "--timeout", int(PATIENCE_S), "app:app", name="app.py")
+    former = eventually(lambda: owners(tmp_path / "data"), "each worker is a member")
+    before = count_at(port, "add/tea")
     server.send_signal(signal.SIGHUP)
-    eventually(
-        lambda: not former & {lock.read_text() for lock in tmp_path.glob("data/*/lock")},
-        "new workers have taken over",
-    )
-    assert [ask(port, "add/tea")["stock"] for _ in range(3)] == [2, 3, 4]
+    eventually(lambda: not former & owners(tmp_path / "data"), "new workers have taken over")
+    after = count_at(port, "add/tea")
+    assert after > before
+    assert [ask(port, "add/tea")["stock"] for _ in range(2)] == [after + 1, after + 2]
+
+
+def test_asgi_example_runs_under_uvicorn_and_a_killed_worker_is_replaced(launch, tmp_path):
+    words = "-m", "uvicorn", "--workers", 3, "--port", (port := free_port())
+    patience = "--timeout-worker-healthcheck", int(PATIENCE_S)
+    server = launch(example("asgi_workers"), *words, *patience, "program:app")
+    worker = min(eventually(lambda: owners(tmp_path / "visits"), "each worker is a member"))
+    before = count_at(port, "")
+    assert os.getpgid(worker) == server.pid
+    os.kill(worker, signal.SIGKILL)
+    eventually(lambda: worker not in owners(tmp_path / "visits"), "a new worker has taken over")
+    assert count_at(port, "") > before
+
+
+FORKING = """
+import multiprocessing, time
+from checked_raft import Blocking
+from tests.embedding.sample_objects import Shop
+
+def work():
+    print("forked", flush=True)
+    time.sleep(600)
+
+shop = Blocking(Shop, **{place})
+shop.call(Shop.add, "tea")
+multiprocessing.get_context("fork").Process(target=work).start()
+time.sleep(600)
+"""
+
+
+def test_a_forked_child_holds_neither_the_directory_nor_the_port(launch, place):
+    parent = launch(FORKING.format(place=place | {"data_dir": "data"}), "program.py")
+    eventually(parent.lines, "it has forked")
+    parent.kill()
+    parent.wait()
+    try:
+        with Blocking(Shop, **place, start_timeout=0) as shop:
+            assert shop.call(Shop.add, "tea") == 2
+    finally:
+        os.killpg(parent.pid, signal.SIGKILL)  # the child
+
+
+HANGING = """
+import time
+from dataclasses import dataclass
+from checked_raft import Blocking, command
+from tests.embedding.sample_objects import Shop
+
+@dataclass
+class Hanging(Shop):
+    @command
+    def hang(self) -> None:
+        print("hangs", flush=True)
+        time.sleep(600)
+
+shop = Blocking(Hanging, **{place})
+if not shop.read(lambda s: s.stock):
+    shop.call(Shop.add, "tea")
+    shop.call(Hanging.hang)
+"""
+
+
+def test_an_operator_skips_a_command_that_never_returns(launch, place, caplog):
+    for _ in "at first", "after a restart":
+        process = launch(HANGING.format(place=place | {"data_dir": "data"}), "program.py")
+        eventually(process.lines, "it hangs")
+        process.kill()
+        process.wait()
+    index = int((place["data_dir"] / "applying").read_text())
+    with Blocking(Shop, **place, skip_entries=[index]) as shop:
+        assert f"skip_entries=[{index}]" in caplog.text
+        assert shop.call(Shop.add, "tea") == 2
+        shop.compact()
+    with Blocking(Shop, **place) as shop:
+        assert shop.call(Shop.add, "tea") == 3
 
 
 def test_script_that_does_not_close_its_member_exits_cleanly(place, tmp_path):

@@ -258,9 +258,9 @@ def test_calls_that_use_nothing_new_work_in_an_upgrade_and_after_its_rollback(sn
     old, new = till_version(1), till_version(2)
     with Simulation(old, snapshot_entries=snapshot_entries) as simulation:
         deploy(simulation, new, 3)
-        for member, kind in (1, old), (3, new):
+        for kind in old, new:
             sale = kind.SALE(kind.CURRENCY.EUR)
-            assert simulation.run(member, lambda m, k=kind, s=sale: m.call(k.sell, s)) == sale
+            assert simulation.call(kind.sell, sale) == sale
         for sale, text in (
             (new.SALE(new.CURRENCY.USD), "USD"),
             (new.SALE(new.CURRENCY.EUR, "gift"), "note"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import random
 import time
 from collections import defaultdict, deque
@@ -11,15 +12,16 @@ from datetime import datetime
 from decimal import Decimal
 from itertools import count
 from typing import Any
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import pytest
 from hypothesis import Phase, settings
+from hypothesis.errors import FailedHealthCheck
 from hypothesis.stateful import run_state_machine_as_test
 
-from checked_raft import ConfigError, Replicated, command
-from checked_raft.testing import Simulation, state_machine
-from tests.embedding.sample_objects import Order, OutOfStock, Shop
+from checked_raft import ConfigError, Replicated, Stopped, command, now
+from checked_raft.testing import ObjectStateMachine, Simulation, state_machine
+from tests.embedding.sample_objects import DoublingShop, Order, OutOfStock, Shop, till_version
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
 
@@ -101,6 +103,14 @@ class Flawed:
         return datetime.now().year
 
     @command
+    def local_time(self) -> datetime:
+        return datetime.fromtimestamp(now())
+
+    @command
+    def environment(self) -> str:
+        return os.environ.get("REGION", "")
+
+    @command
     def coin(self) -> None:
         self.values["side"] = random.choice("aa")
 
@@ -140,6 +150,8 @@ class Flawed:
     [
         (Flawed.clock, r"Flawed.clock\(\) is not deterministic: it calls time.time"),
         (Flawed.today, "it calls datetime.now"),
+        (Flawed.local_time, "two runs gave different results"),
+        (Flawed.environment, "it calls os.getenv"),
         (Flawed.coin, "it calls random.getrandbits"),
         (Flawed.number, "two runs left different values"),
         (Flawed.half, "changed values, and then raised KeyError"),
@@ -160,6 +172,18 @@ def test_a_read_that_changes_the_object_is_reported():
     with Simulation(Flawed, members=1) as simulation:  # noqa: SIM117
         with pytest.raises(AssertionError, match="a read has changed the object"):
             simulation.read(lambda flawed: flawed.values.setdefault("a", 1))
+
+
+@dataclass
+class Dated(Shop):
+    """Its default is the time at which each process has imported it."""
+
+    at: datetime = datetime.now()  # noqa: RUF009
+
+
+def test_a_default_that_differs_between_processes_is_reported():
+    with pytest.raises(TypeError, match=r"default datetime.now\(\) in Dated differs"):
+        Simulation(Dated)
 
 
 def run(machine, examples):
@@ -196,3 +220,54 @@ def test_generated_stateful_test_finds_a_violated_invariant_and_an_unexpected_ex
         run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
     with pytest.raises(OutOfStock):
         run(state_machine(Shop, raises=()), 50)
+
+
+@dataclass
+class Ledger:
+    """Only a result of ``open`` names an account."""
+
+    accounts: dict[UUID, int] = field(default_factory=dict)
+
+    @command
+    def open(self) -> UUID:
+        self.accounts[account := UUID(int=1000 + len(self.accounts))] = 100
+        return account
+
+    @command
+    def burn(self, account: UUID) -> None:
+        self.accounts[account] -= 1
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_reuses_results_as_arguments():
+    class Machine(
+        ObjectStateMachine[Ledger], kind=Ledger, check=lambda s: 99 not in s.accounts.values()
+    ):
+        pass
+
+    with pytest.raises(AssertionError, match="returned False"):
+        run(Machine, 200)
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_fails_if_a_command_never_succeeds(monkeypatch):
+    def misspelt(self) -> None:
+        self.totl += 1
+
+    for name in "EXAMPLES", "MOST_EXAMPLES":
+        monkeypatch.setattr(f"impl.testing.stateful_user_objects.{name}", 2)
+    machine = state_machine(made(method=misspelt))
+    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
+        run(machine, 2)
+    machine.TestCase.settings = settings(
+        machine.TestCase.settings, max_examples=1, derandomize=True
+    )
+    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
+        machine.TestCase().runTest()
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_runs_two_versions_together():
+    run(state_machine(till_version(1), upgrade=till_version(2), raises=()), 6)
+    with pytest.raises((AssertionError, Stopped), match="field stock"):
+        run(state_machine(Shop, upgrade=DoublingShop), 200)
