@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
 
 from impl.client import Change, Client
-from impl.client_connection import Word
 from impl.embedding.lifecycle import Status
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
@@ -282,7 +281,7 @@ class BlockingClient(_Threaded):
         """Run a method of ``Client``, as in ``call(Client.increment, "visits")``."""
         return self._run(lambda: method(self._client, *args, **named), OutcomeUnknown)
 
-    def watch(self, prefix: Word = "", position: str = "$") -> Iterator[Change]:
+    def watch(self, prefix: bytes | str = "", position: str = "$") -> Iterator[Change]:
         """Yield the changes to keys that begin with ``prefix``; see ``Client.watch``."""
         changes = self._client.watch(prefix, position)  # the event loop closes it when it is freed
         while (change := self._run(lambda: anext(changes, None))) is not None:

@@ -1,4 +1,4 @@
-"""Keep a forked child from holding the directory lock and the sockets of its parent's members.
+"""Keep a forked child from holding the file locks and the sockets of its parent's members.
 
 Otherwise a worker of ``multiprocessing`` that outlives the member would prevent its next start, and
 would hide its end from its peers.
@@ -10,6 +10,7 @@ import os
 from weakref import WeakSet
 
 from impl.member import Member
+from impl.storage.files import locked_descriptors
 
 _members: WeakSet[Member] = WeakSet()
 
@@ -21,11 +22,12 @@ def withhold_from_children(member: Member) -> None:
 
 def _give_up_descriptors() -> None:
     """Replace each descriptor. If it were closed, its owner could later close some other file."""
-    for member in list(_members):
-        if (locked := member.storage.lock_descriptor) is not None:
-            with open(os.devnull, "rb") as nothing:
-                for descriptor in {locked, *member.peers.descriptors()} - {-1}:
-                    os.dup2(nothing.fileno(), descriptor, inheritable=False)
+    if not _members:
+        return
+    sockets = [descriptor for member in _members for descriptor in member.peers.descriptors()]
+    with open(os.devnull, "rb") as nothing:
+        for descriptor in {*locked_descriptors(), *sockets} - {-1}:
+            os.dup2(nothing.fileno(), descriptor, inheritable=False)
     _members.clear()
 
 

@@ -7,7 +7,7 @@ import fcntl
 import mmap
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
@@ -106,6 +106,10 @@ def make_directory(path: Path, mode: int = 0o777) -> None:
         sync_directory(each.parent)
 
 
+_locked: dict[int, Path] = {}
+"""The descriptors that ``lock`` has returned. Some have been closed since."""
+
+
 def lock(path: Path) -> int:
     """Lock a file exclusively; return the descriptor, which holds the lock until it is closed.
 
@@ -119,7 +123,18 @@ def lock(path: Path) -> int:
         os.close(descriptor)
         name = f"process {holder}" if holder.isdigit() else "another process"
         raise DirectoryInUse(f"{path.parent} is used by {name}") from error
+    _locked[descriptor] = path.absolute()
     return descriptor
+
+
+def locked_descriptors() -> list[int]:
+    """Return the descriptors with which this process holds locks."""
+    found = []
+    for descriptor, path in _locked.items():
+        with suppress(OSError):
+            if os.path.samestat(os.fstat(descriptor), path.stat()):
+                found.append(descriptor)
+    return found
 
 
 def sign(descriptor: int) -> None:

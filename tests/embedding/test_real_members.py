@@ -303,7 +303,8 @@ def test_flask_program_of_the_guide_runs_under_gunicorn(launch, tmp_path):
     (program,) = (block for block in blocks(PAGE, "python") if "Flask" in block)
     (tmp_path / "inventory.py").write_text(example("web_service"))
     words = "-m", "gunicorn", "--workers", 3, "--bind", f"127.0.0.1:{(port := free_port())}"
-    server = launch(program, *words, "--timeout", int(PATIENCE_S), "app:app", name="app.py")
+    words += "--no-control-socket", "--timeout", int(PATIENCE_S)
+    server = launch(program, *words, "app:app", name="app.py")
     former = eventually(lambda: owners(tmp_path / "data"), "each worker is a member")
     before = count_at(port, "add/tea")
     server.send_signal(signal.SIGHUP)
@@ -315,7 +316,7 @@ def test_flask_program_of_the_guide_runs_under_gunicorn(launch, tmp_path):
 
 def test_asgi_example_runs_under_uvicorn_and_a_killed_worker_is_replaced(launch, tmp_path):
     words = "-m", "uvicorn", "--workers", 3, "--port", (port := free_port())
-    patience = "--timeout-worker-healthcheck", int(PATIENCE_S)
+    patience = "--timeout-worker-healthcheck", 30  # it waits so long for one that dies in a ping
     server = launch(example("asgi_workers"), *words, *patience, "program:app")
     worker = min(eventually(lambda: owners(tmp_path / "visits"), "each worker is a member"))
     before = count_at(port, "")
