@@ -233,6 +233,14 @@ class Blocking(_Threaded, Generic[S]):
         """Remove a member, which may be down, or this one. Raises ``ChangeRefused``."""
         self._run(lambda: self._inner.remove_member(member))
 
+    def take_over(self) -> None:
+        """Continue without the other member of a pair; see ``Replicated.take_over``."""
+        self._run(self._inner.take_over)
+
+    def accept_rollback(self) -> None:
+        """Continue from restored directories; see ``Replicated.accept_rollback``."""
+        self._run(self._inner.accept_rollback)
+
     def backup(self, file: Path | str) -> None:
         """Save the state, with every acknowledged write, to a new file for ``restore``."""
         self._run(lambda: self._inner.backup(file))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -21,14 +21,15 @@ from impl.embedding.forking import withhold_from_children
 from impl.embedding.options import parse_indexes, parse_option, with_keyword_names
 from impl.embedding.replay_marker import ReplayMarker
 from impl.embedding.startup import Candidates
-from impl.errors import Stopped, Unavailable
+from impl.errors import ChangeRefused, OutcomeUnknown, Stopped, Unavailable
 from impl.health.checks import reaches_quorum
 from impl.health_conditions import Problem
 from impl.machine import StateMachine
 from impl.member import TICK_S, Member, open_directory
 from impl.node.node import Observer
 from impl.node.requests import Answer, Done, Outcome, outcome_of
-from impl.server.reconfiguration import wait_until
+from impl.server import recovery
+from impl.server.reconfiguration import Refusal, wait_until
 from impl.storage.files import StorageError, WrongOwner
 from spec.identity import numbers_in
 from spec.log import last_index
@@ -267,6 +268,30 @@ class Host:
             if node.snapshot_failure:
                 raise StorageError(node.snapshot_failure)
             await asyncio.sleep(TICK_S / 10)
+
+    async def take_over(self) -> None:
+        """Continue without the other member of a pair, which is lost for good.
+
+        Raises ``ChangeRefused`` or ``OutcomeUnknown``.
+        """
+        self._check_usable()
+        await self._operate(recovery.take_over(self._member))
+
+    async def accept_rollback(self) -> None:
+        """Continue from the newest copy, after the directories were restored from older copies.
+
+        Raises ``ChangeRefused`` or ``OutcomeUnknown``.
+        """
+        self._check_usable()
+        await self._operate(recovery.accept_rollback(self._member))
+
+    async def _operate(self, operation: Awaitable[object]) -> None:
+        """Run an operator's command, and raise its refusal as an exception of the library."""
+        try:
+            await operation
+        except Refusal as error:
+            code, _, text = with_keyword_names(str(error)).partition(" ")
+            raise (OutcomeUnknown if code == "UNKNOWN" else ChangeRefused)(text) from None
 
     # --- End ------------------------------------------------------------------------------------
 

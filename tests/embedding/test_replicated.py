@@ -394,6 +394,23 @@ def test_a_removed_member_raises_stopped(is_leader):
             simulation.run(member, lambda shop: shop.call(Shop.add, "tea"))
 
 
+def test_the_survivor_of_a_pair_takes_over_by_command():
+    with Simulation(Shop, members=2) as simulation:
+        simulation.call(Shop.add, "tea")
+        with pytest.raises(ChangeRefused, match="no member is lost"):
+            simulation.run(1, lambda shop: shop.take_over())
+        with pytest.raises(ChangeRefused, match="older copy"):
+            simulation.run(1, lambda shop: shop.accept_rollback())
+        simulation.crash(2)
+        simulation.wait(5)
+        simulation.run(1, lambda shop: shop.take_over())
+        assert simulation.call(Shop.add, "tea") == 2
+        simulation._nodes[2].wipe()
+        simulation.start(2)
+        simulation.wait(8)
+        assert simulation.run(2, lambda shop: shop.call(Shop.add, "tea")) == 3
+
+
 def test_a_member_that_is_listed_but_was_never_added_is_reported():
     with Simulation(Shop, members=1) as simulation:
         simulation.start(2)
