@@ -30,12 +30,15 @@ def _standard(token: re.Match[str]) -> str:
     return f"{opening}|{symbol}|" if "'" in symbol and "|" not in symbol else token.group()
 
 
-def ask_cvc5(text: str, seed: int, limit_s: float) -> str:
+def ask_cvc5(text: str, seed: int, limit_s: float, *, has_triggers: bool = True) -> str:
     """Return cvc5's answer to a script; raise ``ImportError`` if cvc5 is missing."""
     import cvc5
 
     solver = cvc5.Solver()
-    solver.setOption("user-pat", "strict")  # lemmas only at their triggers, like z3
+    if has_triggers:
+        solver.setOption("user-pat", "strict")  # lemmas only at their triggers, like z3
+    else:
+        solver.setOption("enum-inst", "true")
     solver.setOption("seed", str(seed))
     solver.setOption("tlimit-per", str(int(1000 * limit_s)))
     parser = cvc5.InputParser(solver)

@@ -113,17 +113,9 @@ def execute_step(
 ) -> SymbolicStep:
     """Execute a step and its abstract actions, and collect the proof obligations."""
     after, asked = step()
-    if asked.__class__ is not tuple or type(asked) not in (tuple, Many):
-        raise Unsupported("a step returns effects that are not a tuple of effects")
+    after, effects = own_part(after, asked)
     about = path().notes.get("is about")
     others = path().notes.get("ends with", [])
-    for rest in reversed(others):
-        if after is not rest.left:
-            raise Unsupported(
-                f"a rule changes the server after {rest.rule}(), which must end the step"
-            )
-        after = rest.server
-    effects = tuple(effect for effect in asked if type(effect) is not SkippedCall)
     if ill_typed := type_obligations(after, effects):
         return SymbolicStep(after, ill_typed, effects)
     adapter = StepAdapter(
@@ -157,6 +149,19 @@ def execute_step(
     if about in CHANGES:
         obligations.append(frame_obligation(about, before, after))
     return SymbolicStep(after, obligations, effects, guards, lemmas)
+
+
+def own_part(after: Any, asked: Any) -> tuple[Any, Effects]:
+    """Return the result of a step without the skipped helper rules that end it."""
+    if asked.__class__ is not tuple or type(asked) not in (tuple, Many):
+        raise Unsupported("a step returns effects that are not a tuple of effects")
+    for rest in reversed(path().notes.get("ends with", [])):
+        if after is not rest.left:
+            raise Unsupported(
+                f"a rule changes the server after {rest.rule}(), which must end the step"
+            )
+        after = rest.server
+    return after, tuple(effect for effect in asked if type(effect) is not SkippedCall)
 
 
 def execute_hidden(step: Callable[[], Any], about: str, before: Server) -> SymbolicStep:

@@ -122,8 +122,8 @@ def set_axioms() -> list[Term]:
     ]
 
 
-CHANGES = z3.Bool("changes")
-"""Whether the leader has a pending membership change."""
+CHANGES, TRANSFERS = z3.Bools("changes transfers")
+"""Whether the leader has a pending membership change, and a pending leadership transfer."""
 
 
 PROVED = {lemma.holds for lemma in (*WHOLE.lemmas, *WHOLE.consequences)}
@@ -327,7 +327,7 @@ def a_leader() -> Any:
         reads=reads,
         answered=lambda: Set.known_as(z3.Const("answered", SET)) if path().decide(COUNTS) else None,
         earlier=Earlier(AN_EARLIER_ROUND),
-        transferring_to=lambda: Id(SUCCESSOR) if path().decide(z3.Bool("transfers")) else None,
+        transferring_to=lambda: Id(SUCCESSOR) if path().decide(TRANSFERS) else None,
     )
 
 

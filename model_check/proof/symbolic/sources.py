@@ -56,14 +56,21 @@ def digest(name: str, mutant: Mutant | None = None) -> str:
     """Return a digest of a module or a definition, without docstrings and comment lines."""
     module, _, definition = name.rpartition(".") if name.count(".") > 1 else (name, "", "")
     source = source_of(module, mutant)
-    tree, numbers = ast.parse(source), set[int]()
-    for statement in tree.body:
-        if not definition or definition in names_bound_by(statement):
-            for part in (statement, *getattr(statement, "decorator_list", ())):
-                numbers.update(_lines_of(part))
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Expr) and is_docstring(node):
-            numbers.difference_update(_lines_of(node))
+    statements = ast.parse(source).body
+    if definition:
+        statements = [each for each in statements if definition in names_bound_by(each)]
+    return digest_of(source, statements)
+
+
+def digest_of(source: str, statements: Iterable[ast.stmt]) -> str:
+    """Return a digest of some statements of a source, without docstrings and comment lines."""
+    numbers = set[int]()
+    for statement in statements:
+        for part in (statement, *getattr(statement, "decorator_list", ())):
+            numbers.update(_lines_of(part))
+        for node in ast.walk(statement):
+            if isinstance(node, ast.Expr) and is_docstring(node):
+                numbers.difference_update(_lines_of(node))
     lines = [line for number, line in enumerate(source.split("\n"), 1) if number in numbers]
     code = [line for line in lines if line.strip() and not line.strip().startswith("#")]
     return sha256("\n".join(code).encode()).hexdigest()[:12]

@@ -68,13 +68,13 @@ def refuse(node: ast.stmt | ast.expr | ast.pattern) -> NoReturn:
     raise OutsideSubset(f"the syntax `{text}`", node.lineno, ADVICE.get(type(node), ""))
 
 
-def translate(definition: ast.FunctionDef) -> ast.Module:
+def translate(definition: ast.FunctionDef, translator: Translator) -> ast.Module:
     """Return a module that defines the translated function, without defaults and annotations."""
     function = build(
         ast.FunctionDef,
         name=definition.name,
         args=parameters(definition.args),
-        body=Translator().block(definition.body),
+        body=translator.block(definition.body),
         decorator_list=[],
     )
     return ast.fix_missing_locations(ast.Module([ast.copy_location(function, definition)], []))
