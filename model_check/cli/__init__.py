@@ -8,4 +8,7 @@ model that the flags select, and ``load_model`` loads a user's model; ``model_pa
 shadowing the standard library. ``common_flags`` has the shared flags, ``report`` formats results,
 and ``counterexample_test`` turns a counterexample into a test. ``lost_disk`` explores all scenarios
 of ``--with lost-disk``. ``tier_report`` ranks the properties of Raft.
+
+``prove_timing`` and ``prove_sessions`` are the proofs beyond safety, and ``theorem_report`` formats
+their results.
 """

@@ -115,6 +115,18 @@ def flags() -> argparse.ArgumentParser:
     code.add_argument(
         "--mutant", metavar="NAME", help="use Raft with this bug injected into a rule"
     )
+    more = parser.add_argument_group("theorems beyond safety")
+    switch(
+        more,
+        "--timing",
+        "prove time bounds for elections and commits, by symbolic execution of spec; takes "
+        "--mutant, and --only with an event",
+    )
+    switch(
+        more,
+        "--sessions",
+        "prove that the server's session table executes each request at most once",
+    )
     parser.add_argument("--export", metavar="DIR", help="only write the queries, as SMT-LIB")
     parser.add_argument("--json", metavar="FILE", help="write the result as JSON")
     switch(parser, "--details", "also print a table of lemmas and actions")
@@ -127,6 +139,8 @@ def run(options: argparse.Namespace) -> int:
     if options.solver == "cvc5" and importlib.util.find_spec("cvc5") is None:
         raise UsageError("--solver cvc5: cvc5 is not installed; run: pip install cvc5")
     require_writable(options.json)
+    if options.timing or options.sessions:
+        return prove_beyond_safety(options)
     if options.code:
         return prove_code(options)
     for flag in ("profile", "mutant"):
@@ -176,6 +190,36 @@ def prove_code(options: argparse.Namespace) -> int:
     if options.mutants:
         return code.run_mutants(subject)
     return code.run(subject, options.only, options.json, quiet=options.quiet)
+
+
+def prove_beyond_safety(options: argparse.Namespace) -> int:
+    """Run ``--timing`` or ``--sessions``."""
+    excluded = ["code", "theory", "list", "states", "details", "mutants", "profile"]
+    if options.timing:
+        from model_check.cli.prove_timing import run as run_proof
+
+        chosen, excluded = "--timing", [*excluded, "sessions"]
+    else:
+        from model_check.cli.prove_sessions import run as run_proof
+
+        chosen, excluded = "--sessions", [*excluded, "only", "mutant"]
+    for flag in excluded:
+        if getattr(options, flag):
+            raise UsageError(f"--{flag} cannot be combined with {chosen}")
+    mutant_of(options)
+    if not options.export:
+        return run_proof(options, SOLVERS[options.solver](options.seed, options.limit))
+    if options.json:
+        raise UsageError(f"--json cannot be combined with {chosen} --export")
+
+    def write(obligation: Obligation) -> Answer:
+        export({obligation.theory: [obligation]}, options.export)
+        return Answer("proved", 0.0)
+
+    try:
+        return run_proof(options, write)
+    except OSError as error:
+        raise UsageError(f"--export {options.export}: {error.strerror}") from None
 
 
 Chosen = dict[str, list[Obligation]]

@@ -8,6 +8,8 @@ import z3
 from model_check.proof.symbolic import events
 from model_check.proof.symbolic import server as symbolic_server
 from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
+from model_check.proof.symbolic.schema import symbolic
+from spec.messages import PreVote
 
 pytestmark = pytest.mark.long
 
@@ -88,3 +90,8 @@ def test_every_hypothesis_about_an_event_is_needed(monkeypatch, event, number) -
 
     monkeypatch.setattr(events, "assume_of_event", fewer)
     assert first_refused(Subject("server"), [event])
+
+
+def test_a_pre_vote_must_name_its_sender(monkeypatch) -> None:
+    monkeypatch.setitem(events.CONSTRUCTORS, PreVote, lambda: events.delivery(symbolic(PreVote)))
+    assert first_refused(Subject("server"), ["PreVote"])

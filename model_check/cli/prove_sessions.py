@@ -1,0 +1,27 @@
+"""``python -m model_check prove --sessions``: prove that each request is executed at most once."""
+
+from __future__ import annotations
+
+import argparse
+import time
+
+from model_check.cli.theorem_report import Report, Verdict
+from model_check.proof.prover import Solver
+from model_check.proof.sessions.exactly_once import LIMITS, NAME, STATEMENT, Explored, explore
+
+
+def run(options: argparse.Namespace, solve: Solver) -> int:
+    """Prove the theorem of the server's session table, and return the exit code."""
+    begun, explored = time.process_time(), explore()
+    verdict = verdict_of(explored, solve)
+    return Report([verdict], LIMITS, explored.paths, time.process_time() - begun).publish(options)
+
+
+def verdict_of(explored: Explored, solve: Solver) -> Verdict:
+    """Try the obligations of all paths, up to the first that fails."""
+    verdict = Verdict(NAME, STATEMENT, doubts=list(explored.gaps))
+    for obligation in explored.obligations:
+        verdict.add(obligation, solve(obligation).status)
+        if verdict.is_refuted:
+            break
+    return verdict
