@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
+from spec.check_quorum import MAX_MISSED
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Timing:
@@ -30,6 +32,26 @@ class Timing:
         low, high = self.election_timeout_s
         if not 0 < self.heartbeat_s < low <= high:
             raise ValueError("heartbeats must be faster than any election timeout")
+
+    @property
+    def missed_after_s(self) -> float:
+        """The shortest interval between two heartbeats that count as missed."""
+        return self.election_timeout_s[0] / MAX_MISSED
+
+    @property
+    def longest_heartbeat_s(self) -> float:
+        """The longest interval between heartbeats. A new leader's first is that of a follower."""
+        return max(self.heartbeat_s, self.missed_after_s)
+
+    @property
+    def tolerated_silence_s(self) -> float:
+        """After a shorter silence, no follower forgets its leader, and no leader steps down."""
+        return (MAX_MISSED - 1) * self.missed_after_s
+
+    @property
+    def tolerated_round_trip_s(self) -> float:
+        """With shorter round trips to a quorum, a leader is proved to stay leader (proofs.md)."""
+        return self.tolerated_silence_s - self.longest_heartbeat_s
 
 
 COUNTS_SLEEP = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)

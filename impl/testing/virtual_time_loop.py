@@ -19,6 +19,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from impl.storage.files import StorageError
+from impl.testing.monitors.stable_leader import StableLeader
 
 if TYPE_CHECKING:
     from impl.testing.disk import Disk
@@ -43,6 +44,8 @@ class Machine:
         """The queue of each of its threads."""
         self.slept_s = 0.0
         """The time that it has spent suspended, which delays its timers."""
+        self.pauses = 0
+        """How often it has been paused or suspended."""
         self.postponed: list[Call] | None = None
         """While it is paused, the callbacks that have become due."""
 
@@ -64,6 +67,7 @@ class Machine:
     def pause(self) -> None:
         """Run nothing until ``resume``, as after SIGSTOP."""
         self.postponed = []
+        self.pauses += 1
 
     def resume(self) -> None:
         """Resume a paused machine, and run the callbacks that became due meanwhile."""
@@ -116,6 +120,8 @@ class Loop(asyncio.BaseEventLoop):
         """A context that belongs to no machine."""
         self.errors: list[str] = []
         """Violations and unexpected exceptions that no caller could receive."""
+        self.stable_leader = StableLeader(self)
+        """The monitor that all nodes share."""
         self.cleanup = ExitStack()
         """Is closed with the loop."""
 
