@@ -132,7 +132,8 @@ KINDS = {
         ready="yes",
     ),
     "slow-link": Kind(
-        "A round trip takes more than half of `election-timeout-min`, so elections may fail.",
+        "A round trip is too long for the [timers](operations.md#choose-the-timers), so a leader "
+        "may be deposed, and elections may fail.",
         ready="yes",
     ),
 }

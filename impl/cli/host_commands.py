@@ -136,8 +136,16 @@ def config_group() -> None:
 @settings_options
 def config_check(config: Path | None, **flags: str | None) -> None:
     """Print every setting as `serve` would use it, and its source."""
-    for line in _checked(lambda: configure(flags, os.environ, config)).lines():
+    resolved = _checked(lambda: configure(flags, os.environ, config))
+    for line in resolved.lines():
         click.echo(line)
+    heartbeat, timeout = resolved.settings.heartbeat, resolved.settings.election_timeout_min
+    if round(timeout / heartbeat, 2) < 3:
+        click.echo(
+            f"warning: heartbeat {heartbeat:g}s is more than a third of election-timeout-min, so a "
+            f"short delay can depose the leader: lower it to {timeout / 4:g}s",
+            err=True,
+        )
 
 
 @click.group("cluster")

@@ -156,8 +156,8 @@ def check_peers(member: Monitored) -> Iterator[Problem]:
 
 
 def check_links(member: Monitored) -> Iterator[Problem]:
-    """Report slow links: elections fail if votes take longer than the next timeout."""
-    slow_s = member.settings.election_timeout_min / 2
+    """Report the links that are too slow for the theorem that a leader stays leader."""
+    slow_s = member.node.timing.tolerated_round_trip_s
     times = {peer: heard.round_trip_s for peer, heard in sorted(member.peers.heard.items())}
     slow = [f"n{peer} in {s:.2f} s" for peer, s in times.items() if s is not None and s > slow_s]
     if slow:

@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from impl.clock.local import Timing
 from impl.config.tls import Validity
 from impl.health.checks import check_certificates, check_clients, check_data, check_links
 from impl.health_conditions import Problem
@@ -44,6 +45,7 @@ def member(
             snapshot_failure=snapshot_failure,
             disk_busy_s=busy_s,
             disk_timeout_s=2.0,
+            timing=Timing(),
             fence=None,
         ),
         peers=SimpleNamespace(heard=heard or {}, incoming=(), links={}, offers=dict),
