@@ -46,7 +46,7 @@ STATEMENT = (
 )
 LIMITS = (
     Limit("requests", "executing a request neither raises an exception nor calls the table"),
-    Limit("arguments", "numbers are integers, and end_all skips no negative count"),
+    Limit("arguments", "numbers are integers, and skip gets no negative count"),
     Limit("termination", "a call is proved correct if it returns; an exception stops the node"),
     Limit(
         "snapshots",
@@ -156,8 +156,8 @@ def call_request(method: Any) -> Goals:
 def call_other(method: Any) -> Goals:
     """Execute any other method, which may not give away a part of the table."""
     before, arguments = heap().state, any_arguments(method)
-    if "skipped" in arguments:
-        path().assume(z(arguments["skipped"]) >= 0)
+    if method.func.__name__ == "skip":
+        path().assume(z(arguments["count"]) >= 0)
     returned = method(**arguments)
     if type(returned) not in (type(None), bool, int, Num):
         refuse("a method returns {}", returned)
