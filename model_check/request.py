@@ -35,6 +35,7 @@ class Request:
     only: Collection[str]
     with_facts: bool
     with_goals: bool
+    shortest: bool
     workers: int
     expand: Expand | None
     monitor: Monitor
