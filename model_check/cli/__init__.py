@@ -11,4 +11,6 @@ of ``--with lost-disk``. ``tier_report`` ranks the properties of Raft.
 
 ``prove_timing`` and ``prove_sessions`` are the proofs beyond safety, and ``theorem_report`` formats
 their results.
+
+``check_flags`` has the flags of ``check``, and ``result_files`` writes its files.
 """
