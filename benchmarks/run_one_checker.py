@@ -21,7 +21,7 @@ from benchmarks.bitpacked_election import Memo, Packed, Rule
 from benchmarks.election import Election, Message, Server, Step, election_safety
 from model_check.checker import check
 from model_check.core.reductions import Reductions
-from model_check.reporting.limits import peak_memory_bytes
+from model_check.reporting.memory import peak_memory_bytes
 
 MOST_STATES = 10**9
 """A state limit that is never reached; the other checkers require one."""

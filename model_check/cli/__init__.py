@@ -13,4 +13,5 @@ of ``--with lost-disk``. ``tier_report`` ranks the properties of Raft.
 their results.
 
 ``check_flags`` has the flags of ``check``, and ``result_files`` writes its files.
+``advice`` says what to run next. ``variant`` and ``variant_report`` are ``--variant``.
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import textwrap
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from model_check.explorer.search_from_scenario import check_after
 from model_check.model import AnyModel
@@ -15,8 +15,8 @@ from model_check.raft.setup import Setup
 from model_check.reporting.result import EXIT_MUTANTS, EXIT_OK, EXIT_STOPPED
 
 HEADER = (
-    "| mutant | bug | result | killed by | servers / terms / log | steps | states | s |\n"
-    "|---|---|---|---|---|---|---|---|"
+    "| mutant | bug | result | killed by | servers / terms / log | steps | states | harm | s |\n"
+    "|---|---|---|---|---|---|---|---|---|"
 )
 
 
@@ -31,16 +31,17 @@ class Row:
     bounds: str = ""
     steps: str = ""
     states: str = ""
+    harm: str = ""
     seconds: float | None = None
 
     def __str__(self) -> str:
         """Format the row in Markdown."""
         seconds = "" if self.seconds is None else f"{self.seconds:.1f}"
         cells = (self.mutant.name, self.mutant.title, self.ends, self.by, self.bounds)
-        return "| " + " | ".join((*cells, self.steps, self.states, seconds)) + " |"
+        return "| " + " | ".join((*cells, self.steps, self.states, self.harm, seconds)) + " |"
 
 
-def run(mutant: Mutant, workers: int) -> Row:
+def run(mutant: Mutant, workers: int, *, shortest: bool = True) -> Row:
     """Model-check one mutant, and return its table row; skip one that ``spec`` cannot express."""
     if mutant.not_in_spec:
         ends = f"not expressible in spec: {mutant.not_in_spec}"
@@ -51,7 +52,9 @@ def run(mutant: Mutant, workers: int) -> Row:
         bounds = f"lost-disk {scenario.name}"
     else:
         model, bounds = RaftModel(mutant.setup, load(mutant)), format_bounds(mutant.setup)
-    result = check_after(model, mutant.schedule, workers=workers, only=mutant.only)
+    result = check_after(
+        model, mutant.schedule, workers=workers, only=mutant.only, shortest=shortest
+    )
     if result.result == "interrupted":
         raise KeyboardInterrupt
     if result.exit_code == EXIT_STOPPED:
@@ -80,6 +83,20 @@ def run(mutant: Mutant, workers: int) -> Row:
     )
 
 
+def with_harm(row: Row, workers: int) -> Row:
+    """Add to a row the result of the search that shows the mutant's harm."""
+    mutant = row.mutant
+    if mutant.harm is None:
+        return replace(row, harm=mutant.no_harm and f"none known: {mutant.no_harm}")
+    shown = run(mutant.at_its_harm(), workers, shortest=False)
+    where = shown.bounds + ", after a scenario" * bool(mutant.harm.schedule)
+    return replace(
+        row,
+        as_expected=row.as_expected and shown.as_expected,
+        harm=f"{shown.by or shown.ends} at {where}",
+    )
+
+
 def format_bounds(setup: Setup) -> str:
     """Format the bounds for the table."""
     disks = setup.parallel_write
@@ -102,7 +119,7 @@ def run_all(workers: int, *, quiet: bool) -> int:
     failed = []
     mutants = every()
     for mutant in mutants:
-        row = run(mutant, workers)
+        row = with_harm(run(mutant, workers), workers)
         if not quiet:
             print(row, flush=True)
         if not row.as_expected:

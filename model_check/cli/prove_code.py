@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import fill
 
+from model_check.cli.advice import command
 from model_check.proof.prover import solver_version
 from model_check.proof.symbolic.covered_events import (
     ALL,
@@ -30,12 +31,20 @@ from model_check.proof.symbolic.schema import declared
 from model_check.proof.symbolic.scope import FIXED, LIMITS
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
+from model_check.raft.property_tiers import TIERS
 from model_check.raft.setup import PROFILES
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from spec.options import Options
+from spec.properties.base import Tier
 
 MAX_SHOWN_PATHS = 2
 """The number of unproved paths that are shown for each event."""
+REFUTED = (
+    "The step shown is not a step of the abstract protocol, or breaks a rule that the "
+    "proof relies on. The state before it need not be reachable."
+)
+OPEN = "The proof is incomplete."
+MAY_BE_SAFE = "No guarantee is shown to fail, so the rules may still be safe. To find out:"
 EVIDENCE = {
     "counterexample": "are refuted by a real step",
     "unproved": "leave a proof obligation open, without such a step",
@@ -55,6 +64,8 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
         events = chosen(subject, only)
         found = attempt(subject, events, quiet=quiet)
     print(scope(subject, quiet=quiet))
+    if any(event.doubts for event in found):
+        print(meaning_of_failure(subject, found))
     print(verdict(subject, events, found))
     if json_path is not None:
         Path(json_path).write_text(to_json(subject, found), encoding="utf-8")
@@ -62,6 +73,18 @@ def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: 
         return EXIT_VIOLATED
     proved = sum(event.status == "proved" for event in found)
     return EXIT_OK if proved == len(events) else EXIT_STOPPED
+
+
+def meaning_of_failure(subject: Subject, found: Sequence[Found]) -> str:
+    """Say what a failed proof shows about safety, and which command can show more."""
+    meaning = REFUTED if any(event.refuted for event in found) else OPEN
+    conclusion, flags = MAY_BE_SAFE, ["--variant"]
+    if subject.mutant:
+        violated = find(subject.mutant).at_its_harm().noticed_by
+        if TIERS.get(violated) is Tier.SAFETY:
+            conclusion, flags = f"This mutant also violates the guarantee {violated}:", ["--harm"]
+        flags = ["--mutant", subject.mutant, *flags]
+    return "\n".join([fill(meaning, 100), conclusion, command(*flags)])
 
 
 def attempt(subject: Subject, events: Sequence[str], *, quiet: bool) -> list[Found]:

@@ -1,9 +1,6 @@
-"""Report the properties of Raft by tier: those of Figure 3 first, then a count for each tier."""
+"""Report the properties of Raft by tier: those of Figure 3 first."""
 
 from __future__ import annotations
-
-import shlex
-from collections.abc import Sequence
 
 from model_check.core.invariants import Tally
 from model_check.raft.model import RaftModel
@@ -13,11 +10,6 @@ from spec.invariants import FIGURE_3
 from spec.properties.base import Tier
 
 _GUARANTEES = [each.name for each in FIGURE_3]
-_NOT_A_GUARANTEE = {
-    Tier.CONFORMANCE: "This property restates one rule of Raft; it is not a guarantee.",
-    Tier.SUPPORTING: "This invariant supports the guarantees of Raft; it is not one of them.",
-    Tier.PROGRESS: "This property is about progress; it is not a guarantee of safety.",
-}
 
 
 def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
@@ -34,34 +26,21 @@ def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
 
 
 def overview(result: Result, model: RaftModel) -> list[str]:
-    """Return a line for each property of Figure 3, and one for all others that were checked."""
-    holds = "holds" if result.result in ("exhausted", "dead end") else "not violated so far"
-    lines, counts, idle = [], [], 0
-    for tier, tallies in by_tier(result, model).items():
-        for tally in (t for t in tallies if t.property.name in _GUARANTEES):
-            verdict = holds if tally.applies() else "never applied"
-            lines.append(f"{tally.property.title:22}{verdict if tally.holds else 'VIOLATED'}")
-        others = [t for t in tallies if t.property.name not in _GUARANTEES]
-        applied = [t for t in others if t.applies()]
-        idle += len(others) - len(applied)
-        if applied:
-            name = "other safety" if tier is Tier.SAFETY else tier
-            counts.append(f"{name} {sum(t.holds for t in applied)} of {len(applied)}")
+    """Return a line for each property of Figure 3, one for all others, and one for the goals."""
+    is_complete = result.result == "exhausted"
+    holds = "holds" if is_complete else "not violated so far"
+    tallies = [tally for some in by_tier(result, model).values() for tally in some]
+    lines = [
+        f"{t.property.title:22}{holds if t.applies() else 'never applied'}"
+        for t in tallies
+        if t.property.name in _GUARANTEES
+    ]
     causes = {one.subject: one.cause for one in result.scope.of_kind("property")}
     lines += [f"{p.title:22}NOT CHECKED ({causes[p.name]})" for p in FIGURE_3 if p.name in causes]
-    if counts:
-        lines.append(f"{holds}: {', '.join(counts)}" + f"; {idle} never applied" * bool(idle))
+    others = sum(t.applies() for t in tallies if t.property.name not in _GUARANTEES)
+    if others > 1:  # one is that no step fails
+        lines.append(f"{f'{others} other properties':22}{'hold' if is_complete else holds}")
+    possible = {goal.name for goal in result.goals if goal.holds and goal.applicable}
+    if titles := [goal.title.lower() for goal in model.goals() if goal.name in possible]:
+        lines.append(f"Progress stays possible: {', and '.join(titles)}.")
     return lines
-
-
-def advice(result: Result, subject: Sequence[str]) -> str:
-    """Suggest a command that checks only safety, if the violated property is of another category.
-
-    ``subject`` holds the flags that describe the model.
-    """
-    violation = result.trace and result.trace.violation
-    tier = TIERS.get(violation.property.name, Tier.SAFETY) if violation else Tier.SAFETY
-    if not isinstance(result.model, RaftModel) or tier is Tier.SAFETY:
-        return ""
-    command = shlex.join(["python", "-m", "model_check", *subject, "--property", Tier.SAFETY])
-    return f"{_NOT_A_GUARANTEE[tier]} To check safety alone:\n  {command}"

@@ -61,12 +61,16 @@ def changes(before: Server, after: Server, show: Any) -> list[str]:
     ):
         itself = after.voted_for == after.server_id
         lines.append("votes for itself" if itself else f"votes for S{after.voted_for}")
+    elif before.voted_for and not after.voted_for and after.current_term <= before.current_term:
+        lines.append("forgets its vote")
     match before.role, after.role:
         case Candidate(votes_granted=old), Candidate(votes_granted=new) if old < new:
             lines.append(f"has the votes of {', '.join(f'S{i}' for i in sorted(new))}")
     lines += _log_changes(before, after, show)
-    if after.commit_index != before.commit_index:
+    if after.commit_index > before.commit_index:
         lines.append(f"commits up to {after.commit_index}")
+    elif after.commit_index < before.commit_index:
+        lines.append(f"commit index back to {after.commit_index}")
     if isinstance(before.role, Leader) and isinstance(after.role, Leader):
         for name in ("next_index", "match_index"):
             old, new = getattr(before.role, name), getattr(after.role, name)
@@ -90,6 +94,17 @@ def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
     return lines
 
 
+def _append_entries_label(request: AppendEntries, show: Any) -> str:
+    """Name the entries, and the entry before them and the commit index unless these are 0."""
+    words = f"AppendEntries t{request.term}"
+    words += f" {show(request.entries)}" if request.entries else ", none"
+    if request.prev_log_index:
+        words += f" after {request.prev_log_index}@t{request.prev_log_term}"
+    if request.leader_commit:
+        words += f", commit {request.leader_commit}"
+    return words
+
+
 def label(value: Any, show: Any) -> str:
     """Return a short label for an event or a message."""
     match value:
@@ -101,10 +116,8 @@ def label(value: Any, show: Any) -> str:
             return f"vote {'granted' if granted else 'refused'} t{term}"
         case PreVoteResponse(vote_granted=granted):
             return f"pre-vote {'granted' if granted else 'refused'}"
-        case AppendEntries(term=term, entries=()):
-            return f"AppendEntries t{term}, none"
-        case AppendEntries(term=term, entries=entries):
-            return f"AppendEntries t{term} {show(entries)}"
+        case AppendEntries():
+            return _append_entries_label(value, show)
         case AppendEntriesSuccess(term=term, match_index=index):
             return f"success up to {index}, t{term}"
         case AppendEntriesMismatch(term=term, prev_log_index=index):

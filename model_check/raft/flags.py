@@ -7,6 +7,7 @@ from functools import cache
 from typing import Any, NoReturn
 
 from model_check.core.errors import ModelError
+from model_check.diagnostics.suggestions import suggestion
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
 from model_check.raft.setup import (
     ALL_FEATURES,
@@ -37,6 +38,10 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         """Raise ``UsageError``; the caller prints the message and exits."""
+        if message.startswith("unrecognized arguments: "):
+            flag = message.split()[2].partition("=")[0] if message.split()[2:] else ""
+            known = [name for action in self._actions for name in action.option_strings]
+            message += f"; {suggestion(flag, known) or 'see --help'}"
         raise UsageError(message)
 
 
@@ -177,6 +182,20 @@ def parse(flags: str) -> argparse.Namespace:
 def parse_setup(flags: str) -> Setup:
     """Build a setup from a line of flags, such as ``--servers 3 --terms 2 --with snapshot``."""
     return setup_of(parse(flags))
+
+
+def as_text(flags: argparse.Namespace) -> str:
+    """Format parsed flags as a line that ``parse`` reads."""
+    words = []
+    for name in RAFT_FLAGS:
+        flag, value = f"--{name.replace('_', '-')}", getattr(flags, name)
+        if name == "targets" and value:
+            value = ";".join(",".join(map(str, sorted(target))) for target in value)
+        if value is not None:
+            words.append(flag if value is True else f"{flag} {value}")
+    if flags.features:
+        words.append(f"--with {','.join(sorted(flags.features))}")
+    return " ".join(words)
 
 
 @cache

@@ -10,6 +10,9 @@ Each mutant is a file in ``model_check/mutants``, named after it, with these key
   earlier;
 * ``schedule``: if a full search takes too long, the scenario after which the search begins
   (``model_check.explorer.scenarios``);
+* ``[harm]``: if ``noticed_by`` only restates a rule or supports the guarantees, the guarantee or
+  goal that the bug ``violates`` in the end, with an ``explore`` and a ``schedule`` of its own;
+* ``no_harm``: why no guarantee is known to fail, although a supporting invariant does;
 * any number of ``[[patch]]``: in the source of ``module`` (by default ``spec.raft``), ``new``
   replaces ``old``, which must occur exactly once; without ``new``, it is deleted.
 
@@ -36,11 +39,13 @@ import spec.events
 import spec.messages
 import spec.state
 from model_check.core.errors import ModelError
+from model_check.core.properties import NO_EXCEPTION
 from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
 from model_check.raft.lost_disk import driver
 from model_check.raft.lost_disk.scenarios import Scenario
 from model_check.raft.servers import Rules
 from model_check.raft.setup import Setup
+from spec.invariants import FIGURE_3
 from spec.progress import GOALS
 
 FILES = Path(__file__).parent.parent / "mutants"
@@ -75,6 +80,14 @@ class Patch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     module: str = "spec.raft"
 
 
+class Harm(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The search in which a mutant violates a guarantee or stalls the cluster."""
+
+    violates: str
+    explore: str
+    schedule: str = ""
+
+
 class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One mutant, as its file describes it."""
 
@@ -87,6 +100,8 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     explore: str = ""
     alone: bool = False
     schedule: str = ""
+    harm: Harm | None = None
+    no_harm: str = ""
     patches: tuple[Patch, ...] = msgspec.field(name="patch", default=())
 
     def __post_init__(self) -> None:
@@ -126,8 +141,22 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     def only(self) -> list[str]:
         """Return the properties to check: one, all goals, or an empty list for all."""
         goals = [goal.name for goal in GOALS]
+        if self.alone and self.noticed_by == NO_EXCEPTION.name:  # which every search checks
+            return [guarantee.name for guarantee in FIGURE_3]
         alone = goals if self.noticed_by in goals else [self.noticed_by]
         return alone if self.alone else []
+
+    def at_its_harm(self) -> Mutant:
+        """Return the mutant with the bounds and the property that show its harm."""
+        if self.harm is None:
+            return self
+        return msgspec.structs.replace(
+            self,
+            noticed_by=self.harm.violates,
+            explore=self.harm.explore,
+            schedule=self.harm.schedule,
+            alone=True,
+        )
 
 
 def names() -> tuple[str, ...]:
@@ -145,7 +174,7 @@ def find(name: str) -> Mutant:
     try:
         content = msgspec.toml.decode((FILES / f"{name}.toml").read_bytes())
         mutant = msgspec.convert({**content, "file name": name}, Mutant)
-        assert mutant.scenario or mutant.setup
+        assert mutant.scenario or (mutant.setup and mutant.at_its_harm().setup)
     except (ValueError, UsageError) as error:
         raise BadMutant(name, str(error)) from None
     return mutant

@@ -28,16 +28,18 @@ from spec.state import (
 
 State = Any
 """The state of a process: a server, a server with its disk or its clock, or a client."""
+LEGEND = {
+    r"t\d+:\d": "t1:1.3 is an entry of term 1 whose command was created in term 1 at index 3",
+    r"\}&\{": "{1, 2}&{1, 3} is C_old,new, which needs majorities of both",
+    r"Server\(": "omitted fields have their initial values",
+}
+"""The explanation of each notation, by a pattern that finds it in a trace."""
 
 
 class Notation(Model[State, Any, Any, Any]):
     """A base class for models that format the values of ``spec``."""
 
-    notation = (
-        "t1:1.3 is an entry of term 1 whose command was created in term 1 at index 3; "
-        "{1, 2}&{1, 3} is C_old,new, which needs majorities of both; omitted fields have their "
-        "initial values"
-    )
+    notation = "; ".join(LEGEND.values())
 
     def look(self, process: int, state: State) -> Look:
         """Draw a server as in the paper's figures, and any other process as text."""

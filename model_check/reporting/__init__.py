@@ -4,4 +4,5 @@
 code. ``scope`` says what a verdict covers. ``trace`` is a counterexample as users get it, and
 ``trace_step`` one of its steps.
 ``timer`` lets the limits end work that does not test them.
+``memory`` measures the memory of the process and of the machine.
 """

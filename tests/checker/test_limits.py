@@ -24,7 +24,7 @@ from model_check import (
     check,
 )
 from model_check.core.reductions import NONE
-from model_check.reporting.limits import memory_bytes
+from model_check.reporting.memory import memory_bytes
 from model_check.scale.checkpoint import Checkpoints
 
 PROMPTLY_S, ENDLESS_S = 5, 12

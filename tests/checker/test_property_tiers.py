@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from model_check import check
 from model_check.cli.command_line import main
+from model_check.cli.mutants import run, with_harm
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
-from model_check.raft.mutants import Mutant, Patch, load
+from model_check.raft.mutants import Mutant, Patch, every, find, load
 from model_check.raft.property_tiers import TIERS, with_tiers_expanded
 
 SMALL = ["--terms", "2", "--log-length", "1", "--workers", "1"]
@@ -23,7 +25,7 @@ def test_the_report_lists_the_five_raft_guarantees_and_summarises_the_rest(capsy
     lines = capsys.readouterr().out.splitlines()
     at = next(i for i, line in enumerate(lines) if line.startswith(FIGURE_3[0]))
     assert [line.rsplit(None, 1) for line in lines[at : at + 5]] == [[n, "holds"] for n in FIGURE_3]
-    assert all(tier in lines[at + 5] for tier in ("supporting", "conformance", "progress"))
+    assert lines[at + 5].split()[1:] == ["other", "properties", "hold"]
 
 
 def test_details_omit_the_properties_of_disabled_extensions(capsys) -> None:
@@ -32,7 +34,7 @@ def test_details_omit_the_properties_of_disabled_extensions(capsys) -> None:
         assert ("snapshots_agree" in capsys.readouterr().out) == is_listed
 
 
-def test_a_violation_outside_the_safety_tier_suggests_the_safety_command(capsys) -> None:
+def test_a_violation_outside_the_safety_tier_leads_to_the_harm(capsys) -> None:
     assert main(["--mutant", "B03", "--servers", "3", "--workers", "1"]) == 12
     out = capsys.readouterr().out
     assert "it is not a guarantee" in out
@@ -41,6 +43,37 @@ def test_a_violation_outside_the_safety_tier_suggests_the_safety_command(capsys)
     out = capsys.readouterr().out
     assert "violated: Election Safety" in out
     assert "not a guarantee" not in out
+
+
+@pytest.mark.parametrize(
+    ("flags", "advised"),
+    [
+        ("--mutant B31", "--mutant B31 --harm"),
+        ("--mutant B31 --property safety", "--mutant B31 --harm"),
+        ("--mutant B27", "--variant --mutant B27 --terms 2"),
+        ("--servers 2 --terms 1 --property safety", "--variant --servers 2 --terms 1"),
+    ],
+)
+def test_advice_never_narrows_the_check(flags, advised, capsys) -> None:
+    main(flags.split())
+    _, command = capsys.readouterr().out.split("python -m model_check ")
+    assert command.splitlines()[0] == advised
+
+
+def test_a_mutant_that_breaks_a_supporting_invariant_shows_its_harm_or_says_why_not() -> None:
+    harms = {name for name, tier in TIERS.items() if tier == "safety"}
+    harms |= {"no_exception", "leader_can_be_elected", "leader_can_commit"}
+    for mutant in every():
+        if mutant.harm:
+            assert mutant.harm.violates in harms, mutant.name
+        elif TIERS.get(mutant.noticed_by) == "supporting" and not mutant.scenario:
+            assert mutant.no_harm, f"add [harm] or no_harm to {mutant.name}.toml"
+
+
+def test_the_mutant_table_rejects_bounds_that_show_no_harm() -> None:
+    right = find("B03")
+    wrong = replace(right, harm=replace(right.harm, explore="--servers 1 --terms 1"))
+    assert [with_harm(run(one, 1), 1).as_expected for one in (right, wrong)] == [True, False]
 
 
 def test_simulate_accepts_a_tier_name_as_a_property() -> None:

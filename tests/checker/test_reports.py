@@ -21,6 +21,10 @@ def progress_lines(seconds_left):
     return stream.getvalue().splitlines()
 
 
+def test_the_progress_line_shows_states_and_memory():
+    assert {"states", "MiB"} <= set(progress_lines(lambda _: None)[0].split())
+
+
 def test_a_growing_estimate_of_the_time_left_is_not_shown():
     assert not any("left" in line for line in progress_lines(lambda seconds: 3 * seconds))
 
@@ -39,7 +43,7 @@ def test_a_stable_estimate_of_the_time_left_is_shown():
 def test_the_report_states_when_a_side_condition_was_only_sampled(
     monkeypatch, capsys, limit, sample
 ):
-    flags = ["--servers", "2", "--terms", "1", "--log-length", "0"]
+    flags = ["--servers", "2", "--terms", "1", "--log-length", "0", "--details"]
     assert main(flags) == 0
     assert "sampled" not in capsys.readouterr().out
     monkeypatch.setattr(f"model_check.soundness.{limit}", 1)

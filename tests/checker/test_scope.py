@@ -89,7 +89,7 @@ DECISIONS = {
         --pending-everywhere --max-states --max-seconds --max-memory
         only with_facts with_goals scenario limits Limits.states Limits.seconds Limits.memory_bytes
         AnyState.part Model.state_constraint Model.without_shortcuts Model.left_unchecked
-        Model.sampled_under_symmetry
+        Model.sampled_under_symmetry Limits.machine_memory --variant --harm
     """,
     # The verdict says "within these bounds", or that random walks are not exhaustive.
     "is a bound": """
@@ -113,7 +113,7 @@ DECISIONS = {
     """,
     "changes only speed or output": """
         --workers --cluster --shards --checkpoint --resume --json --trace --details --quiet --help
-        --version --list-mutants workers checkpoints report expand options
+        --version --list-mutants workers checkpoints report expand options --help-all shortest
         Model.rank Model.weight Model.kinds Model.name Model.notation Model.name_of Model.show
         Model.kind_of_action Model.kind_of_message Model.description Model.look Model.label
         Model.changes Model.is_crash Model.parts Witness.name Witness.title Witness.sentence

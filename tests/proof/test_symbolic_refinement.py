@@ -68,6 +68,20 @@ def test_a_mutant_is_refuted_by_a_small_step(capsys, mutant, event, guard, line)
     assert line in next(x for x in output.splitlines() if x.strip().startswith("line "))
 
 
+@pytest.mark.parametrize(
+    ("mutant", "event", "meaning", "flag"),
+    [
+        ("B02", "Restart", "violates the guarantee election_safety", "--harm"),
+        ("L24", "StaleTerm", "may still be safe", "--variant"),
+    ],
+)
+def test_a_refutation_says_whether_a_guarantee_fails(capsys, mutant, event, meaning, flag) -> None:
+    _, output = run_proof(capsys, "--mutant", mutant, "--only", event)
+    assert "not a step of the abstract protocol" in output
+    assert meaning in output
+    assert f"--mutant {mutant} {flag}" in output
+
+
 def test_an_unsupported_expression_is_named_and_refutes_nothing() -> None:
     found = first_refused(Subject("server", "X89"), ["RequestVote"])
     assert (found.status, found.evidence) == ("unknown", "unsupported")

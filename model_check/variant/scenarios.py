@@ -1,0 +1,72 @@
+"""The scenarios after which some rungs of the ladder begin; see ``explorer.scenarios``."""
+
+LEADER_RETURNS = """\
+S5: election timeout
+S5 -> S4, S3: RequestVote
+S4, S3 -> S5: vote granted
+S5: client
+S5 -> S3: AppendEntries t1 [
+S3 -> S5: success
+S4: election timeout
+S4 -> S2, S1: RequestVote t2
+S2, S1 -> S4: vote granted t2
+S4: client
+S4 -> S3: AppendEntries t2 [
+S4 -> S5: RequestVote t2
+S5: election timeout
+S5 -> S2, S1: RequestVote t3
+S2, S1 -> S5: vote granted t3
+S3 -> S5: success
+"""
+"""A leader is elected again, and gets a duplicate acknowledgement of an entry that is now gone."""
+
+REPLACED_WRITE = """\
+S3: election timeout
+S3: write completes
+S3 -> S2: RequestVote
+S2: write completes
+S2 -> S3: vote granted
+S3: client
+S2: election timeout
+S2: write completes
+S2 -> S1: RequestVote t2
+S1: write completes
+S1 -> S2: vote granted t2
+"""
+"""A leader is deposed while it writes an entry, which its successor may replace."""
+
+READ_IN_ELECTION = """\
+S1: election timeout
+S1 -> S2: RequestVote t1
+S2 -> S1: vote granted t1
+S1: client
+S1 -> S2, S3: AppendEntries t1 [
+S2, S3 -> S1: success
+S1 -> C1: Ack
+C1 -> S1: InvokeRead
+S2: election timeout
+"""
+"""A leader confirms a read while its successor is being elected."""
+
+LATE_CONFIRMATION = """\
+S1: election timeout
+S1 -> S2, S3: RequestVote t1
+S2, S3 -> S1: vote granted t1
+S1: client
+S1 -> S2, S3, S4, S5: AppendEntries t1 [
+S2, S3, S4, S5 -> S1: success
+S1 -> C1: Ack
+C1 -> S1: InvokeRead
+S1 -> S2: AppendEntries t1, none
+S2 -> S1: success
+S2: election timeout
+S2 -> S4, S5: RequestVote t2
+S4, S5 -> S2: vote granted t2
+S2: client
+S2 -> S4, S5: AppendEntries t2 [
+S4, S5 -> S2: success
+S2 -> C2: Ack
+C2 -> S1: InvokeRead
+C2 -> S1: InvokeRead
+"""
+"""A deposed leader has half of the responses for one read when the next one arrives."""

@@ -1,0 +1,50 @@
+"""Bounds that are too large get a warning, smaller bounds, and a stop before memory runs out."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from model_check.cli.command_line import main
+from model_check.raft.flags import parse_setup
+from model_check.raft.sizes import MEASURED, estimated_states
+from model_check.reporting import memory
+from tests.support.doc_runner import ROOT
+
+
+def test_large_bounds_get_a_warning_and_stop_before_memory_runs_out(monkeypatch, capsys):
+    monkeypatch.setattr("model_check.cli.advice.available_bytes", lambda: 8 << 30)
+    monkeypatch.setattr("model_check.reporting.limits.available_bytes", lambda: 1 << 20)
+    assert main(["--servers", "5", "--terms", "3", "--max-states", "5000"]) == 3
+    out, error = capsys.readouterr()
+    assert "WARNING: these bounds may need" in error
+    assert "--servers 5 --terms 2 --log-length 1" in error
+    assert "before the machine runs out of memory" in out.splitlines()[-1]
+    assert main(["--servers", "3", "--terms", "3"]) == 3
+    assert "WARNING" not in capsys.readouterr().err
+
+
+def test_the_estimates_agree_with_the_documented_runs():
+    page = (ROOT / "docs/results/features.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| `(--[^`]+)` \| ([\d,]+) ", page, re.M)
+    states = {parse_setup(flags): int(count.replace(",", "")) for flags, count in rows}
+    for setup in (parse_setup(str(bounds)) for bounds in MEASURED):
+        assert estimated_states(setup) == pytest.approx(states[setup], rel=0.2)
+
+
+@pytest.mark.parametrize(("limit", "available"), [("max", 8192), ("5000", 1300)])
+def test_available_memory_respects_an_enclosing_cgroup(monkeypatch, tmp_path, limit, available):
+    files = {
+        "meminfo": "MemTotal: 16 kB\nMemAvailable: 8 kB\n",
+        "self/cgroup": "0::/outer/inner\n",
+        "outer/memory.max": limit,
+        "outer/memory.current": "4000\n",
+        "outer/memory.stat": "inactive_file 100\nactive_file 200\n",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    monkeypatch.setattr(memory, "PROC", tmp_path)
+    monkeypatch.setattr(memory, "CGROUPS", tmp_path)
+    assert memory.available_bytes() == available

@@ -1,0 +1,194 @@
+"""``--variant`` tells safe changes to the rules from unsafe ones.
+
+Each file in ``variants/`` has patches to ``spec/``, the right ``result``, and some properties that
+must be reported to fail. The tests apply the patches to a copy, as a user would.
+"""
+
+from __future__ import annotations
+
+import json
+import shlex
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from model_check import rerun
+from model_check.cli.command_line import main
+from model_check.explorer.scenarios import parse, play
+from model_check.raft.flags import as_text
+from model_check.raft.flags import parse as parse_flags
+from model_check.raft.model import RaftModel
+from model_check.raft.mutants import every, find, load
+from model_check.raft.property_tiers import TIERS
+from model_check.raft.servers import RULES
+from model_check.raft.setup import FEATURES
+from model_check.runs.stepper import Path as Run
+from model_check.variant.climb import Climb
+from model_check.variant.ladder import EXTENSIONS, SMALL, Need, Rung, bounds, ladder
+from tests.support.doc_runner import ROOT
+
+VARIANTS = {
+    path.stem: tomllib.loads(path.read_text(encoding="utf-8"))
+    for path in sorted(Path(__file__).with_name("variants").glob("*.toml"))
+}
+EXIT_CODES = {"safe": 0, "inconclusive": 3, "unsafe": 12, "dead end": 14}
+TINY = Rung("tiny", bounds(2, 2, 1))
+FIRST_RUNGS_ONLY = """
+from model_check.variant import ladder
+ladder.SMALL, ladder.LARGE = ladder.SMALL[:4], ()
+"""
+
+
+def edited_files(name):
+    files = {}
+    for patch in VARIANTS[name]["patch"]:
+        text = files.get(patch["file"]) or (ROOT / patch["file"]).read_text(encoding="utf-8")
+        assert text.count(patch["old"]) == 1, f"{name}: {patch['old']}"
+        files[patch["file"]] = text.replace(patch["old"], patch["new"])
+    return files
+
+
+def assert_answer(name, folder, prelude=""):
+    shutil.copytree(ROOT / "spec", folder / "spec")
+    (folder / "model_check").symlink_to(ROOT / "model_check")
+    for file, text in edited_files(name).items():
+        (folder / file).write_text(text, encoding="utf-8")
+    program = f"{prelude}\nfrom model_check.__main__ import run\nrun()"
+    command = [sys.executable, "-c", program, "--variant", "--workers", "1", "--json", "out.json"]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
+    expected = VARIANTS[name]
+    assert done.returncode == EXIT_CODES[expected["result"]], done.stdout + done.stderr
+    assert done.stdout.splitlines()[-1].startswith(f"{expected['result']}: ")
+    failures = json.loads((folder / "out.json").read_text(encoding="utf-8"))["failures"]
+    assert set(expected["fails"]) <= {failure["name"] for failure in failures}
+
+
+def climbs_every_rung(name):
+    return VARIANTS[name]["result"] != "unsafe"
+
+
+@pytest.mark.parametrize("name", VARIANTS)
+def test_the_patches_of_a_variant_apply(name):
+    assert edited_files(name)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param(n, marks=pytest.mark.long if climbs_every_rung(n) else ()) for n in VARIANTS],
+)
+def test_a_variant_gets_its_answer(name, tmp_path):
+    assert_answer(name, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [*filter(climbs_every_rung, VARIANTS)])
+def test_a_variant_that_is_not_unsafe_gets_its_answer_on_the_first_rungs(name, tmp_path):
+    assert_answer(name, tmp_path, FIRST_RUNGS_ONLY)
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "name",
+    [
+        m.name
+        for m in every()
+        if not m.scenario and TIERS.get(m.at_its_harm().noticed_by) == "safety"
+    ],
+)
+def test_the_ladder_passes_no_unsafe_mutant_even_without_its_known_bounds(name):
+    mutant = find(name)
+    rungs = ladder(mutant.flags.features | mutant.at_its_harm().flags.features, None)
+    answers = (Climb(rules=load(mutant)).run([rung]) for rung in rungs)
+    assert any(answer.worst and answer.worst.trace.violation for answer in answers)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["B28", "X10"])
+def test_a_scenario_exposes_bugs_that_need_five_servers_and_three_terms(name):
+    answer = Climb(rules=load(find(name))).run([rung for rung in SMALL if rung.scenario])
+    assert answer.worst.failed.name == "match_index_truthful"
+
+
+def test_every_extension_has_rungs_and_raft_allows_their_scenarios():
+    assert EXTENSIONS.keys() == set(FEATURES)
+    for rung in (*SMALL, *(rung for some in EXTENSIONS.values() for rung in some)):
+        run = Run(RaftModel(rung.setup), properties=[])
+        assert bool(play(parse("", rung.scenario), lambda _, run=run: run)[1]) == bool(
+            rung.scenario
+        )
+
+
+def test_given_bounds_are_passed_on_unchanged():
+    for flags in (mutant.flags for mutant in every()):
+        assert parse_flags(as_text(flags)) == flags
+
+
+@pytest.fixture
+def variant(monkeypatch, capsys, tmp_path):
+    """Return a function that runs ``--variant`` on a short ladder."""
+
+    def run(flags="", rungs=(TINY,)):
+        monkeypatch.setattr("model_check.cli.variant.ladder", lambda *_: list(rungs))
+        file = tmp_path / "out.json"
+        code = main(["--variant", "--workers", "1", "--json", str(file), *shlex.split(flags)])
+        return code, capsys.readouterr().out, json.loads(file.read_text(encoding="utf-8"))
+
+    return run
+
+
+def test_a_difference_is_listed_and_does_not_end_the_check(variant):
+    code, out, result = variant("--mutant X82")
+    assert code == 0
+    assert "next_index begins after the log" in out.partition("differ from Figure 2")[2]
+    assert "hold up to 2/2/1" in out.splitlines()[-1]
+    assert "not covered: membership" in out.splitlines()[-1]
+    page = (ROOT / "docs/variants.md").read_text(encoding="utf-8")
+    assert [name for name in (*result, *result["searches"][0]) if f"`{name}`" not in page] == []
+
+
+@pytest.mark.slow
+def test_a_supporting_invariant_alone_is_inconclusive_and_so_is_the_advised_command(variant):
+    code, out, result = variant("--mutant B27")
+    assert (code, result["violated"]) == (3, "next_index_above_match_index")
+    assert "must not undo an acknowledgement" in " ".join(out.split())
+    code, _, result = variant(out.split("python -m model_check ")[1].splitlines()[0])
+    assert (code, result["searches"][-1]["flags"]) == (3, bounds(2, 3, 2))
+
+
+@pytest.mark.parametrize(("need", "expected"), [(Need.OPTIONAL, 0), (Need.REQUIRED, 3)])
+def test_a_search_that_is_cut_off_is_never_called_covered(variant, need, expected):
+    code, out, result = variant("--max-states 500", [TINY, Rung("large", bounds(3, 3, 2), need)])
+    covered, _, left_out = out.splitlines()[-1].partition("not covered: ")
+    assert code == expected
+    assert "3/3/2" not in covered
+    assert left_out.startswith("3/3/2 (more than 500 states)")
+    assert "3/3/2" in [omission["subject"] for omission in result["scope"]["omissions"]]
+
+
+def test_a_time_limit_or_an_interrupt_gives_no_answer(variant):
+    def interrupt(_):
+        raise KeyboardInterrupt
+
+    assert variant("--max-seconds 0.001")[0] == 3
+    assert Climb(rules=RULES, on_progress=interrupt).run([TINY]).exit_code == 130
+
+
+@pytest.mark.parametrize("flag", ["--variant", "--harm"])
+def test_a_saved_counterexample_has_the_bounds_at_which_it_was_found(flag, tmp_path):
+    assert main(["--mutant", "B03", flag, "--trace", str(tmp_path / "run.json")]) == 12
+    saved = json.loads((tmp_path / "run.json").read_text(encoding="utf-8"))
+    assert "election_safety" in rerun(saved["setup"], [step["title"] for step in saved["steps"]])
+
+
+@pytest.mark.parametrize(
+    "flags", ["--property safety", "--no-facts", "--no-goals", "--mutant D01", "--clients 2"]
+)
+def test_what_the_ladder_cannot_honour_is_refused(flags, capsys):
+    assert main(["--variant", *flags.split()]) == 2
+    assert capsys.readouterr().err.count("\n") == 1
