@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
 
-from impl.redis.connection import Client
 from impl.storage.storage import WAL_BYTES
 from impl.testing.background import until
 from impl.testing.log_capture import Log
@@ -109,7 +108,7 @@ async def check_closed_connections(loop: NetworkLoop) -> None:
         return [
             f"{type(protocol).__name__} at {machine.name}"
             for protocol, machine in closed.items()
-            if not machine.is_dead and isinstance(protocol, Client)
+            if not machine.is_dead
         ]
 
     await until(loop, lambda: not alive(), RECOVERY_S)
