@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import msgspec
 
 from impl.backup.restore import restore, stopped
 from impl.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, verify
 from impl.config.address import parse_members
-from impl.testing.background import until
-from impl.testing.final_checks import RECOVERY_S
 from impl.testing.nodes import ServerNode
 from impl.testing.situations import Situation
 from impl.testing.system_under_test import System
@@ -38,7 +38,7 @@ async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
     return saved
 
 
-async def restore_cluster(system: System, source: ServerNode) -> None:
+async def restore_cluster(system: System, source: ServerNode, loses_disk: bool = False) -> None:
     """Replace all directories of an idle cluster by a fresh backup. Its clients notice no loss."""
     saved, operator = await save(system, source), system.operator
     if saved is None:
@@ -62,11 +62,27 @@ async def restore_cluster(system: System, source: ServerNode) -> None:
         assert snapshot is not None, "a restored directory has a snapshot"
         chunks = list(storage.snapshot_chunks(snapshot.data))
     system.expect_new_cluster(snapshot.last_included_index, chunks)
+    if loses_disk and len(operator.nodes) >= 3:
+        await _lose_disk_before_all_have_run(system)
     await operator.start()
-
-    def all_have_an_id() -> bool:
-        return all(node.process.admission.identity.cluster for node in operator.nodes)
-
-    assert await until(system.loop, all_have_an_id, RECOVERY_S), "a restored cluster gets no ID"
     await system.heal()
     system.situations.reach(Situation.RESTORE)
+
+
+async def _lose_disk_before_all_have_run(system: System) -> None:
+    """Let a bare majority write and go down. One of them then restarts empty, with the others."""
+    nodes = system.operator.nodes
+    majority = len(nodes) // 2 + 1
+    early, late = nodes[:majority], nodes[majority:]
+    for node in early:
+        node.start()
+    await system.traffic.insist(early[0], b"SET", b"t1")
+    for node in early:
+        node.kill()
+    system.note(f"{early[0]} loses its disk, and restarts with the nodes that have not run yet")
+    early[0].wipe()
+    for node in (early[0], *late):
+        node.start()
+    await asyncio.sleep(1.5)
+    await system.traffic.request(late[0], b"GET", b"t1")
+    system.history.check()

@@ -78,6 +78,8 @@ class System:
         self._cluster_id: ClusterId | None = None
         self._is_time_reliable = True
         self._has_checked_reports = False
+        self.may_report_data_loss = False
+        """Whether a copy of a directory may have run."""
 
     def _draw_network(self) -> None:
         self.loop.split_share = self._random.choice([0, 0.05])
@@ -135,6 +137,13 @@ class System:
 
         self.injector.disturbances.add("procedure")
         self.spawn(in_turn(), wait)
+
+    def run_alone(self, procedure: Work) -> None:
+        """Heal, and run a procedure to its end with no fault beside it."""
+        with closing(procedure):
+            self.run(self.heal())
+            self.injector.disturbances.add("procedure")
+            self.run(procedure)
 
     def close(self, failure: BaseException | None) -> None:
         """End the example. Run the final checks unless it has failed, and explain any failure."""
@@ -211,7 +220,7 @@ class System:
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
         await final_checks.check_closed_connections(self.loop)
-        final_checks.check_logs(self.loop.log, allow_data_loss=self._has_checked_reports)
+        final_checks.check_logs(self.loop.log, allow_data_loss=self.may_report_data_loss)
         self.check_properties()
         self.check_cluster_id()
         self.check_locks()
@@ -234,6 +243,7 @@ class System:
         await self.heal()
         if self.may_check_reports:  # a procedure may have changed the members meanwhile
             node, self._has_checked_reports = self.node(selector), True
+            self.may_report_data_loss = True
             self.note(f"lasting fault: {name} of {node}")
             self.injector.record(name, node)
             await fault_report_checks.check_reported(self.operator, name, node)
