@@ -140,6 +140,8 @@ def _why_empty(member: Monitored) -> str:
         return ""
     needs = "a quorum of the others" if own.identity.cluster else "this version on all members"
     counted = introduction_in(peer, member.peers.offers()[peer]).members
+    if own.has_entries and member.settings.member not in counted:
+        return ""  # a learner has no vote to regain
     if counted == {peer, member.settings.member}:
         needs = f"`raftctl member takeover {peer}`"
     return (

@@ -73,11 +73,16 @@ def _deferred_collection(root: Path) -> Iterator[None]:
     finally:
         # All objects of the simulation are still in the youngest generation.
         for file in [each for each in gc.get_objects(0) if type(each) is io.FileIO]:
-            if str(getattr(file, "name", "")).startswith(str(root)):
+            if not file.closed and _path_of(file).is_relative_to(root):
                 file.close()  # the caller may still refer to a process that has left it open
         gc.collect(0)
         if was_enabled:
             gc.enable()
+
+
+def _path_of(file: io.FileIO) -> Path:
+    """Return where an open file is, even if it is a temporary one without a name."""
+    return Path(f"/proc/self/fd/{file.fileno()}").resolve()
 
 
 @contextmanager

@@ -182,6 +182,21 @@ def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path,
     run_scenario(scenario)
 
 
+@pytest.mark.usefixtures("restores_without_id")
+def test_a_pair_that_loses_a_disk_before_it_has_an_id_can_take_over(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode) -> None:
+        assert await n1.ask("SET", "k", "v") == b"OK"
+        restore_on(await save(n1, tmp_path / "saved"), n1, n2)
+        wipe(n2)
+        start(n1, n2)
+        await asyncio.sleep(2)
+        assert "`raftctl member takeover 1`" in texts(n1)
+        await take_over(n1)
+        await all_have(operator, b"v")
+
+    run_scenario(scenario, 2)
+
+
 # --- Pairs --------------------------------------------------------------------------------------
 
 
