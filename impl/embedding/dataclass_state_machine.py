@@ -151,7 +151,7 @@ class ObjectMachine(Application):
         """Run one command, and return its encoded result or exception."""
         try:
             args = command.decode(form, data)
-            if is_format_1(form) and self._has_other_types(command, len(args)):
+            if form > 0 and self._has_other_types(command, form):  # format 1
                 check_nothing_dropped(parse(data), parse(encode(args)))
             value = command.run(target, args)
         except Unreadable as error:

@@ -9,7 +9,7 @@ from typing import Any
 from msgspec.msgpack import encode
 
 from impl.embedding import format_1
-from impl.embedding.codec.base import CodecError, Refused, Unreadable, parse, serialize
+from impl.embedding.codec.base import MAX_DEPTH, CodecError, Packing, Refused, Unreadable, parse, serialize
 from impl.embedding.codec.exceptions import (
     loaded_class,
     pack_exception,
@@ -25,6 +25,10 @@ RAISED = b"\xc1"
 NONE = encode(None)
 TEXT_LENGTH = 1000
 """How much of the text of an exception is sent, to verify it and to stand in for it."""
+TOO_LARGE = f"it exceeds {MAX_BYTES:,} bytes"
+
+_ANY_PACKING = Packing()
+"""Shared by all results, since nothing depends on what their encoding has needed."""
 
 
 def of_value(command: Command, form: int, value: object) -> bytes:
@@ -32,8 +36,12 @@ def of_value(command: Command, form: int, value: object) -> bytes:
     if value is None and command.returns_none:
         return NONE
     try:
-        data = encode(value) if is_format_1(form) else command.result.encode(value)
-        _check_size(data)
+        if is_format_1(form):
+            data = encode(value)
+        else:
+            data = serialize(command.result.pack(value, _ANY_PACKING, MAX_DEPTH))
+        if len(data) > MAX_BYTES:
+            raise Refused(TOO_LARGE)
     except Exception as error:
         return of_exception(command.title, form, _unusable(command, error))
     return data
@@ -52,7 +60,8 @@ def of_exception(title: str, form: int, error: BaseException) -> bytes:
             data = encode((*names, args, others, note))
         else:
             data = serialize((*names, text, pack_exception(error), note))
-        _check_size(data)
+        if len(data) > MAX_BYTES:
+            raise Refused(TOO_LARGE)
     except Exception as why:
         substitute = _substitute(kind.__qualname__, text, why)
         return of_exception(title, form, substitute.with_traceback(error.__traceback__))
@@ -86,11 +95,6 @@ def _exception_in(form: int, data: bytes) -> Exception:
         error = _substitute(name, text, why)
     vars(error)["__notes__"] = [*getattr(error, "__notes__", ()), note]
     return error
-
-
-def _check_size(data: bytes) -> None:
-    if len(data) > MAX_BYTES:
-        raise Refused(f"it exceeds {MAX_BYTES:,} bytes")
 
 
 def _text_of(error: BaseException) -> str:
