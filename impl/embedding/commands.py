@@ -12,6 +12,7 @@ from types import GenericAlias, NoneType
 from typing import Any, TypeVar, cast, get_type_hints, overload
 from zlib import crc32
 
+from msgspec import ValidationError
 from msgspec.msgpack import encode
 
 from impl.embedding import format_1
@@ -171,11 +172,14 @@ class Command:
 
     def decode(self, form: int, data: bytes) -> tuple[Any, ...]:
         """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
-        decoder = self._decoders.get(form)
-        args: tuple[Any, ...] = (
-            decode_with(decoder, data) if decoder else self.arguments.decode(data)
-        )
-        return args
+        if (decoder := self._decoders.get(form)) is not None:
+            if is_format_1(form):
+                return tuple(decode_with(decoder, data))
+            try:
+                return decoder(data)
+            except ValidationError:
+                pass  # only the codec decides that a call is unreadable
+        return tuple(self.arguments.decode(data))
 
     def decode_result(self, form: int, data: bytes) -> Any:
         return self._decode_old_result(data) if is_format_1(form) else self.result.decode(data)

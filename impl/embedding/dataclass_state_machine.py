@@ -19,7 +19,7 @@ from impl.embedding.base_state_machine import Application, Digest, describe, is_
 from impl.embedding.codec import descriptions
 from impl.embedding.codec.base import ChecksumPacking, Unreadable, parse
 from impl.embedding.codec.delegated import check_nothing_dropped
-from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command, is_format_1
+from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command
 from impl.embedding.internal_state import Coordination
 from impl.embedding.schema import Schema
 from impl.embedding.versions import Announcement, has_format_2

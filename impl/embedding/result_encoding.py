@@ -9,7 +9,15 @@ from typing import Any
 from msgspec.msgpack import encode
 
 from impl.embedding import format_1
-from impl.embedding.codec.base import MAX_DEPTH, CodecError, Packing, Refused, Unreadable, parse, serialize
+from impl.embedding.codec.base import (
+    MAX_DEPTH,
+    CodecError,
+    Packing,
+    Refused,
+    Unreadable,
+    parse,
+    serialize,
+)
 from impl.embedding.codec.exceptions import (
     loaded_class,
     pack_exception,

@@ -191,6 +191,17 @@ def test_diverged_members_all_stop_and_any_dump_can_be_restored(place, tmp_path)
         assert shop.read(lambda shop: shop.stock) == chosen
 
 
+def test_blocking_client_watches_and_its_client_refuses_another_event_loop(launch):
+    address, peers = addresses(2).values()
+    words = "--member", 1, "--members", f"1={peers}", "--listen-clients", address
+    launch("", "-m", "impl", "serve", *words, "--data-dir", "data")
+    with checked_raft.BlockingClient([address], timeout_s=PATIENCE_S) as client:
+        client.call(checked_raft.Client.set, "key", "value")
+        with pytest.raises(RuntimeError, match="belongs to another event loop"):
+            asyncio.run(client._client.get("key"))
+        assert next(client.watch("k", "0")).value == b"value"
+
+
 # --- Programs -----------------------------------------------------------------------------------
 
 
@@ -419,7 +430,11 @@ def test_mypy_checks_the_argument_and_result_types_of_calls(tmp_path):
         "    left: int = await shop.call(Inventory.take, 'tea', count=1)\n"
         "    await shop.call(Inventory.take, 'tea', 'one')\n"
         "    text: str = await shop.read(lambda inventory: inventory.stock['tea'])\n"
+        "from checked_raft.testing import ObjectStateMachine\n"
+        "class Machine(ObjectStateMachine[Inventory], kind=Inventory):\n"
+        "    def count(self) -> int: return len(self.state.stock)\n"
+        "    def misspelt(self) -> object: return self.state.stok\n"
     )
     words = [sys.executable, "-m", "mypy", "--follow-imports=silent", tmp_path / "program.py"]
     lines = subprocess.run(words, cwd=ROOT, capture_output=True, text=True).stdout.splitlines()
-    assert {line.split(":")[1] for line in lines if ": error:" in line} == {"5", "6"}
+    assert {line.split(":")[1] for line in lines if ": error:" in line} == {"5", "6", "10"}

@@ -3,19 +3,21 @@
 import errno
 import json
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
-from decimal import Decimal
+from datetime import UTC, datetime, timedelta, timezone
+from decimal import ConversionSyntax, Decimal, InvalidOperation
 from pathlib import Path
 from typing import Any
 from uuid import UUID, uuid4
 
 import pytest
 
-from checked_raft import CommandRaised, TooLarge, command, now
+from checked_raft import CommandRaised, TooLarge, Unavailable, command, now
 from checked_raft.testing import Simulation
+from impl.embedding import versions
 from tests.embedding.generated_types import Colour, picture
+from tests.embedding.sample_objects import till_version
 from tests.embedding.test_codec import Square, Taxed, nested
-from tests.embedding.test_replicated import status
+from tests.embedding.test_replicated import deploy, status
 
 
 @dataclass
@@ -139,6 +141,49 @@ def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
             cluster.wait(5)
 
 
+# --- Members of format 1 ------------------------------------------------------------------------
+
+
+@pytest.fixture
+def format_1(monkeypatch):
+    """Make members announce themselves as release e2fe87c8 does, until ``undo``."""
+    monkeypatch.setattr(
+        versions, "announcement_of", lambda commands: {n: c.versions for n, c in commands.items()}
+    )
+    return monkeypatch
+
+
+@dataclass
+class Diary:
+    """Format 1 has its types, but not all of their values."""
+
+    at: datetime | None = None
+
+    @command
+    def note(self, at: datetime) -> None:
+        self.at = at
+
+
+def test_an_argument_that_format_1_would_change_waits_for_the_upgrade(format_1):
+    local = datetime(2026, 1, 1, tzinfo=timezone(timedelta(hours=1)))
+    with Simulation(Diary) as cluster:
+        cluster.call(Diary.note, local.astimezone(UTC))
+        with pytest.raises(Unavailable, match="would change an argument"):
+            cluster.call(Diary.note, local)
+        format_1.undo()
+        deploy(cluster, Diary, 1, 2, 3)
+        cluster.call(Diary.note, local)
+        assert cluster.read(lambda diary: diary.at.year) == 2026
+
+
+def test_a_rollback_drops_no_field_from_an_entry_of_format_1(format_1):
+    old, new = till_version(1), till_version(2)
+    with Simulation(new, snapshot_entries=100) as cluster:
+        cluster.call(new.sell, new.SALE(new.CURRENCY.EUR, "gift"))
+        with pytest.raises(AssertionError, match="data in the field note, which its class lacks"):
+            deploy(cluster, old, 1, 2)
+
+
 # --- Exceptions ---------------------------------------------------------------------------------
 
 
@@ -171,6 +216,8 @@ EXCEPTIONS = {
     "file": lambda: FileNotFoundError(errno.ENOENT, "missing", "name"),
     "json": lambda: json.JSONDecodeError("bad", "{", 1),
     "attribute": lambda: AttributeError("no x", name="x", obj=object()),
+    "nested": lambda: RuntimeError(KeyError(Decimal(1))),
+    "decimal": lambda: InvalidOperation([ConversionSyntax]),
     "iteration": lambda: StopIteration(1),
     "path": lambda: ValueError(Path("x")),
     "surrogate": lambda: ValueError("\ud800"),
