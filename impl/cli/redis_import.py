@@ -7,6 +7,7 @@ only if it differs from the cluster's, which keeps the last run before the cutov
 from __future__ import annotations
 
 import asyncio
+import re
 import ssl
 import sys
 import time
@@ -53,6 +54,11 @@ expire early.
 """
 EXIT_SKIPPED = 5
 """The exit code if some keys cannot be stored in a cluster."""
+LOSS_INDICATORS = (
+    *(b"run_id", b"master_replid", b"evicted_keys"),
+    *(b"cmdstat_flushall", b"cmdstat_flushdb", b"cmdstat_swapdb"),
+)
+"""The fields of INFO that change when Redis replaces or drops its data."""
 
 
 class Server:
@@ -143,20 +149,21 @@ class Copy:
                     await self._copy_batch(keys)
                     bar.update(len(keys))
 
-    async def delete(self) -> None:
-        """Delete the keys that Redis does not have as strings."""
+    async def find_surplus(self) -> list[bytes]:
+        """Return the cluster's keys that Redis does not have as strings."""
         self.redis.database = self.store.database = self.number
+        surplus = []
         async for keys in self.store.scan():
             types = await self.redis.ask([("TYPE", key) for key in keys or ()])
-            gone = [key for key, kind in zip(keys or (), types, strict=True) if kind != b"string"]
-            if gone:
-                await _check_source(self.redis, deletes=True)
-                if self.redis.connections > 1:
-                    raise Refused(
-                        "--delete stopped: the connection to Redis broke, so it may have lost keys"
-                    )
-                (count,) = await self.store.ask([("DEL", *gone)])
-                self.deleted += count
+            surplus += [k for k, kind in zip(keys or (), types, strict=True) if kind != b"string"]
+        return surplus
+
+    async def delete(self, keys: list[bytes]) -> None:
+        """Delete keys of the cluster."""
+        self.store.database = self.number
+        for start in range(0, len(keys), BATCH_KEYS):
+            (count,) = await self.store.ask([("DEL", *keys[start : start + BATCH_KEYS])])
+            self.deleted += count
 
     async def _copy_batch(self, keys: list[bytes]) -> None:
         queries = [look for key in keys for look in (("TYPE", key), ("STRLEN", key))]
@@ -223,18 +230,53 @@ class Copy:
         }
 
 
-async def _check_source(redis: Server, *, deletes: bool) -> None:
-    """Reject a source that may lack keys. With ``deletes``, require proof that it is complete.
+@dataclass(frozen=True, slots=True)
+class Fingerprint:
+    """The state of the source at one moment. Two of them show whether it may have lost keys."""
 
-    HELLO needs no permission, and INFO also works before Redis 6.
-    """
-    hello, *infos = await redis.ask(
-        [("HELLO", 2), ("INFO", "replication"), ("INFO", "cluster")], ""
-    )
+    connections: int
+    info: dict[bytes, bytes]
+    sizes: dict[int, int]
+    """The number of keys in each database that is to be copied."""
+
+    def discontinuity(self, before: Fingerprint) -> str:
+        """Return why this may not be the data set of ``before``, or the empty string."""
+        if self.connections != before.connections:
+            return "the connection to Redis broke"
+        for name in LOSS_INDICATORS:
+            if self.info.get(name) != before.info.get(name):
+                return f"Redis has replaced or dropped data (INFO shows another {name.decode()})"
+        return ""
+
+    def persistent_keys(self, database: int) -> int:
+        """Return the number of keys without a TTL; of all keys, if INFO is not allowed."""
+        counts = re.match(rb"keys=(\d+),expires=(\d+)", self.info.get(b"db%d" % database, b""))
+        return int(counts[1]) - int(counts[2]) if counts else self.sizes.get(database, 0)
+
+
+def _check_unchanged(before: Fingerprint, after: Fingerprint, *, deletes: bool) -> None:
+    """Reject a source that has lost keys; with ``deletes``, also one that may have."""
+    reason = after.discontinuity(before)
+    if reason and any(after.sizes.get(n, 0) < size for n, size in before.sizes.items()):
+        raise Refused(f"{reason}, and it has fewer keys than before")
+    if deletes and reason:
+        raise Refused(f"nothing was deleted: {reason}, so it may have lost keys")
+    if deletes and any(after.persistent_keys(n) < before.persistent_keys(n) for n in before.sizes):
+        raise Refused("nothing was deleted: Redis has fewer keys than before, so stop its clients")
+
+
+async def _read_info(redis: Server) -> dict[bytes, bytes]:
+    """Return the fields of HELLO, which needs no permission, and of INFO, which is older."""
+    hello, *infos = await redis.ask([("HELLO", 2), ("INFO",), ("INFO", "commandstats")], "")
     info_fields = dict(zip(hello[::2], hello[1::2], strict=True)) if isinstance(hello, list) else {}
     for info in infos:
         if isinstance(info, bytes):
             info_fields |= dict(line.partition(b":")[::2] for line in info.splitlines())
+    return info_fields
+
+
+def _check_source(info_fields: dict[bytes, bytes], *, deletes: bool) -> None:
+    """Reject a source that may lack keys. With ``deletes``, require proof that it is complete."""
     link = info_fields.get(b"master_link_status")
     if link not in (None, b"up"):
         raise Refused(
@@ -250,8 +292,8 @@ async def _check_source(redis: Server, *, deletes: bool) -> None:
         )
 
 
-async def _database_sizes(redis: Server, number: int | None, deletes: bool) -> dict[int, int]:
-    """Check the source, and return the number of keys in each database that is to be copied."""
+async def _inspect(redis: Server, number: int | None, deletes: bool) -> Fingerprint:
+    """Check the source, and return its fingerprint."""
     sizes = {}
     for redis.database in range(1 << 16) if number is None else (number,):
         try:
@@ -263,10 +305,11 @@ async def _database_sizes(redis: Server, number: int | None, deletes: bool) -> d
                 break
             raise CommandFailed(f"{error}; to copy only database 0, add /0 to the URL") from None
     redis.database = min(sizes)
-    await _check_source(redis, deletes=deletes)
+    info = await _read_info(redis)
+    _check_source(info, deletes=deletes)
     if deletes and not any(sizes.values()):
         raise Refused("Redis is empty, so --delete would remove everything: use FLUSHDB for that")
-    return sizes
+    return Fingerprint(redis.connections, info, sizes)
 
 
 async def _import(
@@ -278,20 +321,19 @@ async def _import(
 ) -> None:
     """Copy one database, or all that Redis has; ``copies`` records the progress."""
     with closing(Server("Redis", source)) as redis, closing(Server("the cluster", target)) as store:
-        sizes = await _database_sizes(redis, number, deletes)
-        for database, size in sizes.items():
+        before = await _inspect(redis, number, deletes)
+        for database, size in before.sizes.items():
             copies.append(copy := Copy(database, redis, store))
             if size and database < DATABASES:
                 await copy.run(size)
             elif size:
                 copy.left_out[f"in a database beyond {DATABASES - 1}"] = size
-        if redis.connections > 1:
-            sizes_now = await _database_sizes(redis, number, deletes)
-            if any(sizes_now.get(database, 0) < size for database, size in sizes.items()):
-                raise Refused("the connection to Redis broke, and it has fewer keys than before")
-        for copy in copies:
-            if deletes and copy.number < DATABASES:
-                await copy.delete()
+        pruned = [copy for copy in copies if deletes and copy.number < DATABASES]
+        surplus = [await copy.find_surplus() for copy in pruned]
+        # Redis is not read after this check, so no later change of it can cause a deletion.
+        _check_unchanged(before, await _inspect(redis, number, deletes), deletes=deletes)
+        for copy, keys in zip(pruned, surplus, strict=True):
+            await copy.delete(keys)
 
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
@@ -322,7 +364,7 @@ def import_command(
     Run this while your application still uses Redis, and repeat it: only changes are written. Then
     stop the application, run this a last time with --delete, and start the application with the new
     address. --delete is refused if Redis is empty, is part of a Redis Cluster, is a replica whose
-    link is not known to be up, or if the connection to it breaks.
+    link is not known to be up, or if it loses keys or the connection during the run.
 
     Exit code 5: everything was copied except the listed keys, which a cluster cannot store.
     """

@@ -153,6 +153,36 @@ def test_import_handles_a_restart_of_the_source_redis(
 
 
 @pytest.mark.parametrize(
+    ("commands", "is_loss"),
+    [
+        (["FLUSHALL"], True),
+        (["FLUSHDB", "MSET c 1 d 1 e 1"], True),
+        (["SWAPDB 0 1", "MSET c 1 d 1 e 1"], True),
+        (["DEL a"], True),
+        (["PEXPIREAT volatile 1"], False),
+    ],
+    ids=str,
+)
+def test_nothing_is_deleted_if_the_source_loses_keys_during_the_import(
+    nodes: Nodes, pair, monkeypatch, commands: list[str], is_loss: bool
+) -> None:
+    old, new, address = pair
+    old.mset({"a": 1, "b": 1})
+    old.set("volatile", 1, ex=1000)
+    run = Copy.run
+
+    async def change_source(copy: Copy, size: int) -> None:
+        await run(copy, size)
+        for command in commands:
+            old.execute_command(*command.split())
+
+    monkeypatch.setattr(Copy, "run", change_source)
+    target = ["--endpoints", f"127.0.0.1:{nodes.leader().clients}"]
+    done = CliRunner().invoke(import_command, [address, *target, "--delete"])
+    assert (done.exit_code, new.dbsize()) == ((4, 4) if is_loss else (0, 2)), done.output
+
+
+@pytest.mark.parametrize(
     "source",
     [
         *("redis://", "http://host", "redis://host/secret", "redis://host:secret"),
