@@ -19,11 +19,12 @@ from impl.machine import Result
 from impl.redis.change_stream import Xread, found
 from impl.redis.commands.data import Operation, unchanged
 from impl.redis.replies import NO_ARRAY, OK, encode
+from impl.store.operations import OPERATIONS
 from impl.store.preconditions import conditional
 
 pack = msgspec.msgpack.Encoder().encode
 """Encodes an operation for the log."""
-CHEAP = {"get", "exists", "strlen", "type", "pttl", "ttl", "pexpiretime", "expiretime"}
+CHEAP = {name for name, declaration in OPERATIONS.items() if declaration.is_cheap}
 
 
 class Local(msgspec.Struct, frozen=True):
@@ -95,8 +96,10 @@ class Write(_Request):
         return self.packed
 
 
-class Grow(Write):
-    """A write, such as APPEND, whose resulting value can be longer than the command."""
+class Rewrite(Write):
+    """A write, such as APPEND, that can store a value which is longer than the command."""
+
+    operation: Operation
 
 
 class Read(_Request):

@@ -26,6 +26,8 @@ MAX_IN_FLIGHT = 2 << 20
 """The limit on the cost of all large requests in flight; a single one may exceed it."""
 COMMAND_COST = 100
 """The fixed cost of a command, added to its size in bytes."""
+COPIED_PER_COST = 8
+"""Copying this many bytes in memory counts as one byte of a command."""
 
 
 class LoopQueue:

@@ -74,6 +74,9 @@ class Job(msgspec.Struct, array_like=True):
     """The results of ``key_query``: database, keys, result."""
     time_us: int = 0
     """The cluster time, in microseconds."""
+    quota: int = 0
+    used_bytes: int = 0
+    """The node's ``maxmemory`` and its usage, which bound the worker's copy of the keys."""
 
 
 class ScriptResult(msgspec.Struct, array_like=True):
@@ -204,6 +207,8 @@ class Scripts:
     query: Callable[[object], Result]
     write: Request
     max_value: int
+    memory: Callable[[], tuple[int, int]] = lambda: (0, 0)
+    """Returns the quota and its usage."""
 
     def __post_init__(self) -> None:
         self._known: dict[bytes, bytes] = {}
@@ -252,6 +257,7 @@ class Scripts:
             job.found = [(*item, x) for item, x in zip(known.items(), outcome.results, strict=True)]
             seconds, rest_us = cast(list[Any], self.query(("time",)))
             job.time_us = 1_000_000 * int(seconds) + int(rest_us)
+            job.quota, job.used_bytes = self.memory()
             computed = await self.process.compute(job, ask)
             if isinstance(computed, Failure):
                 return _done(computed)

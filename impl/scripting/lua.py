@@ -21,6 +21,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count, takewhile
+from math import inf
 from pathlib import Path
 from random import getrandbits
 from typing import Any, cast
@@ -46,7 +47,7 @@ from impl.redis.scripts import MAX_SECONDS, Ask, Job, ScriptResult, digest, key_
 from impl.scripting.lua_code import CompileError, compiled
 from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
-from impl.store.dry_run import too_long
+from impl.store.dry_run import OUT_OF_MEMORY, SCRATCH, Meter, QuotaExceeded, ValueTooLong, too_long
 from impl.store.store import DATABASES, KeyValueStore
 
 MAX_BYTES = 64 << 20
@@ -76,7 +77,7 @@ class Interpreter:
     """Runs scripts one at a time, isolated from each other."""
 
     def __init__(self) -> None:
-        self._store = KeyValueStore()
+        self._store = KeyValueStore(SCRATCH)
 
     def run(self, job: Job, time_ms: int, ask: Ask) -> ScriptResult:
         """Run a script, without a time limit."""
@@ -85,6 +86,9 @@ class Interpreter:
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
         for number, keys in calls.known.items():
             self._store.apply(time_ms, [_encode(within(number, ("del", *keys)))])
+        if calls.is_out_of_memory:  # also if the script has caught the error
+            reply = _for_client(job, Failure(*OUT_OF_MEMORY[1:]))
+            calls.changes.clear()
         return ScriptResult(reply, calls.changes, calls.condition, calls.notes)
 
 
@@ -97,6 +101,8 @@ class _Calls:
         self._flushed: set[int] = set()
         """The databases that the script has flushed."""
         self._remaining_bytes = MAX_CHANGED_BYTES
+        self._meter = Meter(job.max_value, job.quota - job.used_bytes if job.quota else inf)
+        self.is_out_of_memory = False
         self.protocol = 2
         """The version of RESP in which the script sees replies."""
         self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
@@ -153,10 +159,6 @@ class _Calls:
         if missing and not self._fetch(sorted(missing)):
             return TOO_MUCH
         longest = max(map(len, args)) if command.writes else 0
-        if command.name == "append":
-            longest = max(longest, len(args[2]) + self._query(("strlen", args[1])))
-        elif command.name == "setrange" and args[3]:
-            longest = max(longest, len(args[3]) + (integer(args[2]) or 0))
         if longest > self._job.max_value:
             return _error(too_long(longest, self._job.max_value))
         return self._apply(command.operation(args))
@@ -174,6 +176,7 @@ class _Calls:
         if command.writes:
             flushed = {number} if command.name == "flushdb" else {*range(DATABASES)}
             self._flushed |= flushed
+            self._meter.free_bytes = self._job.quota or inf  # the leader knows the exact figure
             for one in flushed & self.known.keys():
                 self.known[one] = dict.fromkeys(self.known[one], False)
             return self._apply(operation, always=True)
@@ -245,7 +248,18 @@ class _Calls:
         if self._remaining_bytes < 0 or len(self.changes) == MAX_CHANGES:
             return _error("the script exceeds the limit on the number or size of its writes")
         before = self._store.timeline.revision
-        (result,) = self._store.apply(self._time_ms, [packed])
+        self._meter.begin(operation[0])
+        database = self._store.database(self._database)
+        database.before_change = self._meter.count
+        try:
+            (result,) = self._store.apply(self._time_ms, [packed])
+        except ValueTooLong as error:
+            return _error(str(error))
+        except QuotaExceeded:
+            self.is_out_of_memory = True
+            return Failure(*OUT_OF_MEMORY[1:])
+        finally:
+            database.before_change = None
         if always or self._store.timeline.revision != before:
             self.changes.append(msgspec.Raw(packed))
         return result
@@ -288,6 +302,11 @@ def _run(job: Job, calls: _Calls) -> bytes:
         reply = _error(f"Error compiling script (new function): {problem}")
     except (LuaError, MemoryError) as error:
         reply = _error(str(error) or "not enough memory")
+    return _for_client(job, reply)
+
+
+def _for_client(job: Job, reply: Any) -> bytes:
+    """Encode a reply as ``ScriptResult`` carries it."""
     return encode_result(encode(reply, 3) if job.protocol == 3 else reply)
 
 

@@ -3,17 +3,25 @@
 ``max-value`` and ``maxmemory`` are settings of one node, so ``apply`` cannot depend on them: all
 nodes must apply an entry identically. Only the leader knows the state on which a command will run.
 It puts a failure into the log in place of an operation that would exceed a limit.
+
+Limits are checked where a key changes, so they hold for every operation. A command that does not
+grow the data is within the quota. One that does must begin within it, and may end beyond it by one
+value. Adding a TTL does not count as growth, since it is a way to free memory.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from dataclasses import dataclass, field
+from math import inf
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 
-from impl.store.database import ADDING, GROWING, MAX_VALUE_BYTES
+from impl.store.database import KEY_BYTES, MAX_VALUE_BYTES, Database, Record
+from impl.store.limits import StoreLimits
+from impl.store.operations import Stores, stored_by
 
 if TYPE_CHECKING:
     from impl.store.store import KeyValueStore
@@ -23,6 +31,8 @@ T = TypeVar("T")
 OUT_OF_MEMORY = ["fail", "OOM", "command not allowed when used memory > 'maxmemory'."]
 NOT_AN_OPERATION = (msgspec.DecodeError, LookupError, TypeError, ValueError)
 """The exceptions raised by an address book command or a malformed one. Neither changes a key."""
+SCRATCH = StoreLimits(history_bytes=1 << 20)
+"""The limits of a store whose changes nobody watches."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder().decode
@@ -38,13 +48,80 @@ def parts_of(operation: object, kind: type[T]) -> Iterator[T]:
             values += value
 
 
+class ValueTooLong(Exception):
+    """An operation would exceed ``max-value``. The argument is the error's text."""
+
+
+class QuotaExceeded(Exception):
+    """A command has grown the data so far that trying the rest of it would exhaust memory."""
+
+
+@dataclass(slots=True)
+class Meter:
+    """Measures the changes of one command, transaction or script against the limits."""
+
+    max_value: int
+    free_bytes: float
+    """What was left of the quota at the start; negative if it was exceeded."""
+    growth: int = 0
+    _largest_step: int = 0
+    _checks_length: bool = False
+
+    def begin(self, name: object) -> None:
+        """Begin an operation. One that only moves a value is exempt from ``max-value``."""
+        self._checks_length = stored_by(name) >= Stores.LONGER_VALUE
+
+    def count(self, database: Database, key: bytes, value: bytes | None) -> None:
+        """Count a change before it is made. Raise ``ValueTooLong`` or ``QuotaExceeded``."""
+        if self._checks_length and value is not None and len(value) > self.max_value:
+            raise ValueTooLong(too_long(len(value), self.max_value))
+        old = database.records.get(key)
+        step = _size(key, value) - _size(key, None if old is None else old.value)
+        if step > 0 and self.growth > max(0, self.free_bytes) + MAX_VALUE_BYTES:
+            raise QuotaExceeded
+        self.growth += step
+        self._largest_step = max(self._largest_step, step)
+
+    @property
+    def fits(self) -> bool:
+        """Whether the quota allows all changes so far."""
+        if self.growth <= 0:
+            return True
+        return max(0, self.growth - self._largest_step) <= self.free_bytes
+
+
+def _size(key: bytes, value: bytes | None) -> int:
+    return 0 if value is None else KEY_BYTES + len(key) + len(value)
+
+
+@dataclass(slots=True)
+class _Attempt:
+    """The changes of one command, which can be undone."""
+
+    meter: Meter
+    before: dict[tuple[Database, bytes], Record | None] = field(default_factory=dict)
+    set_keys: set[tuple[int, bytes]] = field(default_factory=set)
+
+    def note(self, database: Database, key: bytes, value: bytes | None) -> None:
+        self.meter.count(database, key, value)
+        self.before.setdefault((database, key), database.records.get(key))
+        if value is not None:
+            self.set_keys.add((database.number, key))
+
+    def undo(self) -> None:
+        for (database, key), record in self.before.items():
+            database.load(key, record)
+
+
 class DryRun:
     """Runs commands in order, on a store that has only the keys which they name."""
 
     def __init__(self, real: KeyValueStore, commands: Sequence[bytes]) -> None:
-        self.store = store = type(real)()
+        self._store = store = type(real)(SCRATCH)
         store.timeline.time_ms = real.timeline.now_ms
         store.timeline.revision = real.timeline.revision
+        self.set_keys: set[tuple[int, bytes]] = set()
+        """The keys that the accepted commands have set, with their databases."""
         keys: set[bytes] = set()
         for command in commands:
             with suppress(*NOT_AN_OPERATION):
@@ -54,46 +131,62 @@ class DryRun:
         for number in real.key_counts:
             source, copy = real.database(number), store.database(number)
             for key in keys:
-                if (record := source.records.get(key)) is not None:
-                    copy.load(key, record)
+                copy.load(key, source.records.get(key))
             self._other_bytes[number] = source.used_bytes - copy.used_bytes
+
+    def close(self) -> None:
+        """Free the values now: a store has reference cycles, and full collections are rare."""
+        self._store.timeline.forget((0, 0))
+        for number in self._store.key_counts:
+            self._store.database(number).drop()
 
     def run(self, command: bytes, max_value: int = 0, quota: int = 0) -> bytes:
         """Try a command; return it for the log, or a failing substitute if it exceeds a limit.
 
         A limit of 0 means none.
         """
-        with suppress(*NOT_AN_OPERATION):
+        other_bytes = self._other_bytes.copy()
+        used = self._store.used_bytes + sum(other_bytes.values())
+        attempt = _Attempt(Meter(max_value or MAX_VALUE_BYTES, quota - used if quota else inf))
+        try:
             operation = _decode(command)
-            used = self.store.used_bytes + sum(self._other_bytes.values())
-            if 0 < quota < used and not ADDING.isdisjoint(parts_of(operation, str)):
-                return _encode(_out_of_memory(operation))
-            allowed = self._run(operation, max_value or MAX_VALUE_BYTES, 0)
-            return command if allowed == operation else _encode(allowed)
-        return command
+            with suppress(QuotaExceeded):
+                allowed = self._run(operation, attempt, 0)
+                if attempt.meter.fits:
+                    self.set_keys |= attempt.set_keys
+                    return command if allowed == operation else _encode(allowed)
+        except NOT_AN_OPERATION:
+            return command
+        attempt.undo()
+        self._other_bytes = other_bytes
+        return _encode(_out_of_memory(operation))
 
-    def _run(self, operation: list[Any], max_value: int, number: int) -> list[Any]:
-        """Try an operation; return it with each step that exceeds ``max_value`` made a failure."""
+    def _run(self, operation: list[Any], attempt: _Attempt, number: int) -> list[Any]:
+        """Try an operation; return it with each step that exceeds ``max-value`` made a failure."""
         match operation:
             case ["in", int(other), inner]:
-                return ["in", other, self._run(inner, max_value, other)]
+                return ["in", other, self._run(inner, attempt, other)]
             case ["session_call", *call, inner]:
-                return ["session_call", *call, self._run(inner, max_value, number)]
+                return ["session_call", *call, self._run(inner, attempt, number)]
             case ["exec", watched, inner]:
-                if self.store.are_unchanged(watched):
-                    inner = [self._run(each, max_value, number) for each in inner]
+                if self._store.are_unchanged(watched):
+                    inner = [self._run(each, attempt, number) for each in inner]
                 return ["exec", watched, inner]
-            case [name, key, *offset, data] if name in GROWING:
-                length = cast(int, self.store.execute(number, ["strlen", key]))
-                if data:
-                    length = max(length, (offset[0] if offset else length) + len(data))
-                if max_value < length <= MAX_VALUE_BYTES:
-                    return ["fail", "ERR", too_long(length, max_value)]
-            case ["flush"]:
-                self._other_bytes.pop(number, None)
             case ["flush_all"]:
-                self._other_bytes.clear()
-        self.store.execute(number, operation)
+                for other in {*self._other_bytes, *self._store.key_counts}:
+                    self._run(["flush"], attempt, other)
+                return operation
+            case ["flush"]:
+                attempt.meter.growth -= self._other_bytes.pop(number, 0)
+        attempt.meter.begin(operation[0])
+        database = self._store.database(number)
+        database.before_change = attempt.note
+        try:
+            self._store.execute(number, operation)
+        except ValueTooLong as error:
+            return ["fail", "ERR", str(error)]
+        finally:
+            database.before_change = None
         return operation
 
 

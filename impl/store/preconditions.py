@@ -22,8 +22,9 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from impl.machine import CONDITIONAL
-from impl.store.database import FIRST, GROWING, MAX_VALUE_BYTES, READS, WRITES
+from impl.store.database import MAX_VALUE_BYTES
 from impl.store.dry_run import DryRun, parts_of
+from impl.store.operations import FIRST, OPERATIONS, Stores
 from impl.store.revisions import ALL, Timeline
 
 if TYPE_CHECKING:
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
 
 CHECKED_SINCE = 4
 """The first version whose leaders check preconditions; older ones get the bare command."""
-AMPLIFYING = frozenset({"setrange", "copy"})
-"""Operations that can add far more data than the command has. They always get a dry run."""
 
 Missing = tuple[int, bytes, int]
 """A key that did not exist: its database, the key, and the store's revision at that time."""
@@ -68,9 +67,10 @@ def conditional(
     They are a minimum version, a limit on value size, and that the watched keys in ``missing`` were
     not set meanwhile. If one was, ``otherwise`` is logged instead.
     """
-    names = set(parts_of(operation, str))
-    since = max((WRITES.get(name) or READS.get(name, FIRST) for name in names), default=FIRST)
-    is_bounded = names & AMPLIFYING or (names & GROWING and max_value < MAX_VALUE_BYTES)
+    declared = [OPERATIONS[name] for name in OPERATIONS.keys() & parts_of(operation, str)]
+    since = max((each.since for each in declared), default=FIRST)
+    needs_dry_run = Stores.LONGER_VALUE if max_value < MAX_VALUE_BYTES else Stores.ANYTHING
+    is_bounded = any(each.stores >= needs_dry_run for each in declared)
     if since == FIRST and not is_bounded and not missing:
         return command
     longest = max_value if is_bounded else 0
@@ -124,7 +124,7 @@ def for_log(
                 dry_run.run(command)
         is_set = any(
             _was_set(timeline, database, key, since)
-            or (dry_run and _was_set(dry_run.store.timeline, database, key, timeline.revision))
+            or (dry_run and (database, key) in dry_run.set_keys)
             for database, key, since in given.missing
         )
         command = given.otherwise if is_set else given.command
@@ -132,6 +132,8 @@ def for_log(
             quota = min(filter(None, (given.quota, store.quota)), default=0)
             command = dry_run.run(command, given.longest, quota)
         decided.append(command)
+    if dry_run is not None:
+        dry_run.close()
     return decided
 
 

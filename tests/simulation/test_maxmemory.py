@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import tracemalloc
 
 import pytest
 
@@ -57,7 +58,9 @@ def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scena
         script = "EVAL return(redis.call('SET','a','1')) 0"
         refused = await pipeline(node, "INCR a", "APPEND a 1", "MSET a 1", script)
         assert all(map(is_oom, refused))
-        assert is_oom((await pipeline(node, "MULTI", "DEL k0", "SET a 1", "EXEC"))[-1])
+        assert is_oom(
+            (await pipeline(node, "MULTI", "DEL k0", "COPY k1 k0", "SET a 1", "EXEC"))[-1]
+        )
         async with Client([f"127.0.0.1:{node.clients}"]) as client:
             with pytest.raises(Exception, match="OOM"):
                 await client.set("a", "1")
@@ -75,6 +78,65 @@ def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scena
         assert "memory" not in node.problems()
 
     run_scenario(scenario, maxmemory="1M")
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_writes_that_add_nothing_are_accepted_beyond_the_quota(run_scenario, place) -> None:
+    async def scenario(operator, *_):
+        node = operator.by_role()[place]
+        await pipeline(node, "SET lock me PX 9000", "MSET n 1 old 1", "CONFIG SET maxmemory 1")
+        for commands, reply in [
+            (["SET lock me IFEQ me PX 9000"], b"OK"),
+            (["SET lock other NX"], None),
+            (["INCR n"], 2),
+            (["EVAL return(redis.call('INCR','n')) 0"], 3),
+            (["MULTI", "SET new 1", "DEL old", "EXEC"], [b"OK", 1]),
+            (["MULTI", "FLUSHALL", "MSET a 1 b 1", "EXEC"], [b"OK", b"OK"]),
+        ]:
+            assert (await pipeline(node, *commands))[-1] == reply
+
+    run_scenario(scenario)
+
+
+@pytest.mark.parametrize("kind", ["transaction", "script"])
+def test_a_huge_write_is_stopped_before_it_takes_the_memory(run_scenario, kind) -> None:
+    commands = ["MULTI", *(f"SETRANGE k{n} 1000000 x" for n in range(100)), "EXEC"]
+    script = "for n = 1, 100 do redis.pcall('SETRANGE', 'k' .. n, 1000000, 'x') end"
+
+    async def scenario(operator, node):
+        tracemalloc.start()
+        try:
+            if kind == "script":
+                assert is_oom(await node.ask("EVAL", script, 0))
+            else:
+                assert is_oom((await pipeline(node, *commands))[-1])
+            assert tracemalloc.get_traced_memory()[1] < 30 * MB
+        finally:
+            tracemalloc.stop()
+        assert used(node) == 0
+
+    run_scenario(scenario, 1, maxmemory="1M")
+
+
+def test_a_refused_transaction_does_not_affect_the_rest_of_its_entry(run_scenario) -> None:
+    async def scenario(operator, node):
+        await node.ask("SET", "k", VALUE)
+        refused = "MULTI", *(f"COPY k k{n}" for n in range(20)), "EXEC"
+        *_, first, second = await pipeline(node, *refused, "COPY k other")
+        assert (is_oom(first), second) == (True, 1)
+
+    run_scenario(scenario, 1, maxmemory="1M")
+
+
+@pytest.mark.parametrize("write", ["APPEND k x", "EXPIRE k 100", "COPY k other REPLACE"])
+def test_short_commands_on_a_long_value_are_spread_over_entries(run_scenario, write) -> None:
+    async def scenario(operator, node):
+        await node.ask("SETRANGE", "k", 4 * MB, "x")
+        before = node.raft.applied_index
+        assert len(await pipeline(node, *[write] * 16)) == 16
+        assert node.raft.applied_index - before >= 4
+
+    run_scenario(scenario, 1)
 
 
 @pytest.mark.parametrize("limited", [0, 1], ids=["leader", "follower"])
@@ -98,7 +160,7 @@ def test_a_repeated_request_gets_its_first_result_from_a_full_store(run_scenario
             f"SESSION CALL {session} 2 1 EVAL return(redis.call('INCR','a')) 0",
         ]
         assert await pipeline(node, *calls, "CONFIG SET maxmemory 1", *calls) == [1, 2, b"OK", 1, 2]
-        assert is_oom(await node.ask("SESSION", "CALL", session, 3, 1, "INCR", "a"))
+        assert is_oom(await node.ask("SESSION", "CALL", session, 3, 1, "INCR", "b"))
 
     run_scenario(scenario, 1)
 

@@ -14,6 +14,7 @@ from impl.redis import session
 from impl.redis.command_actions import pack
 from impl.redis.commands.data import table
 from impl.store import database
+from impl.store.operations import OPERATIONS, write
 from impl.store.store import KeyValueStore
 from impl.testing import ServerNode, agree, simulate
 from impl.testing.network import NetworkLoop
@@ -43,7 +44,8 @@ def turn(monkeypatch: pytest.MonkeyPatch) -> None:
         return self._put(key, (self._get(key) or b"")[::-1])
 
     monkeypatch.setitem(database.WRITES, "turn", NEWEST + 1)
-    monkeypatch.setattr(database.Database, "_turn", _turn, raising=False)
+    monkeypatch.setitem(OPERATIONS, "turn", None)  # so that it is removed afterwards
+    write(NEWEST + 1)(_turn)
     rows = table("write,fast string RW", ("turn key", lambda w: ("turn", w[1]), ""))
     monkeypatch.setitem(session._DATA, b"TURN", rows["turn"])
 
@@ -62,7 +64,7 @@ def test_older_versions_reject_a_snapshot_that_depends_on_a_newer_command(
 
 
 def test_the_advertised_version_covers_every_operation() -> None:
-    assert max([*database.READS.values(), *database.WRITES.values()]) <= NEWEST
+    assert max(declaration.since for declaration in OPERATIONS.values()) <= NEWEST
 
 
 async def ask(node: ServerNode, *commands: list[str]) -> object:
