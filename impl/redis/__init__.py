@@ -11,5 +11,5 @@
 ``client_memory_limit`` and ``fair_scheduling`` keep greedy clients from delaying others;
 ``client_registry`` lists, pauses and closes connections. ``change_stream`` serves changes, and
 ``xread_execution`` holds the XREADs that wait for one. ``scripts`` runs EVAL in a worker process,
-``impl.scripting``. ``tracking`` invalidates client-side caches.
+``impl.scripting``. ``tracking`` invalidates the client-side caches in the ``tracking_table``.
 """

@@ -10,7 +10,7 @@ an action only when all earlier actions of another kind have been answered.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TypeAlias, cast
 
 import msgspec
@@ -24,6 +24,7 @@ from impl.store.preconditions import conditional
 
 pack = msgspec.msgpack.Encoder().encode
 """Encodes an operation for the log."""
+REVISION = pack(("revision",))
 CHEAP = {name for name, declaration in OPERATIONS.items() if declaration.is_cheap}
 
 
@@ -48,7 +49,12 @@ class Admin(msgspec.Struct, frozen=True):
     args: list[bytes]
 
 
-class _Request(msgspec.Struct, eq=False):
+class _Cacheable(msgspec.Struct, eq=False, kw_only=True):
+    cached_keys: Sequence[bytes] = ()
+    """The keys that it reads, if the client is to be notified when they change."""
+
+
+class _Request(_Cacheable):
     protocol: int
 
     def render(self, result: Result) -> bytes:
@@ -65,6 +71,10 @@ class Script(_Request):
     """Returns the reply to a non-data command that the script calls."""
     call: tuple[int, int, int] | None = None
     """The session, the serial number and the oldest pending number, for ``SESSION CALL``."""
+    is_cached: bool = False
+    """Whether running it fills ``cached_keys``."""
+    revisions: tuple[int, int] = (0, 0)
+    """The store's revision before and after it, once it has run."""
 
 
 class Queued(Script):

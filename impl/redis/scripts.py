@@ -28,7 +28,7 @@ import msgspec
 from impl.clock.local import monotonic
 from impl.machine import Failure, Result, decode_result
 from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_of
-from impl.redis.command_actions import Script
+from impl.redis.command_actions import REVISION, Script
 from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
 from impl.store.preconditions import conditional
@@ -93,6 +93,8 @@ class ScriptResult(msgspec.Struct, array_like=True):
     question: tuple[Any, ...] | None = None
     """If set, the script is waiting for the result of this query, and the other fields are unused.
     """
+    read_keys: list[bytes] = []
+    """The keys of the read-only commands that the script called."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -251,10 +253,12 @@ class Scripts:
         known = {job.database: job.keys}
         for _ in range(ATTEMPTS):
             queries = [key_query(number, keys) for number, keys in known.items()]
-            outcome = await outcome_of(partial(self.read, queries))
+            outcome = await outcome_of(partial(self.read, [("revision",), *queries]))
             if not isinstance(outcome, Done):
                 return outcome
-            job.found = [(*item, x) for item, x in zip(known.items(), outcome.results, strict=True)]
+            revision, *found = cast(list[Any], outcome.results)
+            action.revisions = revision, revision
+            job.found = [(*item, x) for item, x in zip(known.items(), found, strict=True)]
             seconds, rest_us = cast(list[Any], self.query(("time",)))
             job.time_us = 1_000_000 * int(seconds) + int(rest_us)
             job.quota, job.used_bytes = self.memory()
@@ -263,22 +267,15 @@ class Scripts:
                 return _done(computed)
             for level, text in computed.notes:
                 log.log(LEVELS[level], "script: %s", shown(text))
+            if action.is_cached and computed.read_keys:  # Redis tracks the declared keys
+                action.cached_keys = [*job.keys, *computed.read_keys]
             condition = computed.condition
             if not computed.changes and call is None:
                 was_read_atomically = len(condition) == sum(map(len, known.values()))
                 if was_read_atomically or self.query(("exec", condition, [])) is not None:
                     return _reply(job, computed.reply)
             else:
-                # Replicate the reply with the changes, so that a retried request gets the same
-                # reply.
-                change: Operation = ("exec", [], [("echo", computed.reply), *computed.changes])
-                if call is not None:
-                    change = ("session_call", *call, change)
-                changes = [*map(msgspec.msgpack.decode, computed.changes)]
-                command = conditional(
-                    _encode(("exec", condition, [change])), changes, job.max_value
-                )
-                written = await outcome_of(partial(self.write, [command]))
+                written = await self._commit(action, computed)
                 match written:
                     case Done(results=[[[bytes(reply), *_]]]):
                         return _reply(job, reply)
@@ -290,6 +287,21 @@ class Scripts:
             for key, _, *other in condition:
                 known.setdefault(other[0] if other else 0, []).append(key)
         return NotDone("other clients kept changing the keys of the script", "TRYAGAIN")
+
+    async def _commit(self, action: Script, computed: ScriptResult) -> Outcome:
+        """Write a script's changes, with its reply so that a retried request gets the same one."""
+        change: Operation = ("exec", [], [("echo", computed.reply), *computed.changes])
+        if action.call is not None:
+            change = ("session_call", *action.call, change)
+        changes = [*map(msgspec.msgpack.decode, computed.changes)]
+        command = _encode(("exec", computed.condition, [change]))
+        commands = [REVISION, conditional(command, changes, self.max_value), REVISION]
+        written = await outcome_of(partial(self.write, commands))
+        if not isinstance(written, Done):
+            return written
+        before, result, after = written.results
+        action.revisions = cast(int, before), cast(int, after)
+        return _done(result)
 
     def _job(self, args: list[bytes]) -> Job:
         """Parse EVAL or a related command."""

@@ -1,7 +1,7 @@
 """CLIENT TRACKING: invalidations for clients that cache values.
 
-A client is sent all changed keys that have one of its prefixes, as with Redis' ``BCAST``, whether
-it has read them or not. An invalidation too many costs it a cache miss and nothing more.
+``impl.redis.tracking_table`` decides whom a change concerns. Each client's messages are encoded
+and sent in a turn of its own, or before its next reply if that comes first.
 
 **Order.** A value must reach the client before its invalidation does. Reads are evaluated when
 their replies are written, so they keep this order by themselves. The results of writes and scripts
@@ -10,25 +10,25 @@ are older than their replies: while these run, the client's invalidations are he
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
 from impl.machine import Failure, Result
-from impl.node.requests import NotDone, Unknown
-from impl.redis.command_actions import pack
+from impl.node.requests import NotDone, Outcome, Unknown
+from impl.redis.command_actions import REVISION, Action, Script, Write
 from impl.redis.commands.data import Refused, number
 from impl.redis.commands.syntax import Options
 from impl.redis.replies import encode
 from impl.redis.sentinel import INVALIDATE
-from impl.store.revisions import MAX_EVENTS, Event
+from impl.redis.tracking_table import Invalidation
+from impl.store.revisions import ALL, MAX_EVENTS
 
 if TYPE_CHECKING:
     from impl.redis.connection import Client
     from impl.redis.listener import ClientListener
 
 MODES = (b"BCAST", b"OPTIN", b"OPTOUT")
-REVISION = pack(("revision",))
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +39,14 @@ class Tracking:
     prefixes: tuple[bytes, ...]
     redirect: int
     """The ID of the client that is sent the invalidations; 0 for this one."""
+
+    def tracks_reads(self, *, follows_caching: bool) -> bool:
+        """Return whether a command's keys are remembered, given if CLIENT CACHING preceded it."""
+        if b"OPTIN" in self.flags:
+            return follows_caching
+        if b"OPTOUT" in self.flags:
+            return not follows_caching
+        return b"BCAST" not in self.flags
 
 
 def enabled(before: Tracking | None, given: Options) -> Tracking:
@@ -64,85 +72,160 @@ class Tracker:
         self._listener = listener
         self._client = client
         self._target: Client | None = client
-        self._held: list[tuple[int, bytes]] | None = None
-        """The revisions and keys of delayed invalidations; ``None`` if they are sent immediately.
-        """
-        self._holds_all = False
+        self._options: Tracking | None = None
+        self._unsent: list[Invalidation] = []
+        self._unsent_keys = 0
+        self._is_all_stale = False
+        """Whether the next message invalidates all keys."""
+        self._is_queued = False
+        self._running: Sequence[Action] = ()
+        """The writes, or the script, whose replies must precede the unsent invalidations."""
 
-    def invalidate(self, events: Sequence[Event] | None) -> None:
-        """Invalidate the keys of these changes; all keys, for ``None``."""
-        if (tracking := self._client.session.tracking) is None:
+    def update(self) -> None:
+        """Follow a change of the client's options."""
+        options, table = self._client.session.tracking, self._listener.tracking
+        if options is self._options or self._client not in self._listener.clients:
             return
-        changes = [(e.revision, e.key) for e in events or () if e.key.startswith(tracking.prefixes)]
-        if events is None or len(self._held or ()) > MAX_EVENTS:
-            self._send(None)
-            if self._held is not None:
-                self._held, self._holds_all = [], True
-        elif self._held is None:
-            self._send([key for _, key in changes])
+        self._options = options
+        if options is None:
+            self.close()
         else:
-            self._held += changes
+            table.add(self, options.prefixes if b"BCAST" in options.flags else ())
+            self._listener.watchers.follow(table.invalidate)
 
-    def hold(self) -> None:
-        """Buffer this client's cache invalidations until ``release`` is called."""
-        self._held = []
+    def close(self) -> None:
+        """Stop tracking."""
+        self._listener.tracking.remove(self)
+        if not self._listener.tracking:
+            self._listener.watchers.follow(None)
+
+    # --- Sending --------------------------------------------------------------------------------
+
+    def invalidate(self, invalidation: Invalidation) -> None:
+        """Queue a message. Too many are replaced by one for all keys."""
+        self._unsent.append(invalidation)
+        self._unsent_keys += len(invalidation)
+        if self._unsent_keys > MAX_EVENTS:
+            self.invalidate_all()
+        elif not self._is_queued:
+            self._await_turn()
+
+    def invalidate_all(self) -> None:
+        """Queue the message that all keys may have changed."""
+        self._unsent, self._unsent_keys, self._is_all_stale = [], 0, True
+        if not self._is_queued:
+            self._await_turn()
+
+    def _await_turn(self) -> None:
+        self._is_queued = True
+        self._listener.stream_queue.add(self._take_turn)
+
+    def _take_turn(self) -> None:
+        self._is_queued = False
+        if self._running and self._is_all_stale:  # the reply may take long; this is sent again then
+            self._send(None)
+        self.flush()
+
+    def flush(self) -> None:
+        """Send the queued messages, unless they are held back."""
+        if self._running:
+            return
+        unsent = None if self._is_all_stale else self._unsent
+        self._unsent, self._unsent_keys, self._is_all_stale = [], 0, False
+        self._send(unsent)
+
+    def _send(self, invalidations: list[Invalidation] | None) -> None:
+        client, tracking = self._client, self._client.session.tracking
+        if tracking is None or invalidations == []:
+            return
+        wanted = tracking.redirect or client.session.identity.number
+        if self._target is None or self._target.session.identity.number != wanted:
+            self._target = self._listener.registry.find(wanted)
+        target = self._target
+        is_sent = target is not None and target.push(_encoded(target, invalidations))
+        if not is_sent and client.session.identity.protocol == 3:
+            client.push(_pushed(b"tracking-redir-broken", tracking.redirect))
+
+    # --- Writes and scripts ---------------------------------------------------------------------
+
+    def hold(self, running: Sequence[Action]) -> None:
+        """Hold back further invalidations until these commands are answered."""
+        self.flush()
+        self._running = running
 
     def release(self) -> None:
         """Send what was held back, now that the replies are written."""
-        held, holds_all = self._held or (), self._holds_all
-        self._held, self._holds_all = None, False
-        self._send(None if holds_all else [key for _, key in held])
+        self._running = ()
+        self.flush()
 
     def enclose(self, commands: Sequence[bytes]) -> list[bytes]:
-        """Hold back cache invalidations, and put a read of the revision around the commands.
+        """Put a read of the revision around commands, whose outcome goes to ``answer`` or ``fail``.
 
-        Their outcome goes to ``answer`` or ``fail``. The revisions show which changes came before
-        the commands, and which are their own.
+        The revisions show which changes came before the commands, and which are their own.
         """
-        self.hold()
         return [REVISION, *commands, REVISION]
 
     def answer(self, results: Sequence[Result]) -> None:
-        """Reply to a client with CLIENT TRACKING, after the invalidations that precede its writes.
-
-        A follower first waits until it has applied those writes itself.
-        """
+        """Reply to writes."""
         before, after = cast(int, results[0]), cast(int, results[-1])
-
-        def reply(_: object = None) -> None:
-            held, tracking = self._held or [], self._client.session.tracking
-            self._send([key for revision, key in held if revision <= before])
-            seen = after if tracking and b"NOLOOP" in tracking.flags else before
-            self._held = [change for change in held if change[0] > seen]
-            self._client.answer(results[1:-1])
-
-        if cast(int, self._listener.query(("revision",))) >= after:
-            reply()
-        else:
-            self._listener.node.read((), reply, awaits_tick=False)
+        self._reply(before, after, lambda: self._client.answer(results[1:-1]))
 
     def fail(self, outcome: NotDone | Unknown) -> None:
         """Pass a failure on to the client."""
         self._client.fail(outcome)
 
-    def _send(self, keys: list[bytes] | None) -> None:
-        client, tracking = self._client, self._client.session.tracking
-        if tracking is None or keys == []:
+    def end_script(self, script: Script, outcome: Outcome) -> None:
+        """Reply to a script."""
+        self._reply(*script.revisions, lambda: self._client.end(outcome))
+
+    def _reply(self, before: int, after: int, send: Callable[[], None]) -> None:
+        """Send the invalidations up to revision ``before``, then the replies, then the others.
+
+        The commands' own changes end with ``after``. A follower first waits until it has them.
+        """
+
+        def reply(_: object = None) -> None:
+            seen = after if self._options and b"NOLOOP" in self._options.flags else before
+            self._send(_select(self._unsent, lambda revision: revision <= before))
+            self._unsent = _select(self._unsent, lambda revision: revision > seen)
+            self._note_reads(seen)
+            send()
+
+        if self._listener.watchers.store.timeline.revision >= after:
+            reply()
+        else:
+            self._listener.node.read((), reply, awaits_tick=False)
+
+    def _note_reads(self, seen: int) -> None:
+        """Track the keys that the commands have read, or invalidate them if they changed since."""
+        actions = (action for action in self._running if isinstance(action, Write | Script))
+        keys = dict.fromkeys(key for action in actions for key in action.cached_keys)
+        if not keys:
             return
-        wanted = tracking.redirect or client.session.identity.number
-        if self._target is not None and self._target.session.identity.number == wanted:
-            target: Client | None = self._target
-        else:
-            target = self._target = self._listener.registry.find(wanted)
-        keys = keys and [*dict.fromkeys(keys)]
-        if target is None:
-            is_sent = False
-        elif target.session.identity.protocol == 3:
-            is_sent = target.push(_pushed(b"invalidate", keys))
-        else:
-            is_sent = target.push(target.session.announcement(INVALIDATE, keys))
-        if not is_sent and client.session.identity.protocol == 3:
-            client.push(_pushed(b"tracking-redir-broken", tracking.redirect))
+        events = self._listener.watchers.store.timeline.events_after((seen, ALL))
+        changed = keys.keys() if events is None else {event.key for event in events}
+        queued = {key for invalidation in self._unsent for _, key in invalidation}
+        for key in keys:
+            if key not in changed:
+                self._listener.tracking.note_reads(self, [key])
+            elif key not in queued:
+                self.invalidate([(seen + 1, key)])
+
+
+def _select(invalidations: list[Invalidation], keeps: Callable[[int], bool]) -> list[Invalidation]:
+    """Filter the keys by their revisions, and omit the messages that become empty."""
+    selected = ([change for change in each if keeps(change[0])] for each in invalidations)
+    return [each for each in selected if each]
+
+
+def _encoded(target: Client, invalidations: list[Invalidation] | None) -> bytes:
+    """Encode messages in the protocol of their receiver."""
+    contents: Sequence[list[bytes] | None] = [None]
+    if invalidations is not None:
+        contents = [list(dict.fromkeys(key for _, key in each)) for each in invalidations]
+    if target.session.identity.protocol == 3:
+        return b"".join(_pushed(b"invalidate", keys) for keys in contents)
+    return b"".join(target.session.announcement(INVALIDATE, keys) for keys in contents)
 
 
 def _pushed(kind: bytes, content: object) -> bytes:

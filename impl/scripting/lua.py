@@ -48,6 +48,7 @@ from impl.scripting.lua_code import CompileError, compiled
 from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
 from impl.store.dry_run import OUT_OF_MEMORY, SCRATCH, Meter, QuotaExceeded, ValueTooLong, too_long
+from impl.store.operations import keys_read
 from impl.store.store import DATABASES, KeyValueStore
 
 MAX_BYTES = 64 << 20
@@ -89,7 +90,9 @@ class Interpreter:
         if calls.is_out_of_memory:  # also if the script has caught the error
             reply = _for_client(job, Failure(*OUT_OF_MEMORY[1:]))
             calls.changes.clear()
-        return ScriptResult(reply, calls.changes, calls.condition, calls.notes)
+        return ScriptResult(
+            reply, calls.changes, calls.condition, calls.notes, read_keys=sorted(calls.read_keys)
+        )
 
 
 class _Calls:
@@ -109,6 +112,7 @@ class _Calls:
         """For each database, the keys loaded so far, and whether each exists on the node."""
         self.condition: list[tuple[object, ...]] = []
         self.changes: list[msgspec.Raw] = []
+        self.read_keys: set[bytes] = set()
         self.notes: list[tuple[int, bytes]] = []
 
     def load(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
@@ -161,7 +165,9 @@ class _Calls:
         longest = max(map(len, args)) if command.writes else 0
         if longest > self._job.max_value:
             return _error(too_long(longest, self._job.max_value))
-        return self._apply(command.operation(args))
+        operation = command.operation(args)
+        self.read_keys.update(keys_read(operation))
+        return self._apply(operation)
 
     def _fetch(self, keys: list[bytes]) -> bool:
         """Fetch keys that the script has not loaded yet; return ``False`` if they are too large."""

@@ -1,13 +1,13 @@
 """Declares the operations on keys, with all that the rest of the server must know about each.
 
 A method of ``Database`` becomes an operation by ``@read`` or ``@write``. Dispatch, version checks,
-dry runs and batching follow from that. The defaults are safe for any operation; the arguments only
-make it faster. A released operation never changes its arguments or its behaviour.
+dry runs, batching and cache tracking follow from that. The defaults are safe for any operation.
+A released operation never changes its arguments or its behaviour.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum, auto
 from typing import TypeVar
@@ -45,17 +45,23 @@ class Declaration:
     stores: Stores = Stores.NOTHING
     is_cheap: bool = False
     """Whether it is a read that copies no value, and so may share a log entry with writes."""
+    reads_keys: bool = False
+    """Whether it is a read whose arguments of type ``bytes`` are keys, which caches track."""
 
 
 OPERATIONS: dict[str, Declaration] = {}
 """All operations on keys, by name. Importing ``impl.store.database`` fills it."""
 
 
-def read(since: int, *, is_cheap: bool = False) -> Callable[[Method], Method]:
+def read(
+    since: int, *, is_cheap: bool = False, takes_keys: bool = True
+) -> Callable[[Method], Method]:
     """Declare an operation that changes nothing. It has the method's name, without ``_``."""
 
     def declare(method: Method) -> Method:
-        declaration = Declaration(method, since, writes=False, is_cheap=is_cheap)
+        declaration = Declaration(
+            method, since, writes=False, is_cheap=is_cheap, reads_keys=takes_keys
+        )
         OPERATIONS[method.__name__.removeprefix("_")] = declaration
         return method
 
@@ -79,3 +85,12 @@ def stored_by(name: object) -> Stores:
     """Return what an operation can store; nothing, if it is not about the keys of one database."""
     declaration = OPERATIONS.get(str(name))
     return Stores.NOTHING if declaration is None else declaration.stores
+
+
+def keys_read(operation: object) -> Iterator[bytes]:
+    """Yield the keys that the reads in an operation name."""
+    match operation:
+        case ["in", _, inner]:
+            yield from keys_read(inner)
+        case [str(name), *arguments] if name in OPERATIONS and OPERATIONS[name].reads_keys:
+            yield from (argument for argument in arguments if isinstance(argument, bytes))

@@ -49,14 +49,16 @@ def invalidation(*keys: bytes) -> list[object]:
     ],
     ids=["pipeline", "transaction", "write", "script"],
 )
-def test_an_old_value_is_followed_by_its_invalidation(run_scenario, place, commands) -> None:
+@pytest.mark.parametrize("mode", ["BCAST PREFIX k", "NOLOOP"])
+def test_an_old_value_is_followed_by_its_invalidation(run_scenario, place, commands, mode) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
-        cache = await Peer().open(nodes[place], "CLIENT TRACKING ON BCAST PREFIX k")
+        cache = await Peer().open(nodes[place], f"CLIENT TRACKING ON {mode}")
         other, busy, races = await Peer().open(nodes[0]), await Peer().open(nodes[0]), 0
         for turn in range(12):
             await other.ask("SET k old", wait_s=0.1)
-            await cache.ask(wait_s=0)
+            is_tracked = "NX" not in commands[0]  # a write does not begin to track its key
+            await cache.ask("PING" if is_tracked else "GET k", wait_s=0.05)
             busy.send("SET busy 1")
             await asyncio.sleep(0.002)
             cache.send(*commands)
@@ -74,14 +76,14 @@ def test_an_old_value_is_followed_by_its_invalidation(run_scenario, place, comma
 def test_invalidations_surround_a_reply_as_in_redis(run_scenario, place) -> None:
     async def scenario(operator, *_):
         nodes = operator.by_role()
-        cache = await Peer().open(nodes[place], "CLIENT TRACKING ON")
+        cache = await Peer().open(nodes[place], "CLIENT TRACKING ON", "MGET earlier own")
         await nodes[0].ask("SET", "earlier", "1")
         assert await cache.ask("SET own 1", "GET own") == [
             *(invalidation(b"earlier"), b"OK", invalidation(b"own"), b"1")
         ]
-        await cache.ask("CLIENT TRACKING ON NOLOOP")
+        await cache.ask("CLIENT TRACKING ON NOLOOP", "GET earlier")
         await nodes[0].ask("SET", "earlier", "2")
-        assert await cache.ask("SET own 2") == [invalidation(b"earlier"), b"OK"]
+        assert await cache.ask("SET own 2", "GET own") == [invalidation(b"earlier"), b"OK", b"2"]
         await nodes[0].ask("SET", "own", "3")
         assert await cache.ask() == [invalidation(b"own")]
 
@@ -91,10 +93,10 @@ def test_invalidations_surround_a_reply_as_in_redis(run_scenario, place) -> None
 @pytest.mark.parametrize(
     "commands",
     [
-        ("MULTI", "CLIENT TRACKING ON", "EXEC"),
+        ("MULTI", "CLIENT TRACKING ON", "GET a", "EXEC"),
         ("CLIENT TRACKING ON BCAST PREFIX a", "CLIENT TRACKING ON BCAST PREFIX b"),
-        ("CLIENT TRACKING ON", "CLIENT TRACKING ON BCAST PREFIX b"),
-        ("CLIENT TRACKING ON", "XREAD BLOCK 0 STREAMS watch:other $"),
+        ("CLIENT TRACKING ON", "GET a", "CLIENT TRACKING ON BCAST PREFIX b"),
+        ("CLIENT TRACKING ON", "GET a", "XREAD BLOCK 0 STREAMS watch:other $"),
     ],
 )
 def test_client_tracking_stays_enabled_after_related_commands(run_scenario, commands) -> None:
@@ -106,10 +108,72 @@ def test_client_tracking_stays_enabled_after_related_commands(run_scenario, comm
     run_scenario(scenario, 1)
 
 
+@pytest.mark.parametrize(
+    ("mode", "commands", "tracked"),
+    [
+        ("", ["GET a", "SET b 0", "KEYS c"], "a"),
+        ("", ["SET c 0", "TTL a", "SET c 0", "SELECT 1", "MGET b"], "ab"),
+        ("", ["EVAL redis.call('GET','a')redis.call('SET','b','0') 0"], "a"),
+        ("OPTIN", ["GET a", "CLIENT CACHING YES", "GET b", "GET c"], "b"),
+        ("OPTIN", ["CLIENT CACHING YES", "MULTI", "PTTL a", "GET b", "EXEC", "GET c"], "ab"),
+        ("OPTOUT", ["GET a", "CLIENT CACHING NO", "GET b", "GET c"], "ac"),
+    ],
+)
+def test_only_keys_that_were_read_are_invalidated_and_only_once(
+    run_scenario, mode, commands, tracked
+) -> None:
+    async def scenario(operator, node):
+        cache = await Peer().open(node, f"CLIENT TRACKING ON {mode}", *commands)
+        for _ in range(2):
+            await pipeline(node, "MSET a 1 b 1 c 1")
+        assert await cache.ask() == [invalidation(key.encode()) for key in tracked]
+
+    run_scenario(scenario, 1)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_noloop_covers_the_changes_of_a_script(run_scenario, place) -> None:
+    async def scenario(operator, *_):
+        node = operator.by_role()[place]
+        cache = await Peer().open(node, "CLIENT TRACKING ON NOLOOP", "GET k")
+        assert await cache.ask("EVAL redis.call('INCR','k')return(redis.call('GET','k')) 0") == [
+            b"1"
+        ]
+        await node.ask("DEL", "k")
+        assert await cache.ask() == [invalidation(b"k")]
+
+    run_scenario(scenario)
+
+
+def test_a_full_tracking_table_invalidates_its_oldest_keys(run_scenario) -> None:
+    async def scenario(operator, node):
+        keys = [f"k{n}" for n in range(200)]
+        cache = await Peer().open(node, "CLIENT TRACKING ON")
+        _, *evicted = await cache.ask(f"MGET {' '.join(keys)}")
+        assert 0 < len(evicted) < len(keys)
+        await pipeline(node, *(f"SET {key} 1" for key in keys))
+        assert evicted + await cache.ask() == [invalidation(key.encode()) for key in keys]
+
+    run_scenario(scenario, 1, max_client_memory="1M")
+
+
+def test_an_invalidation_waits_behind_a_large_reply(run_scenario) -> None:
+    async def scenario(operator, node):
+        cache = await Peer().open(node, "CLIENT TRACKING ON", "SETRANGE k 1999999 x")
+        cache.transport.pause_reading()
+        await cache.ask("GET k")
+        await node.ask("DEL", "k")
+        cache.transport.resume_reading()
+        value, message = await cache.ask(wait_s=2)
+        assert (len(value), message) == (2_000_000, invalidation(b"k"))
+
+    run_scenario(scenario, 1)
+
+
 def test_tracking_client_is_notified_when_its_redirect_target_disconnects(run_scenario) -> None:
     async def scenario(operator, node):
         target = await Peer().open(node)
-        cache = await Peer().open(node, f"CLIENT TRACKING ON REDIRECT {target.id}")
+        cache = await Peer().open(node, f"CLIENT TRACKING ON BCAST REDIRECT {target.id}")
         await node.ask("SET", "a", "1")
         assert (await target.ask(), await cache.ask()) == ([invalidation(b"a")], [])
         target.transport.close()
@@ -128,7 +192,7 @@ def test_a_node_that_may_miss_changes_invalidates_all_keys_and_ends_blocked_read
         leader, follower, third = operator.by_role()
         node = follower if fault in ("follower cut off", "hung disk") else leader
         await leader.ask("SET", "k", "old", "EX", 1 if fault == "no expiry" else 100)
-        cache = await Peer().open(node, "CLIENT TRACKING ON")
+        cache = await Peer().open(node, "CLIENT TRACKING ON", "GET k")
         watcher = await Peer().open(node, "XREAD BLOCK 0 STREAMS watch:k $")
         if fault == "no expiry":
             follower.disk.is_full = third.disk.is_full = True

@@ -137,6 +137,7 @@ def _track(session: Session, args: list[bytes]) -> Action:
         text = "The client ID you want redirect to does not exist"
         raise Refused(Failure("ERR", text))
     session.tracking = None if b"OFF" in given else enabled(session.tracking, given)
+    session.follows_caching = False
     return Local(OK)
 
 
@@ -153,6 +154,7 @@ def _cache(session: Session, args: list[bytes]) -> Action:
         text = f"{args[2].decode().upper()} is only valid in the other mode of tracking"
     if text:
         raise Refused(Failure("ERR", f"CLIENT CACHING {text}"))
+    session.follows_caching = True
     return Local(OK)
 
 
@@ -169,6 +171,8 @@ def _tracking_info(session: Session, args: list[bytes]) -> object:
     if tracking is None:
         return {b"flags": [b"off"], b"redirect": -1, b"prefixes": []}
     flags = [b"on", *map(bytes.lower, tracking.flags)]
+    if session.follows_caching:
+        flags.append(b"caching-yes" if b"OPTIN" in tracking.flags else b"caching-no")
     if tracking.redirect and session.registry.find(tracking.redirect) is None:
         flags.append(b"broken_redirect")
     prefixes = sorted(tracking.prefixes) if b"BCAST" in tracking.flags else []
@@ -296,9 +300,9 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
         "client|tracking (ON | OFF) [REDIRECT client-id] [PREFIX prefix] [BCAST] [OPTIN] "
         "[OPTOUT] [NOLOOP]",
         _track,
-        "Receive invalidations for all keys that change",
+        "Receive invalidations for the keys that were read",
     ),
-    ("client|caching (YES | NO)", _cache, "No effect: all changes are reported"),
+    ("client|caching (YES | NO)", _cache, "Track the next command's keys, or do not"),
     (
         "client|getredir",
         _deferred(lambda s, _: _redirection(s)),
