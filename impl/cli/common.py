@@ -254,6 +254,8 @@ def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl
         context = ssl.create_default_context(cafile=cacert)
     except OSError:
         raise ConfigError(f"--cacert: there is no certificate in {cacert}") from None
+    # Since Python 3.13 the default rejects a CA from plain `openssl req -x509`, which nodes accept.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     try:
         if cert is not None:
             context.load_cert_chain(cert, key)

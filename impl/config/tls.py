@@ -11,13 +11,13 @@ from __future__ import annotations
 import logging
 import re
 import ssl
-import time
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
+from typing import Any
 
 from cryptography import x509
 
@@ -116,12 +116,23 @@ class _MemberHandshake(_ClientHandshake):
     other = "member"
 
 
+class _ListeningContext(ssl.SSLContext):
+    """The context that an event loop listens with. It passes each connection to ``current``."""
+
+    current: ssl.SSLContext
+
+    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        """Begin a connection."""
+        return self.current.wrap_bio(*arguments, **options)
+
+
 class Contexts:
     """The TLS contexts of one port, whose files can be rotated while the node runs.
 
     OpenSSL can only add to what a context trusts, so new files need new contexts. The port listens
     with ``server`` for as long as it is open. That context switches each new connection to the
-    context built from the latest files.
+    context built from the latest files. A context resumes only its own sessions, so after a reload
+    a client falls back to a full handshake, in which its certificate is checked again.
 
     Raises ``ConfigError``, which names the invalid file.
     """
@@ -129,10 +140,8 @@ class Contexts:
     def __init__(self, files: Files, owner: tuple[str, ServerId] | None = None) -> None:
         self.files = files
         self._owner = owner
-        self.server = _context(ssl.PROTOCOL_TLS_SERVER, files)
+        self.server = _ListeningContext(ssl.PROTOCOL_TLS_SERVER)
         self.reload()
-        self.server.sni_callback = self._choose
-        self.server.sslobject_class = _MemberHandshake if owner else _ClientHandshake
 
     def reload(self) -> None:
         """Reload the files for new connections.
@@ -146,29 +155,13 @@ class Contexts:
             check_names(self.files.cert, *self._owner)
             check_accepted(accepting, connecting, self.files)
         validities = list(_validities(self.files, for_client_port=self._owner is None))
-        self._accepting = accepting
+        accepting.sslobject_class = _MemberHandshake if self._owner else _ClientHandshake
+        self.server.current = accepting
         self.client = connecting
         """Used for each new connection to another member."""
-        self._read_at, self.stamp = time.time(), stamp
+        self.stamp = stamp
         self.validities = validities
         """The validity periods of everything that this node presents or trusts."""
-        # A connection takes these flags from its initial context, not from the one it switches to.
-        self.server.verify_flags = accepting.verify_flags
-
-    def _choose(
-        self, connection: ssl.SSLObject, _name: str | None, _: ssl.SSLContext
-    ) -> int | None:
-        """Switch a connection to the current context. Called in every handshake, even without SNI.
-
-        OpenSSL has already resumed the client's session, without checking its certificate again. A
-        session older than the last reload is rejected, so that the client starts a new one.
-        """
-        if connection.session_reused:
-            session = connection.session
-            if session is None or session.time <= self._read_at:
-                return ssl.ALERT_DESCRIPTION_HANDSHAKE_FAILURE
-        connection.context = self._accepting
-        return None
 
 
 def _context(protocol: int, files: Files) -> ssl.SSLContext:
@@ -296,8 +289,8 @@ def _certificates(path: Path) -> list[x509.Certificate]:
 def _validities(files: Files, *, for_client_port: bool) -> Iterator[Validity]:
     """Yield the validity periods that connections depend on, ignoring superseded CAs."""
     own = _certificates(files.cert)
-    for each in own:
-        yield _validity(f"certificate {files.cert}", each, for_client_port)
+    for each in own:  # a client may verify the leaf by another chain
+        yield _validity(f"certificate {files.cert}", each, for_client_port and each is own[0])
     if files.cacert is None:
         return
     trusted = sorted(_certificates(files.cacert), key=lambda each: each.not_valid_after_utc)
@@ -307,9 +300,7 @@ def _validities(files: Files, *, for_client_port: bool) -> Iterator[Validity]:
         chain.append(signer)
     for each in newest.values() if for_client_port else chain[1:]:  # any CA may sign for clients
         description = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
-        yield _validity(
-            description, each, for_client_port and (each is trusted[-1] or each in chain)
-        )
+        yield _validity(description, each, for_client_port and each is trusted[-1])
     lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))
     latest = {each.issuer: each for each in sorted(lists, key=lambda each: each.last_update_utc)}
     for revoked in latest.values():

@@ -6,7 +6,7 @@
   ``transactions``: MULTI to EXEC; ``auth``: AUTH, HELLO, names; ``config_command``: CONFIG;
   ``sentinel``: where the leader is.
 - ``batching`` combines the commands of many clients into one request to the node.
-- ``replies`` encodes the results.
+- ``replies`` encodes the results, and ``tls_layer`` encrypts them.
 
 ``client_memory_limit`` and ``fair_scheduling`` keep greedy clients from delaying others;
 ``client_registry`` lists, pauses and closes connections. ``change_stream`` serves changes, and

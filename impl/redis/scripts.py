@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import logging
+import os
 import signal
 import socket
 import subprocess
@@ -20,6 +21,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Any, TypeAlias, cast
 from weakref import WeakValueDictionary
 
@@ -118,11 +120,16 @@ class Process:
         """The duration of the last script."""
 
     async def _start(self) -> None:
+        path = filter(None, (str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")))
         ours, theirs = socket.socketpair()
         with theirs:
             # The event loop's subprocess API forks, which is slow if the node uses much memory.
-            command, end = [sys.executable, "-m", "impl.scripting.lua"], theirs.fileno()
-            self._process = subprocess.Popen(command, stdin=end, stdout=end)
+            self._process = subprocess.Popen(
+                [sys.executable, "-P", "-m", "impl.scripting.lua"],  # -P: not the working directory
+                stdin=theirs.fileno(),
+                stdout=theirs.fileno(),
+                env=os.environ | {"PYTHONPATH": os.pathsep.join(path)},
+            )
         self._reader, self._writer = await asyncio.open_connection(sock=ours)
 
     async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:

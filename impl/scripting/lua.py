@@ -409,7 +409,8 @@ def _line(text: bytes) -> bytes:
 
 def main() -> None:
     """Run each job from standard input, until end of file."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the worker exits with the node
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.SIG_IGN)  # the worker exits with the node, after its scripts
     given = {*resource.getrlimit(resource.RLIMIT_AS)} - {resource.RLIM_INFINITY}
     limit = min({MAX_PROCESS_BYTES, *given})  # never raise a limit set by the operator
     with suppress(ValueError, OSError):  # macOS refuses; Lua's own memory limit still holds

@@ -7,6 +7,7 @@ import hashlib
 import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Any, cast
 
@@ -15,7 +16,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl.machine import Result
+from impl.machine import Result, decode_result
 from impl.node.requests import Answer, Done
 from impl.redis import scripts
 from impl.redis.command_actions import Script
@@ -363,3 +364,14 @@ def test_the_script_cache_evicts_the_least_recently_used(
     assert client.call("EVALSHA", names[0], "0") == 0
     client.call("EVAL", "return 2", "0")
     assert client.call("SCRIPT", "EXISTS", *names) == [1, 0]
+
+
+def test_the_worker_imports_nothing_from_the_working_directory(tmp_path, monkeypatch) -> None:
+    (tmp_path / "random.py").write_text("raise SystemExit(1)")
+    monkeypatch.chdir(tmp_path)
+
+    async def run():
+        with closing(Process()) as worker:
+            return await worker.compute(Job(b"return 7", [], [], False, 0), print)
+
+    assert decode_result(asyncio.run(run()).reply) == 7

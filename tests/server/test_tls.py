@@ -7,6 +7,8 @@ import datetime
 import shutil
 import ssl
 import stat
+import time
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -18,11 +20,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.cli.common import ClusterAccess
+from impl.cli.common import ClusterAccess, tls_context
 from impl.client_failover import Unreachable
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files, Validity, names_member
+from impl.health.checks import check_certificates
+from impl.redis.tls_layer import TlsLayer
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)
@@ -202,7 +206,6 @@ def test_an_old_tls_session_cannot_be_resumed_after_a_ca_change(
     certificates: Path, tmp_path: Path, version: ssl.TLSVersion, tickets: bool
 ) -> None:
     member = Contexts(copied(certificates, tmp_path, "member-1"))
-    member._read_at -= 60  # as if the files had been read a minute ago
     client = Contexts(files(certificates, "member-2")).client
     client.maximum_version = version
     if not tickets:
@@ -210,6 +213,9 @@ def test_an_old_tls_session_cannot_be_resumed_after_a_ca_change(
     session, _ = handshake(member.server, client, None)
     session, is_resumed = handshake(member.server, client, session)
     assert is_resumed or not tickets
+    member.reload()
+    session, is_resumed = handshake(member.server, client, session)
+    assert not is_resumed, "a reload leads to a full handshake"
     make_development_certificates(tmp_path / "new", "c", members=1)
     copied(tmp_path / "new", tmp_path, "member-1")
     member.reload()
@@ -228,7 +234,7 @@ def test_development_certificates_pass_the_strict_rules_of_python_3_13(certifica
     client.verify_flags |= ssl.VERIFY_X509_STRICT
     client.load_cert_chain(certificates / "client.crt", certificates / "client.key")
     server = Contexts(files(certificates, "member-1")).server
-    server.verify_flags |= ssl.VERIFY_X509_STRICT
+    server.current.verify_flags |= ssl.VERIFY_X509_STRICT
     asyncio.run(connect(server, client, "localhost"))
 
 
@@ -289,6 +295,53 @@ def test_cas_can_be_rotated_one_after_the_other(tmp_path: Path) -> None:
     former, current = CertificateAuthority("former"), CertificateAuthority("present")
     for signer in (former, current):
         Contexts(issued(tmp_path, (former, current), signer=signer), ("c", ONE))
+
+
+def test_an_expired_certificate_behind_the_leaf_is_only_a_warning(tmp_path: Path) -> None:
+    chain = [CertificateAuthority("cross-signed", days=-1)]
+    contexts = Contexts(issued(tmp_path, [CertificateAuthority("root")], chain))
+    problems = check_certificates(contexts.validities, time.time_ns() // 10**6)
+    assert {problem.is_ready for problem in problems} == {True}
+
+
+def test_raftctl_accepts_a_ca_without_key_usages_on_every_python(certificates, monkeypatch) -> None:
+    strict = ssl.create_default_context()
+    strict.verify_flags |= ssl.VERIFY_X509_STRICT  # the default since Python 3.13
+    monkeypatch.setattr(ssl, "create_default_context", lambda cafile: strict)
+    context = tls_context(certificates / "ca.crt", None, None)
+    assert not context.verify_flags & ssl.VERIFY_X509_STRICT
+
+
+@pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+def test_the_client_port_admits_only_a_complete_handshake(certificates: Path, loop) -> None:
+    message = bytes(range(256)) * 4000
+    contexts = Contexts(files(certificates, "member-1"))
+
+    class Echo(asyncio.Protocol):
+        def connection_made(self, transport):
+            self.data_received = transport.write
+
+    async def echo(tls, data: bytes, timeout_s: float = 60) -> bytes:
+        async with await asyncio.get_running_loop().create_server(
+            lambda: TlsLayer(contexts.server, Echo, timeout_s), "127.0.0.1", 0
+        ) as server:
+            address = server.sockets[0].getsockname()
+            reader, writer = await asyncio.open_connection(*address, ssl=tls)
+            try:
+                writer.write(data)
+                return await reader.readexactly(len(data) or 1)
+            finally:
+                writer.close()
+                with suppress(OSError):
+                    await writer.wait_closed()
+                await asyncio.sleep(0.01)
+
+    anonymous = ssl.create_default_context(cafile=certificates / "ca.crt")
+    with asyncio.Runner(loop_factory=loop) as runner:
+        assert runner.run(echo(contexts.client, message)) == message
+        for refused in (anonymous, b"PING"), (None, b"PING plain\r\n"), (None, b"", 0.01):
+            with pytest.raises((OSError, EOFError)):
+                runner.run(echo(*refused))
 
 
 def test_an_intermediate_ca_is_accepted(tmp_path: Path) -> None:
