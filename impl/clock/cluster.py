@@ -15,7 +15,9 @@ of the wall clocks: the downtime counts, and one wrong clock of three decides no
 **A single member follows its wall clock forward**, as Redis does: it has no second opinion. Several
 members only report such a step, since following a wrong one would end all locks early.
 
-``EXAT``, ``PXAT``, ``EXPIREAT``, ``EXPIRETIME`` and ``TIME`` all refer to the cluster clock.
+**It is set back by a skew.** The log's time never decreases. If it is ahead of a quorum's wall
+clocks, the store records the difference (``impl.server.clock_correction``). ``EXAT``, ``PXAT``,
+``EXPIREAT``, ``EXPIRETIME`` and ``TIME`` all refer to the cluster clock minus this skew.
 
 A time request is a ``Forward`` without commands. A version that predates it treats it as an empty
 write: if it leads, it puts its time into the log.
@@ -73,6 +75,12 @@ class ClusterClock:
         self._offset = -1000 * clock.now()
         self.is_known = False
         """Whether the time was learned from another node, or restarted from the wall clocks."""
+        self.skew_ms: Callable[[], int] = lambda: 0
+        """Returns how far the state machine expects this clock to be ahead of the wall clocks."""
+        self.is_skew_current: Callable[[], bool] = lambda: True
+        """Returns whether the state machine has applied all entries that may change the skew."""
+        self.is_ahead = False
+        """Whether the skew was too small at the last tick."""
         self._log_ms = 0
         self._drift_ms = 0.0
         """A moving average of how far each comparison sets the clock back."""
@@ -127,7 +135,26 @@ class ClusterClock:
         walls_ms = int(1000 * self._clock.now() + self._median_wall_offset())
         known = {i for i, wall in self._walls.items() if wall is not None}
         knows_most = is_quorum(configuration, {self.me, *known})
-        return walls_ms if knows_most else max(walls_ms, self.now_ms())
+        return walls_ms if knows_most else max(walls_ms, self.now_ms() - self.skew_ms())
+
+    @property
+    def _unix_offset(self) -> float:
+        return self._offset - self.skew_ms()
+
+    def skew_error_ms(self) -> int:
+        """Return the least change of the skew that a quorum of wall clocks calls for, or 0.
+
+        The skew never becomes negative: a clock that is behind may have missed elapsed time.
+        """
+        if not self.is_known:
+            return 0
+        walls, own = {**self._walls, self.me: self._wall_offset()}, self._unix_offset
+        errors = {i: round(own - wall) for i, wall in walls.items() if wall is not None}
+        for sign in (1, -1):
+            voters = {i for i, error in errors.items() if sign * error > TOLERATED_MS}
+            if voters and is_quorum(self._configuration, voters):
+                return max(min((errors[i] for i in voters), key=abs), -self.skew_ms())
+        return 0
 
     def can_stamp(self, configuration: Configuration) -> bool:
         """Return whether the cluster time is reliable enough for a leader to timestamp entries.
@@ -140,11 +167,13 @@ class ClusterClock:
         now = self._clock.now()
         if self._give_up_at is None:
             self._give_up_at = now + WAIT_FOR_ALL_S
+        if not self.is_skew_current():
+            return False
         responded = {self.me, *self._walls}
         has_waited = now >= self._give_up_at or responded.issuperset(members(configuration))
         nobody_knows = not any((self._samples or {}).values())
         if has_waited and nobody_knows and is_quorum(configuration, responded):
-            self._offset = max(self._offset, self._median_wall_offset())
+            self._offset = max(self._offset, self._median_wall_offset() + self.skew_ms())
             self.is_known, self._checked_at = True, now
         return self.is_known
 
@@ -181,11 +210,12 @@ class ClusterClock:
         if self.is_known:
             max_step_ms = 1000 * MAX_SLEW * (now - self._slewed_at)
             self._offset += max(
-                -max_step_ms, min(max_step_ms, self._median_wall_offset() - self._offset)
+                -max_step_ms, min(max_step_ms, self._median_wall_offset() - self._unix_offset)
             )
         self._slewed_at = now
         if self.is_checked():
             self._compare(ROUND_S)
+        self.is_ahead = self.skew_error_ms() > 0
 
     def _compare(self, interval_s: float) -> None:
         """Ask the members for their time: in a new round if one is due, or in the current one."""
@@ -263,7 +293,7 @@ class ClusterClock:
     @property
     def ahead_ms(self) -> int | None:
         """How far this node's wall clock is ahead; ``None`` while the cluster time is unknown."""
-        return round(self._wall_offset() - self._offset) if self.is_known else None
+        return round(self._wall_offset() - self._unix_offset) if self.is_known else None
 
     @property
     def problem(self) -> Problem | None:
@@ -271,13 +301,14 @@ class ClusterClock:
         own = self.ahead_ms
         if own is None:
             return None
-        majority = self._median_wall_offset() - self._offset
+        majority = self._median_wall_offset() - self._unix_offset
         if abs(majority) > TOLERATED_MS:
             remedy = (
                 "if the machines were suspended, keys expire that much later; to correct it, "
                 "stop all nodes and start them again"
                 if majority > 0
-                else "to correct it, save a snapshot and restore it"
+                else "a store sets it back once all members are up and upgraded; otherwise save a "
+                "snapshot and restore it"
             )
             text = (
                 f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: TIME, "

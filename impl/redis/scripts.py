@@ -33,7 +33,7 @@ from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_
 from impl.redis.command_actions import REVISION, Script
 from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
 from impl.redis.replies import Rendered
-from impl.store.preconditions import conditional
+from impl.store.preconditions import CLOCK_AHEAD, conditional
 from spec.state import Index
 
 log = logging.getLogger(__name__)
@@ -97,6 +97,8 @@ class ScriptResult(msgspec.Struct, array_like=True):
     """
     read_keys: list[bytes] = []
     """The keys of the read-only commands that the script called."""
+    has_unix_time: bool = False
+    """Whether it gave an absolute deadline, even one that changed nothing."""
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -218,6 +220,7 @@ class Scripts:
     max_value: int
     memory: Callable[[], tuple[int, int]] = lambda: (0, 0)
     """Returns the quota and its usage."""
+    is_clock_ahead: Callable[[], bool] = lambda: False
 
     def __post_init__(self) -> None:
         self._known: dict[bytes, bytes] = {}
@@ -268,10 +271,13 @@ class Scripts:
             job.found = [(*item, x) for item, x in zip(known.items(), found, strict=True)]
             seconds, rest_us = cast(list[Any], self.query(("time",)))
             job.time_us = 1_000_000 * int(seconds) + int(rest_us)
+            was_clock_ahead = self.is_clock_ahead()
             job.quota, job.used_bytes = self.memory()
             computed = await self.process.compute(job, ask)
             if isinstance(computed, Failure):
                 return _done(computed)
+            if computed.has_unix_time and was_clock_ahead:
+                return NotDone(CLOCK_AHEAD, "TRYAGAIN")
             for level, text in computed.notes:
                 log.log(LEVELS[level], "script: %s", shown(text))
             if action.is_cached and computed.read_keys:  # Redis tracks the declared keys

@@ -49,6 +49,7 @@ from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
 from impl.store.dry_run import OUT_OF_MEMORY, SCRATCH, Meter, QuotaExceeded, ValueTooLong, too_long
 from impl.store.operations import keys_read
+from impl.store.preconditions import has_unix_time
 from impl.store.store import DATABASES, KeyValueStore
 
 MAX_BYTES = 64 << 20
@@ -82,6 +83,7 @@ class Interpreter:
 
     def run(self, job: Job, time_ms: int, ask: Ask) -> ScriptResult:
         """Run a script, without a time limit."""
+        self._store.timeline.time_ms = time_ms  # the clock may have been set back
         calls = _Calls(self._store, job, time_ms, ask)
         is_known = all(calls.load(*loaded) for loaded in job.found)
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
@@ -91,7 +93,12 @@ class Interpreter:
             reply = _for_client(job, Failure(*OUT_OF_MEMORY[1:]))
             calls.changes.clear()
         return ScriptResult(
-            reply, calls.changes, calls.condition, calls.notes, read_keys=sorted(calls.read_keys)
+            reply,
+            calls.changes,
+            calls.condition,
+            calls.notes,
+            read_keys=sorted(calls.read_keys),
+            has_unix_time=calls.has_unix_time,
         )
 
 
@@ -113,6 +120,7 @@ class _Calls:
         self.condition: list[tuple[object, ...]] = []
         self.changes: list[msgspec.Raw] = []
         self.read_keys: set[bytes] = set()
+        self.has_unix_time = False
         self.notes: list[tuple[int, bytes]] = []
 
     def load(self, number: int, keys: Sequence[bytes], found: Any) -> bool:
@@ -166,6 +174,7 @@ class _Calls:
         if longest > self._job.max_value:
             return _error(too_long(longest, self._job.max_value))
         operation = command.operation(args)
+        self.has_unix_time |= has_unix_time(operation)
         self.read_keys.update(keys_read(operation))
         return self._apply(operation)
 

@@ -39,6 +39,7 @@ from impl.redis.listener import ClientListener
 from impl.redis.scripts import WorkerPool
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import InfoSections
+from impl.server.clock_correction import correct_clock, share_skew
 from impl.server.limits import ServerLimits
 from impl.server.raft_commands import Administration
 from impl.storage.snapshots import Reference
@@ -99,6 +100,7 @@ class Server:
             limits=limits,
         )
         self.node, self.peers = member.node, member.peers
+        share_skew(self.node, store)
         self._started_at = self.node.clock.now()
         self.peers.on_refused = self.metrics.count_refused
         self.health = member.health
@@ -181,6 +183,7 @@ class Server:
         log.info("serving %s://%s", scheme, self._settings.listen_clients)
         notify_systemd("READY=1")
         self.member.run_in_background(self.administration.announce_addresses())
+        self.member.run_in_background(correct_clock(self.node))
         if any(self._tls):
             self.member.run_in_background(self._watch_certificates())
         stopping = self._loop.create_task(stop.wait())

@@ -119,6 +119,7 @@ class DryRun:
     def __init__(self, real: KeyValueStore, commands: Sequence[bytes]) -> None:
         self._store = store = type(real)(SCRATCH)
         store.timeline.time_ms = real.timeline.now_ms
+        store.timeline.skew_ms = real.timeline.skew_ms
         store.timeline.revision = real.timeline.revision
         self.set_keys: set[tuple[int, bytes]] = set()
         """The keys that the accepted commands have set, with their databases."""

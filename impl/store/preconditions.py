@@ -12,6 +12,9 @@ applied before. Otherwise the error names the member to upgrade.
 The leader looks for the key in the recent changes, and in a dry run of the entry so far.
 
 **Limits** on the length of a value and on memory are checked by ``impl.store.dry_run``.
+
+**Unix times** are refused by the receiving node while the cluster clock is ahead. A lock with such
+a deadline would expire early, or at once.
 """
 
 from __future__ import annotations
@@ -32,6 +35,7 @@ if TYPE_CHECKING:
 
 CHECKED_SINCE = 4
 """The first version whose leaders check preconditions; older ones get the bare command."""
+CLOCK_AHEAD = "the cluster's clock is ahead: give a duration, or wait until it is set back"
 
 Missing = tuple[int, bytes, int]
 """A key that did not exist: its database, the key, and the store's revision at that time."""
@@ -75,6 +79,21 @@ def conditional(
         return command
     longest = max_value if is_bounded else 0
     return CONDITIONAL + _encode(_Conditional([*missing], command, otherwise, longest, since))
+
+
+def has_unix_time(operation: object) -> bool:
+    """Return whether an operation has an absolute deadline."""
+    return "at" in parts_of(operation, str)
+
+
+def refuse_unix_time(command: bytes) -> bytes:
+    """Return a command, or a failing substitute if it has an absolute deadline."""
+    bare = command
+    if command.startswith(CONDITIONAL):
+        bare = _decode(command.removeprefix(CONDITIONAL)).command
+    if has_unix_time(msgspec.msgpack.decode(bare)):
+        return _encode(("fail", "TRYAGAIN", CLOCK_AHEAD))
+    return command
 
 
 def _parsed(command: bytes, version: int, member: int) -> _Conditional:

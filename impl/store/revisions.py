@@ -79,6 +79,8 @@ class Timeline:
         """The approximate limit on the size of the recent changes."""
         self.time_ms = 0
         """The log's time."""
+        self.skew_ms = 0
+        """How far the log's time is ahead of the Unix times that clients give and see."""
         self.clock_ms = 0.0
         """The cluster time of the current query."""
         self.revision = 0
@@ -95,6 +97,12 @@ class Timeline:
     def now_ms(self) -> int:
         """The present time, which is never before the log's."""
         return int(max(self.clock_ms, self.time_ms))
+
+    def deadline(self, kind: str, milliseconds: int) -> int:
+        """Convert a duration (kind "in") or a Unix time ("at") to the log's time."""
+        if kind == "in":
+            return self.time_ms + milliseconds
+        return milliseconds + self.skew_ms if kind == "at" else milliseconds
 
     def forget(self, position: Position) -> None:
         """Drop the whole history of changes that watchers read, up to the last at ``position``."""

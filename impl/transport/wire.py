@@ -24,14 +24,14 @@ from spec.state import Index, ServerId
 VERSION = 3
 """The version of every handshake, and of the messages that all versions of the program understand.
 """
-NEWEST = 6
+NEWEST = 7
 """The version of the newest messages that this program understands.
 
 Raise it with every new message, and send that only to members that understand it (see
 ``impl.transport.handshake``). Messages and fields that exist never change. Version 4 has
 ``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, version 6 the introduction and
 the evidence in offers, and ``ForwardApplied``. Raise it with every new operation of the store, too
-(``impl.store.preconditions``).
+(``impl.store.preconditions``): version 7 has ``set_skew``.
 """
 
 LENGTH = Struct(">I")

@@ -59,7 +59,7 @@ def submit(store: KeyValueStore, args: list[bytes]) -> object:
 def test_the_cases_reach_every_write_and_only_from_commands_flagged_as_writes() -> None:
     declared = {name for name, declaration in OPERATIONS.items() if declaration.writes}
     reached = {name: {operation[0] for _, operation in calls(name)} for name in COMMANDS}
-    assert declared <= set().union(*reached.values())
+    assert declared.difference(*reached.values()) == {"set_skew"}, "only the leader sends it"
     assert {name for name in COMMANDS if reached[name] & declared} <= set(WRITES)
 
 

@@ -172,3 +172,38 @@ def test_expiry_keeps_up_with_writes(run_scenario) -> None:
         assert await leader.ask("DBSIZE") <= 6000
 
     run_scenario(scenario, 1)
+
+
+@pytest.mark.parametrize("size, compacts", [(1, True), (3, False)])
+def test_a_cluster_clock_that_is_ahead_is_set_back(run_scenario, size, compacts) -> None:
+    async def scenario(operator, *nodes):
+        node = operator.by_role()[-1]
+        await node.ask("EVAL", "redis.call('SET', 'held', 'A', 'EX', 1000)", 0)
+        for each in nodes:
+            each.clock_offset_ms = -7_200_000
+        await asyncio.sleep(1)
+        deadline = node.raft.clock.wall_ms() + 60_000
+        lock = f"SET lock A NX PXAT {deadline}"
+        script = f"EVAL return(redis.call('SET','other','A','NX','PXAT','{deadline}')) 0"
+        for commands in [lock], [script], ["MULTI", lock, "EXEC"]:
+            assert "TRYAGAIN" in str((await pipeline(node, *commands))[-1])
+        await asyncio.sleep(11)
+        assert await pipeline(node, lock, lock, script, script) == [b"OK", None, b"OK", None]
+        assert await pipeline(node, "PEXPIRETIME lock", "TTL held") == [deadline, 988]
+        assert "clock" not in node.problems()
+        if compacts:
+            node.raft.compact()
+            await asyncio.sleep(1)
+        for each in nodes:
+            each.kill()
+        await asyncio.sleep(600)
+        await operator.start()
+        assert await node.ask("GET", "lock") is None
+        assert 380 < await node.ask("TTL", "held") < 389
+        for each in nodes:  # the wall clocks were wrong after all
+            each.clock_offset_ms = 0
+        await asyncio.sleep(11)
+        assert abs(int((await node.ask("TIME"))[0]) - node.raft.clock.wall_ms() / 1000) < 2
+        assert 369 < await node.ask("TTL", "held") < 378
+
+    run_scenario(scenario, size)

@@ -43,7 +43,6 @@ def turn(monkeypatch: pytest.MonkeyPatch) -> None:
     def _turn(self: database.Database, key: bytes) -> object:
         return self._put(key, (self._get(key) or b"")[::-1])
 
-    monkeypatch.setitem(database.WRITES, "turn", NEWEST + 1)
     monkeypatch.setitem(OPERATIONS, "turn", None)  # so that it is removed afterwards
     write(NEWEST + 1)(_turn)
     rows = table("write,fast string RW", ("turn key", lambda w: ("turn", w[1]), ""))
@@ -58,7 +57,7 @@ def test_older_versions_reject_a_snapshot_that_depends_on_a_newer_command(
     image = list(store.snapshot())
     restore_at_once(other := KeyValueStore(), image)
     assert list(other.snapshot()) == image
-    monkeypatch.delitem(database.WRITES, "turn")
+    monkeypatch.delitem(OPERATIONS, "turn")
     with pytest.raises(DecodeError, match="upgrade this node"):
         restore_at_once(KeyValueStore(), image)
 
