@@ -67,6 +67,14 @@ class LargeWriteQueue:
         self._waiting.append((cost, begin))
         self._start_waiting()
 
+    def cancel(self, begin: Callable[[], None]) -> bool:
+        """Remove a request; return ``False`` if it has begun already."""
+        for request in self._waiting:
+            if request[1] is begin:
+                self._waiting.remove(request)
+                return True
+        return False
+
     def end(self, cost: int) -> None:
         """Release the capacity of a large write that was answered, and start waiting ones."""
         self._in_flight -= cost

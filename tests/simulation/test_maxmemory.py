@@ -206,3 +206,17 @@ def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> 
         assert len(node.raft.server.log.entries) < 12
 
     run_scenario(scenario, 1, maxmemory="1M", snapshot_entries="1000")
+
+
+def test_the_queued_writes_of_evicted_clients_are_dropped(run_scenario) -> None:
+    async def scenario(operator, node):
+        await node.ask("DEL", "k")
+        node.disk.hangs, writes = True, []
+        for n in range(8):  # each is smaller than those before it, which are evicted first
+            writes.append(asyncio.create_task(node.ask("SET", n, "x" * (2 * MB - 1000 * n))))
+            await asyncio.sleep(0.2)
+        node.disk.hangs = False
+        await asyncio.gather(*writes)
+        assert await node.ask("DBSIZE") <= 3
+
+    run_scenario(scenario, 1, max_client_memory="5M")
