@@ -174,7 +174,7 @@ def test_expiry_keeps_up_with_writes(run_scenario) -> None:
     run_scenario(scenario, 1)
 
 
-@pytest.mark.parametrize("size, compacts", [(1, True), (3, False)])
+@pytest.mark.parametrize(("size", "compacts"), [(1, True), (3, False)])
 def test_a_cluster_clock_that_is_ahead_is_set_back(run_scenario, size, compacts) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[-1]
