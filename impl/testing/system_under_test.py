@@ -16,6 +16,7 @@ from impl.testing.clusters import Operator
 from impl.testing.faults import cut_power
 from impl.testing.injection import Injector
 from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.monitors.deadlines import watch_deadlines
 from impl.testing.monitors.detection import Detector
 from impl.testing.monitors.durability import DiskModel
 from impl.testing.monitors.reads import ReadMonitor
@@ -91,6 +92,7 @@ class System:
 
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
+        node.on_start.append(watch_deadlines)
         disk = DiskModel(self._simulation, node, self.situations)
         self._monitors[node] = disk, ReadMonitor(self.loop, node)
 
