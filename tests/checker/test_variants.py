@@ -117,11 +117,10 @@ def test_a_scenario_exposes_bugs_that_need_five_servers_and_three_terms(name):
 
 def test_every_extension_has_rungs_and_raft_allows_their_scenarios():
     assert EXTENSIONS.keys() == set(FEATURES)
-    for rung in (*SMALL, *(rung for some in EXTENSIONS.values() for rung in some)):
+    for rung in (rung for rung in ladder(FEATURES, "server") if rung.scenario):
         run = Run(RaftModel(rung.setup), properties=[])
-        assert bool(play(parse("", rung.scenario), lambda _, run=run: run)[1]) == bool(
-            rung.scenario
-        )
+        play(parse("", rung.scenario), lambda _, run=run: run)
+        assert run.steps
 
 
 def test_given_bounds_are_passed_on_unchanged():
