@@ -100,6 +100,8 @@ def test_a_path_that_the_executor_cannot_run_is_tried_on_real_values(capsys) -> 
     code, output = run_proof(capsys, "--mutant", "X62", "--only", "TakeSnapshot")
     assert code == 12
     assert "AttributeError" not in output
+    assert "the executor cannot run this path" in output
+    assert "need not be reachable" in " ".join(output.split())
 
 
 def test_mutants_rejected_by_the_bounded_refinement_must_fail_the_code_proof() -> None:
