@@ -17,13 +17,15 @@ from impl.embedding.codec.base import Codec, Packing
 from impl.embedding.codec.delegated import version_of
 
 MAX_ATTRIBUTE_BYTES = 64 << 10
+UNSUPPORTED = TypeError, NameError, RecursionError
+"""What msgspec raises for a type that it lacks, such as an alias that contains itself."""
 
 
 def version(hint: object) -> int:
     """Return the checksum of a type that members announce; 0 if this format lacks the type."""
     try:
         return version_of(hint)
-    except TypeError:
+    except UNSUPPORTED:
         return 0
 
 
@@ -31,7 +33,7 @@ def decoder(hint: object) -> Callable[[bytes], Any] | None:
     """Return the decoder of a type, if this format has the type."""
     try:
         return Decoder(hint).decode
-    except TypeError:
+    except UNSUPPORTED:
         return None
 
 

@@ -1,5 +1,6 @@
 """The law of the codec: a value comes back identical, or is refused."""
 
+import sys
 from contextlib import suppress
 from dataclasses import InitVar, dataclass, field, make_dataclass
 from datetime import date, datetime
@@ -172,6 +173,13 @@ def nested(depth):
 )
 def test_special_values_come_back_identical(hint, value):
     assert_comes_back(hint, value)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs the type statement")
+def test_type_aliases_may_be_generic_and_contain_themselves():
+    exec("type Tree = int | list[Tree]; type Pair[T] = tuple[T, T]", names := {})
+    assert_comes_back(names["Tree"], [1, [[2]]])
+    assert_comes_back(names["Pair"][Decimal] | None, (Decimal(1), Decimal(2)))
 
 
 @pytest.mark.parametrize(
