@@ -225,7 +225,7 @@ class Failover:
             if leader == connection.address or self._is_avoided(leader):
                 return connection
             try:
-                to_leader = await self._connect(leader)
+                to_leader = await self._connect(leader, confirms=True)
             except (OSError, ValueError):
                 return connection
         except BaseException:
@@ -234,12 +234,15 @@ class Failover:
         connection.close()
         return to_leader
 
-    async def _connect(self, address: str) -> Connection:
+    async def _connect(self, address: str, *, confirms: bool = False) -> Connection:
+        """Open a connection. A full node accepts it too, so only a reply confirms it."""
         with self._avoided_if_slow(address):
             connection = await Connection.open(address, self._tls)
             try:
                 for words in self._greeting:
                     await connection.ask(*words)
+                if confirms and not self._greeting:
+                    await connection.ask_all([("PING",)])
             except BaseException as error:
                 connection.close()
                 if self._hint and isinstance(error, ConnectionResetError):

@@ -11,6 +11,8 @@ import pytest
 from impl.backup.saved_snapshots import verify
 from impl.cli.common import ClusterAccess, NotReached, OutcomeUnknown, ask_any
 from impl.cli.snapshots import _fetch
+from impl.client import Client
+from impl.client_connection import Connection
 from impl.config.address import Address
 from impl.testing import Operator, ServerNode
 
@@ -53,3 +55,15 @@ def test_a_write_with_an_unknown_outcome_is_not_retried(run_scenario) -> None:
         assert await leader.ask("GET", "n") == b"1"
 
     run_scenario(scenario)
+
+
+def test_the_python_client_uses_a_follower_while_the_leader_is_full(run_scenario) -> None:
+    async def scenario(operator, *_):
+        leader, follower, _ = operator.by_role()
+        await asyncio.sleep(2)  # until the leader's address is known
+        idle = [await Connection.open(f"127.0.0.1:{leader.clients}") for _ in range(3)]
+        async with Client([f"127.0.0.1:{node.clients}" for node in (leader, follower)]) as client:
+            assert await client.increment("n") == 1
+        assert all(connection.is_open for connection in idle)
+
+    run_scenario(scenario, max_clients="3")
