@@ -6,15 +6,29 @@ Freeing millions of objects at once would stall the event loop, so a thread does
 from __future__ import annotations
 
 import ctypes
+import platform
 import time
 from collections.abc import Callable
 from threading import Lock, Thread
 
 PAUSE_S = 0.001
+LARGE_BLOCK = 1 << 20
+_M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD = -1, -3
 _lock = Lock()
 
 _malloc_trim: Callable[[int], int] = getattr(ctypes.CDLL(None), "malloc_trim", lambda kept: 0)
 """Only glibc retains freed memory. Trimming blocks all allocation, for 0.1 s per gigabyte."""
+
+
+def map_large_blocks() -> None:
+    """Make glibc return each large block to the system when it is freed.
+
+    By default it moves blocks of up to 32 MB into its heaps, where they leave holes.
+    """
+    if platform.libc_ver()[0] == "glibc":
+        mallopt = ctypes.CDLL(None).mallopt
+        mallopt(_M_MMAP_THRESHOLD, LARGE_BLOCK)
+        mallopt(_M_TRIM_THRESHOLD, 8 * LARGE_BLOCK)
 
 
 def free(objects: list[object], steps: int = 1) -> None:

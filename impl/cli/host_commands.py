@@ -16,17 +16,27 @@ from typing import Any
 import click
 import uvloop
 
+from impl.background_free import map_large_blocks
 from impl.cli.common import Refused, usage
 from impl.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.cli.local_cluster_page import LocalPage
 from impl.config.address import ConfigError
 from impl.config.dev_certificates import make_development_certificates
+from impl.config.mistakes import (
+    check_addresses,
+    check_budget,
+    open_access,
+    over_budget,
+    probable_mistakes,
+    slow_heartbeat,
+)
 from impl.config.settings import ResolvedSettings, Settings, configure, parse_cluster, read_password
 from impl.config.settings import show as shown
 from impl.config.tls import for_clients, for_members
 from impl.health.logging_setup import start_logging
 from impl.server.server import serve
 from impl.storage.files import DirectoryInUse, StorageDamaged, StorageError, WrongOwner
+from impl.store.database import MAX_VALUE_BYTES
 
 GC_THRESHOLDS = (5_000, 5, 1_000_000)
 """New objects before a collection, and how often older generations are collected."""
@@ -72,7 +82,7 @@ def _help(setting: Field[Any]) -> str:
 
 
 def prepare_process() -> None:
-    """Tune thread switching and garbage collection for a node.
+    """Tune thread switching, allocation and garbage collection for a node.
 
     Log entries are long-lived and form no cycles. A full collection traverses all of them, which
     pauses the event loop for longer than a snapshot does. So only the young generations are
@@ -81,6 +91,7 @@ def prepare_process() -> None:
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     gc.set_threshold(*GC_THRESHOLDS)
     gc.freeze()
+    map_large_blocks()
 
 
 def _checked(read: Callable[[], ResolvedSettings]) -> ResolvedSettings:
@@ -88,10 +99,18 @@ def _checked(read: Callable[[], ResolvedSettings]) -> ResolvedSettings:
     with usage():
         configuration = read()
         settings = configuration.settings
+        check_addresses(settings)
+        check_budget(settings)
         for_members(settings), for_clients(settings)
         if settings.password_file is not None:
             read_password(settings.password_file)
     return configuration
+
+
+def _warnings(settings: Settings) -> list[str]:
+    """Return what an operator should know about settings with which a node does start."""
+    risks = filter(None, [open_access(settings), over_budget(settings), slow_heartbeat(settings)])
+    return [*probable_mistakes(settings, MAX_VALUE_BYTES), *risks]
 
 
 @click.command("serve")
@@ -107,12 +126,14 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     """
 
     def read() -> ResolvedSettings:
-        return configure(flags, os.environ, config)
+        return configure(flags, os.environ, config).within_budget()
 
     configuration = _checked(read)
     settings = configuration.settings
     start_logging(settings.member, settings.log_format, settings.log_level)
     logging.getLogger("impl.admin.settings").info("settings: %s", "; ".join(configuration.lines()))
+    for warning in _warnings(settings):
+        logging.getLogger("impl.admin.settings").warning("%s", warning)
     prepare_process()
     try:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
@@ -135,17 +156,17 @@ def config_group() -> None:
 @config_group.command("check")
 @settings_options
 def config_check(config: Path | None, **flags: str | None) -> None:
-    """Print every setting as `serve` would use it, and its source."""
-    resolved = _checked(lambda: configure(flags, os.environ, config))
-    for line in resolved.lines():
+    """Print every setting as `serve` would use it, and its source.
+
+    Exit code 2 means an invalid setting, or a probable mistake about which `serve` only warns.
+    """
+    configuration = _checked(lambda: configure(flags, os.environ, config).within_budget())
+    for line in configuration.lines():
         click.echo(line)
-    heartbeat, timeout = resolved.settings.heartbeat, resolved.settings.election_timeout_min
-    if round(timeout / heartbeat, 2) < 3:
-        click.echo(
-            f"warning: heartbeat {heartbeat:g}s is more than a third of election-timeout-min, so a "
-            f"short delay can depose the leader: lower it to {timeout / 4:g}s",
-            err=True,
-        )
+    for warning in _warnings(configuration.settings):
+        click.echo(f"warning: {warning}", err=True)
+    if any(probable_mistakes(configuration.settings, MAX_VALUE_BYTES)):
+        raise SystemExit(click.UsageError.exit_code)
 
 
 @click.group("cluster")

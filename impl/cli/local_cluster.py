@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import impl
+from impl.server.server import PARTITION_SIGNALS
 from impl.storage.files import lock, publish, sign
 
 SIZE = 3
@@ -178,7 +179,7 @@ class LocalCluster:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                env={**os.environ, "PYTHONPATH": path},
+                env={**os.environ, "PYTHONPATH": path, PARTITION_SIGNALS: "1"},
                 start_new_session=True,  # only this process gets Ctrl-C, and stops the nodes
             )
 

@@ -14,12 +14,12 @@ import re
 import tomllib
 import unicodedata
 from collections.abc import Callable, Mapping
-from dataclasses import MISSING, dataclass, field, fields
+from dataclasses import MISSING, dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Literal, NewType
 
 from impl.config.address import Address, ConfigError, Members, parse_member, parse_members, whole
-from impl.config.default_maxmemory import default_maxmemory
+from impl.config.memory_budget import Shares, available_memory
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.settings")
@@ -223,10 +223,16 @@ class Settings:
     )
     insecure_peers: bool = setting(_parse_switch, "allow remote members without TLS", False)
 
+    memory_budget: Size | None = setting(
+        _parse_large_size,
+        "memory for the whole node, which lowers the defaults of max-client-memory, snapshot-bytes "
+        "and history-bytes as needed (default: the container's or machine's memory)",
+        None,
+    )
     maxmemory: Size | Literal["auto"] = setting(
         _parse_quota,
         "memory limit for keys and values, beyond which commands that add data get OOM; 0 means "
-        "no limit, and auto about a quarter of the container's or machine's memory",
+        "no limit, and auto about a quarter of memory-budget",
         "auto",
     )
     max_clients: int = setting(_parse_count, "maximum number of connected clients", 10_000)
@@ -272,9 +278,14 @@ class Settings:
         _check_exposure(self)
 
     @property
+    def budget(self) -> int:
+        """``memory-budget`` in bytes."""
+        return self.memory_budget or available_memory()
+
+    @property
     def quota(self) -> int:
         """``maxmemory`` in bytes; 0 is no limit."""
-        return default_maxmemory() if self.maxmemory == "auto" else self.maxmemory
+        return Shares.of(self.budget).keys if self.maxmemory == "auto" else self.maxmemory
 
     @property
     def peer_address(self) -> Address:
@@ -299,7 +310,14 @@ class Settings:
 
 
 NAMES = tuple(f.name for f in fields(Settings))
-STORE_ONLY = ("maxmemory", "max_value", "max_clients", "max_client_memory", "history_bytes")
+STORE_ONLY = (
+    "memory_budget",
+    "maxmemory",
+    "max_value",
+    "max_clients",
+    "max_client_memory",
+    "history_bytes",
+)
 
 
 def _check_timing(settings: Settings) -> None:
@@ -377,6 +395,21 @@ class ResolvedSettings:
     settings: Settings
     origin: Mapping[str, str]
     """``flag``, ``environment``, ``file`` or ``default`` by the name of the setting."""
+
+    def within_budget(self) -> ResolvedSettings:
+        """Lower the defaults that do not fit into a server's memory budget."""
+        shares = Shares.of(self.settings.budget)
+        limits = {
+            "snapshot_bytes": shares.log,
+            "history_bytes": shares.history,
+            "max_client_memory": shares.clients,
+        }
+        lowered: dict[str, Any] = {
+            name: limit
+            for name, limit in limits.items()
+            if self.origin[name] == "default" and limit < getattr(self.settings, name)
+        }
+        return replace(self, settings=replace(self.settings, **lowered))
 
     def lines(self) -> tuple[str, ...]:
         """Return one line for each setting, as logged at the start."""
@@ -510,6 +543,8 @@ def _from_file(path: Path) -> dict[str, str]:
         table = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         raise ConfigError(f"configuration file {path}: {error}{_lookalike(text, error)}") from None
+    except RecursionError:
+        raise ConfigError(f"configuration file {path}: a value is nested too deeply") from None
     given = {}
     for key, value in table.items():
         name = _known(key.replace("-", "_"), f"{key!r} in {path}", _key)

@@ -50,6 +50,7 @@ LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 """The levels of ``redis.log``."""
 FLAGS = {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
 """The flags that a script may declare in its first line."""
+STOPPED = Failure("TRYAGAIN", "SHUTDOWN this node is shutting down")
 MAX_KNOWN = 1000
 MAX_KNOWN_BYTES = 16 << 20
 """The limits of the script cache, which evicts the least recently used."""
@@ -118,6 +119,7 @@ class Process:
         self._reader: asyncio.StreamReader
         self._writer: asyncio.StreamWriter
         self._turn = asyncio.Lock()
+        self._is_stopped = False
         self.took_s = 0.0
         """The duration of the last script."""
 
@@ -137,6 +139,8 @@ class Process:
     async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:
         """Run a script; return a failure if the worker ends first."""
         async with self._turn:
+            if self._is_stopped:
+                return STOPPED
             try:
                 if self._process is None:
                     await self._start()
@@ -149,10 +153,12 @@ class Process:
                     self.took_s = monotonic() - began_at
                 return computed
             except (EOFError, OSError) as error:
-                code, cause = self.close(), error
+                code, cause = self._kill(), error
             except BaseException:
-                self.close()  # the worker still awaits a reply, so it cannot be reused
+                self._kill()  # the worker still awaits a reply, so it cannot be reused
                 raise
+        if code is None and isinstance(cause, EOFError | ConnectionError):  # ``close`` ended it
+            return STOPPED
         if code == -signal.SIGPROF:
             text = f"the script was stopped after {MAX_SECONDS:g} s of CPU time"
             return Failure("ERR", f"{text}: it has changed nothing")
@@ -166,7 +172,12 @@ class Process:
         size = int.from_bytes(await self._reader.readexactly(4))
         return _decode(await self._reader.readexactly(size))
 
-    def close(self) -> int | None:
+    def close(self) -> None:
+        """End the worker for good. Clients may send its unfinished scripts to another node."""
+        self._is_stopped = True
+        self._kill()
+
+    def _kill(self) -> int | None:
         """Kill the worker, if there is one, and return its exit code."""
         if self._process is None:
             return None

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
+from functools import partial
 from itertools import count
 from typing import Any
 
@@ -23,6 +24,7 @@ from impl.backup.snapshot_download import Exports
 from impl.clock.local import LoopClock
 from impl.config import tls
 from impl.config.address import Address, ConfigError
+from impl.config.mistakes import open_access
 from impl.config.settings import Settings, read_password
 from impl.health.checks import check_certificates, check_clients, check_memory, reaches_quorum
 from impl.health.logging_setup import set_level
@@ -33,6 +35,7 @@ from impl.member import Member, open_directory
 from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.membership.invitation import show_cluster
 from impl.node.node import Observer, Probes
+from impl.node.requests import NotDone, outcome_of
 from impl.redis.auth import VERSION
 from impl.redis.change_stream import Watchers
 from impl.redis.listener import ClientListener
@@ -54,6 +57,9 @@ from spec.state import Leader, ServerId
 log = logging.getLogger("impl.admin.server")
 CERTIFICATES_S = 1.0
 """How often the certificate files are checked for changes."""
+STOPPING = "this node is shutting down"
+PARTITION_SIGNALS = "RAFTCTL_PARTITION_SIGNALS"
+"""The variable by which ``cluster up`` lets its page partition the nodes."""
 _RUN = secrets.token_hex(20)
 """INFO's ``run_id``, by which clients detect that a node restarted and lost its script cache."""
 
@@ -80,6 +86,7 @@ class Server:
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
         self._unusable: dict[str, str] = {}
         """The error for each item that could not be reloaded."""
+        self._is_stopping = False
         self.metrics = Metrics()
         self._store = store = KeyValueStore(limits.store)
         self.machine = WithAddresses(store)
@@ -161,6 +168,10 @@ class Server:
 
     def _problems(self) -> Iterator[Problem]:
         """Yield the health conditions that only a server has."""
+        if self._is_stopping:
+            yield Problem(kind="stopped", text=STOPPING, is_ready=False)
+        if (text := open_access(self._settings)) and not self._settings.insecure_clients:
+            yield Problem(kind="open-access", text=text)
         yield from check_memory(self._store.used_bytes, self._store.quota)
         yield from check_certificates(self._validities, self.node.clock.wall_ms())
         for error in self._unusable.values():
@@ -190,16 +201,32 @@ class Server:
         ends: list[asyncio.Future[Any]] = [stopping, self._failure]
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         if not self._failure.done():
-            await self.administration.transfer_before_exit()
+            await self._drain()
         stopping.cancel()
         failure = self._failure.result() if self._failure.done() else None
-        self.node.stop(failure or "this node is shutting down")
+        self.node.stop(failure or STOPPING)
         if http is not None:
             await http.cleanup()
         await self.listener.close()
         self.exports.close()
         await self.member.close()
         return failure
+
+    async def _drain(self) -> None:
+        """Become unready, transfer leadership, and complete the requests that have begun."""
+        self._is_stopping = True
+        was_leader = self.node.leads
+        await self.administration.transfer_before_exit()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._settings.request_timeout):
+                await self.listener.drain(NotDone(STOPPING, "SHUTDOWN"))
+        if was_leader and not self.node.leads:
+            # Followers await the outcomes of the writes that they forwarded. After a read through
+            # the new leader, this node knows them all. Those still on their way are then rejected.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._settings.election_timeout_max):
+                    await outcome_of(partial(self.node.read, ()))
+            await asyncio.sleep(self._settings.heartbeat)
 
     async def _start_http(self) -> AppRunner | None:
         """Open the HTTP port, if one is configured."""
@@ -314,6 +341,7 @@ class Server:
                 for validity in reversed(validities)
             },
             clients=len(self.listener.clients),
+            open_access=bool(open_access(self._settings)),
             queued=node.queued,
             quorum_contact_s=self.health.quorum_contact_s(),
             clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
@@ -398,7 +426,8 @@ class Server:
                 "blocked_clients": len(self.listener.watchers) + self.listener.registry.waiting,
             },
             "Memory": {
-                "used_memory": resident_bytes(),
+                "used_memory": self._store.used_bytes,
+                "used_memory_rss": resident_bytes(),
                 "used_memory_dataset": self._store.used_bytes,
                 "maxmemory": self._store.quota,
                 "maxmemory_policy": "noeviction",
@@ -433,16 +462,19 @@ async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> 
     """Open the data directory and serve until SIGTERM or SIGINT; return the fatal error, if any.
 
     On SIGHUP, ``reload_settings`` returns the current settings or raises ``ConfigError``. SIGUSR1
-    simulates a network partition between this node and the other members; SIGUSR2 ends it.
+    and SIGUSR2 are ignored, except under ``cluster up``: there they begin and end a partition.
     """
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
+    for number in (signal.SIGUSR1, signal.SIGUSR2):
+        signal.signal(number, signal.SIG_IGN)
     loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
     server: Server = Server(settings, open_directory(settings), reload_settings)
-    loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
-    loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
+    if PARTITION_SIGNALS in os.environ:
+        loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
+        loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
     return await server.run(stop)
 
 

@@ -34,6 +34,7 @@ METRICS = """\
 With `listen-http`, Prometheus can scrape `/metrics`. On Linux it also has the standard `process_*`
 metrics."""
 ALERTS = (
+    ('up{job="raft"} == 0', "1m", "The node does not answer, so its other alerts cannot fire."),
     ("raft_ready == 0", "30s", "The node cannot serve; `raft_problem` says why."),
     ("raft_problem == 1", "5m", "A problem lasts. Every election raises `no-leader` briefly."),
     ("raft_peer_connected == 0", "1m", "A member is down, which is no problem of this node."),

@@ -9,7 +9,7 @@ import pytest
 
 from impl.client import Client
 from impl.config.address import ConfigError
-from impl.config.default_maxmemory import default_maxmemory
+from impl.config.memory_budget import Shares, available_memory
 from impl.config.settings import flags_from_keywords
 from impl.testing import agree, check_replicas
 from tests.simulation.test_clock_faults import pipeline
@@ -188,12 +188,12 @@ def test_an_embedded_member_refuses_a_quota() -> None:
     ],
 )
 def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> None:
-    assert default_maxmemory(tmp_path) > 128 * MB
+    assert Shares.of(available_memory(tmp_path)).keys > 128 * MB
     files = {f"sys/fs/cgroup/{name}": limit for name, limit in files.items()}
     for name, content in {"proc/self/cgroup": group, **files}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{content}\n")
-    assert default_maxmemory(tmp_path) == 128 * MB
+    assert Shares.of(available_memory(tmp_path)).keys == 128 * MB
 
 
 def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> None:

@@ -1,0 +1,49 @@
+"""Divides the memory of a server among its keys, its log, its history and its clients."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+RESERVED = 128 << 20
+"""The memory of the program and its script workers."""
+SMALLEST_BUDGET = 512 << 20
+"""With less, the copies of the largest commands on their way through the log may not fit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shares:
+    """The limits that fit into a budget. Snapshots and copies make each part take a multiple."""
+
+    keys: int
+    log: int
+    history: int
+    clients: int
+
+    @classmethod
+    def of(cls, budget: int) -> Shares:
+        """Divide a budget."""
+        spare = max(budget - RESERVED, budget // 4)
+        return cls(keys=spare // 4, log=spare // 32, history=spare // 24, clients=spare // 12)
+
+
+def available_memory(root: Path = Path("/")) -> int:
+    """Return the memory of the container, or else of the machine."""
+    return min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *_cgroup_limits(root)])
+
+
+def _cgroup_limits(root: Path) -> Iterator[int]:
+    """Yield the memory limits of this process's control group (v1 or v2) and of its ancestors."""
+    with suppress(OSError):
+        for line in (root / "proc/self/cgroup").read_text().splitlines():
+            _, controllers, group = line.split(":", 2)
+            if controllers and "memory" not in controllers.split(","):
+                continue
+            mount, name = root / "sys/fs/cgroup" / controllers, Path(group.lstrip("/"))
+            for folder in (name, *name.parents):
+                file = mount / folder / ("memory.limit_in_bytes" if controllers else "memory.max")
+                with suppress(OSError, ValueError):  # hidden in a container, or "max" (no limit)
+                    yield int(file.read_text())

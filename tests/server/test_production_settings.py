@@ -1,0 +1,73 @@
+"""A node warns of dangerous settings, and nothing undocumented changes it."""
+
+from __future__ import annotations
+
+import signal
+from contextlib import ExitStack
+
+import pytest
+import redis
+from click.testing import CliRunner
+
+from impl.__main__ import main
+from impl.config.dev_certificates import make_development_certificates
+from tests.support.processes import PATIENCE_S, Nodes
+
+
+def check(*flags: object):
+    required = "--member", "1", "--members", "1=127.0.0.1:1", "--data-dir", "data"
+    return CliRunner().invoke(main, ["config", "check", *required, *map(str, flags)])
+
+
+@pytest.mark.parametrize(
+    ("flags", "text"),
+    [
+        ("--max-value 64M", "warning: max-value is above 8M"),
+        ("--heartbeat 100 --election-timeout-min 1000 --election-timeout-max 2000", "write ms"),
+        ("--members 1=127.0.0.1:1,2=127.0.0.1:1", "members 1 and 2 are both at"),
+        ("--memory-budget 128M", "cannot stay within 128M"),
+        ("--memory-budget 1000000G", "memory-budget exceeds"),
+    ],
+)
+def test_config_check_reports_mistakes(flags: str, text: str) -> None:
+    done = check(*flags.split())
+    assert (done.exit_code, text in done.stderr) == (2, True)
+
+
+def test_the_budget_lowers_the_defaults_and_leaves_given_limits() -> None:
+    lines = check("--memory-budget", "512M", "--history-bytes", "50M").stdout
+    for name, size in ("snapshot-bytes", 12), ("max-client-memory", 32), ("history-bytes", 50):
+        assert f"{name} = {size << 20} " in lines
+    done = check("--memory-budget", "128M", "--maxmemory", "8M")
+    assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
+
+
+def test_a_deeply_nested_configuration_file_is_an_error_of_one_line(tmp_path) -> None:
+    (tmp_path / "raft.toml").write_text("member = " + 5000 * "[" + 5000 * "]")
+    assert "nested too deeply" in check("--config", tmp_path / "raft.toml").stderr
+
+
+def test_tls_without_a_credential_is_accepted_with_a_warning(tmp_path) -> None:
+    make_development_certificates(tmp_path, "raft", members=1)
+    flags = ["--cert", tmp_path / "member-1.crt", "--key", tmp_path / "member-1.key"]
+    flags += ["--listen-clients", "0.0.0.0:1"]
+    done = check(*flags)
+    assert (done.exit_code, "warning: anyone who can reach" in done.stderr) == (0, True)
+    assert check(*flags, "--cacert", tmp_path / "ca.crt").stderr == ""
+
+
+@pytest.mark.slow
+@pytest.mark.xdist_group("processes")
+def test_a_node_serves_despite_a_probable_mistake_and_ignores_user_signals(tmp_path) -> None:
+    nodes = Nodes(tmp_path, 1, max_value="64M")
+    with ExitStack() as stack:
+        stack.callback(nodes.stop)
+        nodes.start()
+        node = nodes[1]
+        client = stack.enter_context(redis.Redis(port=node.clients, socket_timeout=PATIENCE_S))
+        node.signal(signal.SIGUSR1)
+        client.set("k", "v")
+        assert client.info("memory")["used_memory"] == node.status()["data_bytes"]
+        node.signal(signal.SIGTERM)
+        assert node.wait() == 0
+    assert ("max-value is above" in node.log, "partition" in node.log) == (True, False)
