@@ -39,6 +39,7 @@ def ask_cvc5(text: str, seed: int, limit_s: float, *, has_triggers: bool = True)
         solver.setOption("user-pat", "strict")  # lemmas only at their triggers, like z3
     else:
         solver.setOption("enum-inst", "true")
+        solver.setOption("fresh-binders", "true")  # nested quantifiers reuse names
     solver.setOption("seed", str(seed))
     solver.setOption("tlimit-per", str(int(1000 * limit_s)))
     parser = cvc5.InputParser(solver)
