@@ -9,13 +9,11 @@ Raft rules divergence out, but a stale copy of a data directory can vote again. 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from itertools import groupby
-from typing import assert_never
+from typing import NamedTuple, assert_never
 from zlib import crc32
 
-from spec.fast_replace import replace
-from spec.log import base_index, base_term, entry_at, first_of_term, last_index, term_at
+from spec.log import base_index, base_term, entry_at, first_of_term, last_index, last_term, term_at
 from spec.messages import AppendEntries
 from spec.state import Command, Configuration, Index, Log, NoOp, Payload, Server, Term
 
@@ -48,6 +46,8 @@ def extended_history(history: History, server: Server) -> History:
 
 def merged_history(history: History, other: History) -> History:
     """Fill the gaps that an installed snapshot has left, from a history that agrees (§7)."""
+    if history[:-1] == other[:-1]:
+        return history
     end = _end(history)
     return _condensed([*history, *(position for position in other if position[0] <= end)])
 
@@ -68,6 +68,8 @@ def is_superseded(history: History, other: History) -> bool:
 
 def contradict(one: History, other: History) -> bool:
     """Return whether two histories cannot describe the same log (§5.4.3)."""
+    if one[:-2] == other[:-2]:  # the usual case: only the latest term can differ
+        one, other = one[-2:], other[-2:]
     return is_superseded(one, other) or is_superseded(other, one)
 
 
@@ -97,16 +99,14 @@ def _condensed(positions: list[Position]) -> History:
 # --- The first entries of each term -------------------------------------------------------------
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Opening:
+class Opening(NamedTuple):
     """The checksums of a term's entries up to its first command, committed or not.
 
     A command contains the time at which its leader proposed it, so it identifies that leader.
     """
 
     term: Term
-    index: Index
-    """The index of the term's first entry."""
+    first_index: Index
     checksums: tuple[int, ...] = ()
     is_complete: bool = False
     """Whether the last checksum is that of a command."""
@@ -117,6 +117,8 @@ Openings = tuple[Opening, ...]
 
 def openings_of(log: Log, known: Openings) -> Openings:
     """Return the openings of a log; ``known`` has those of an earlier state of it (§5.3)."""
+    if are_current(log, known):
+        return known
     kept = (_truncated(opening, log) for opening in known)
     found = {opening.term: _extended(opening, log) for opening in kept if opening.checksums}
     index = last_index(log)
@@ -124,49 +126,67 @@ def openings_of(log: Log, known: Openings) -> Openings:
         if entry.term in found:
             break  # and so are all earlier terms
         first = first_of_term(log, entry.term)
-        found[entry.term] = _extended(Opening(term=entry.term, index=first), log)
+        found[entry.term] = _extended(Opening(term=entry.term, first_index=first), log)
         index = Index(first - 1)
     return tuple(found[term] for term in sorted(found))[-TERMS_KEPT:]
+
+
+def are_current(log: Log, known: Openings) -> bool:
+    """Return whether the openings end with the complete one of the log's last term (§5.3)."""
+    if not known:
+        return False
+    last = known[-1]
+    is_in_log = last.first_index + len(last.checksums) - 1 <= last_index(log)
+    return last.is_complete and last.term == last_term(log) and is_in_log
 
 
 def merged_openings(log: Log, own: Openings, other: Openings) -> Openings:
     """Add the openings that an installed snapshot covers, from a log that agrees (§7)."""
     if own == other:
         return own
-    covered = [opening for opening in other if opening.index <= base_index(log)]
-    longest_last = sorted([*own, *covered], key=lambda opening: len(opening.checksums))
-    return openings_of(log, tuple(longest_last))
+    covered = [
+        opening
+        for opening in sorted(set(other) - set(own))
+        if opening.first_index <= base_index(log)
+    ]
+    kept = [*own, *(_extended(_truncated(opening, log), log) for opening in covered)]
+    longest_last = sorted(kept, key=lambda opening: len(opening.checksums))
+    by_term = {opening.term: opening for opening in longest_last if opening.checksums}
+    return tuple(sorted(by_term.values()))[-TERMS_KEPT:]
 
 
 def have_different_leaders(one: Openings, other: Openings) -> bool:
     """Return whether two logs have entries of one term from different leaders (§5.2)."""
+    if one[:-1] == other[:-1]:  # the usual case: only the latest term can differ
+        one, other = one[-1:], other[-1:]
     by_term = {opening.term: opening for opening in other}
     return any(_differ(own, by_term[own.term]) for own in one if own.term in by_term)
 
 
 def _differ(one: Opening, other: Opening) -> bool:
     shared = min(len(one.checksums), len(other.checksums))
-    return one.index != other.index or one.checksums[:shared] != other.checksums[:shared]
+    return (
+        one.first_index != other.first_index or one.checksums[:shared] != other.checksums[:shared]
+    )
 
 
 def _truncated(opening: Opening, log: Log) -> Opening:
     """Return an opening without the entries that the log has lost in a conflict or a crash."""
     while opening.checksums:
-        last = Index(opening.index + len(opening.checksums) - 1)
+        last = Index(opening.first_index + len(opening.checksums) - 1)
         is_compacted = last < base_index(log) and opening.term <= base_term(log)
         if is_compacted or term_at(log, last) == opening.term:
             break
-        opening = replace(opening, checksums=opening.checksums[:-1], is_complete=False)
+        opening = opening._replace(checksums=opening.checksums[:-1], is_complete=False)
     return opening
 
 
 def _extended(opening: Opening, log: Log) -> Opening:
     while not opening.is_complete:
-        entry = entry_at(log, Index(opening.index + len(opening.checksums)))
+        entry = entry_at(log, Index(opening.first_index + len(opening.checksums)))
         if entry is None or entry.term != opening.term:
             break
-        opening = replace(
-            opening,
+        opening = opening._replace(
             checksums=(*opening.checksums, _checksum(entry.payload)),
             is_complete=isinstance(entry.payload, Command),
         )

@@ -24,7 +24,7 @@ from impl.node.node import Node
 from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers
 from impl.transport.wire import NodeMessage, PeerMessage
-from spec.divergence import overwrites_committed
+from spec.divergence import are_current, overwrites_committed
 from spec.fast_replace import replace
 from spec.fencing import (
     Cause,
@@ -55,7 +55,6 @@ from spec.identity import (
     next_identity,
     propose_cluster_id,
 )
-from spec.log import last_term
 from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.quorum import is_quorum
@@ -243,7 +242,7 @@ class Admission:
         entries, openings = self._node.server.log, self.evidence.openings
         if entries is self._summarized:
             return False
-        if openings and openings[-1].is_complete and openings[-1].term == last_term(entries):
+        if are_current(entries, openings):
             self._summarized = None
             return False
         self._summarized = entries
