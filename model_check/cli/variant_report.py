@@ -20,6 +20,10 @@ from model_check.variant.ladder import Need, Rung
 from spec.properties.catalog import PROPERTIES
 
 WIDTH = 100
+UNBOUNDED = (
+    "These rules raise a term or lengthen a log in a step that the model does not bound, so a "
+    "search need not end. Bound that step in model_check/raft/servers.py, and run this again."
+)
 WITHOUT_REDUCTION = {
     "symmetry": "These rules tell servers apart, so the searches are larger than for Raft.",
     "obsolete": "A hint in spec/reduction_hints.py is false for these rules, so the searches are "
@@ -68,7 +72,9 @@ def findings(answer: Answer, subject: Sequence[str]) -> list[str]:
         return lines
     if answer.disjoint_quorums:
         lines += [f"Safety rests on quorums that intersect, but {answer.disjoint_quorums}.", ""]
-    if worst and worst.kind is Kind.SUPPORTING:
+    if answer.leaves_bounds:
+        lines += [fill(UNBOUNDED, WIDTH), ""]
+    elif worst and worst.kind is Kind.SUPPORTING:
         lines += _after_supporting(worst, subject)
     elif stopped := [one for one in answer.searches if one.gap and one.states]:
         for name in dict.fromkeys(name for one in answer.searches for name in one.refuted):

@@ -170,6 +170,14 @@ def test_a_search_that_is_cut_off_is_never_called_covered(variant, need, expecte
     assert "3/3/2" in [omission["subject"] for omission in result["scope"]["omissions"]]
 
 
+@pytest.mark.slow
+def test_rules_that_outgrow_the_bounds_end_the_climb(variant):
+    code, out, result = variant("--mutant X23 --max-states 500", SMALL)
+    assert code == 3
+    assert "the model does not bound" in out
+    assert sum(search["states"] > 0 for search in result["searches"]) == 1
+
+
 def test_a_time_limit_or_an_interrupt_gives_no_answer(variant):
     def interrupt(_):
         raise KeyboardInterrupt
