@@ -49,7 +49,9 @@ def on_the_store(scenario):
 def on_both(scenario):
     """Make a test of a scenario, which gets the locks and a function that counts log entries."""
 
-    @pytest.mark.parametrize("run", [on_objects, on_the_store])
+    @pytest.mark.parametrize(
+        "run", [on_objects, pytest.param(on_the_store, marks=pytest.mark.slow)]
+    )
     def test(run):
         run(scenario)
 

@@ -253,6 +253,7 @@ def deploy(simulation, kind, *members):
         simulation.wait(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("snapshot_entries", [2, 100])
 def test_calls_that_use_nothing_new_work_in_an_upgrade_and_after_its_rollback(snapshot_entries):
     old, new = till_version(1), till_version(2)

@@ -19,6 +19,8 @@ from tests.embedding.sample_objects import till_version
 from tests.embedding.test_codec import Square, Taxed, nested
 from tests.embedding.test_replicated import deploy, status
 
+pytestmark = pytest.mark.slow
+
 
 @dataclass
 class Hold:
