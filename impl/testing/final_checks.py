@@ -97,6 +97,16 @@ def check_resources(nodes: Sequence[ServerNode]) -> None:
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
 
 
+async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Check that nodes without clients count no queued requests, which would slow later ones."""
+
+    def busy() -> list[str]:
+        return [str(node) for node in nodes if node.raft.queued or node.raft.queued_bytes]
+
+    await until(loop, lambda: not busy(), RECOVERY_S)
+    assert not busy(), f"requests stay queued without any client: at {busy()}"
+
+
 async def check_closed_connections(loop: NetworkLoop) -> None:
     """Check that the connections that are closed by now get freed without the cycle collector.
 

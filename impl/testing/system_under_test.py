@@ -79,6 +79,7 @@ class System:
         self._cluster_id: ClusterId | None = None
         self._is_time_reliable = True
         self._has_checked_reports = False
+        self.has_taken_slow_step = False
         self.may_report_data_loss = False
         """Whether a copy of a directory may have run."""
 
@@ -140,10 +141,15 @@ class System:
         self.injector.disturbances.add("procedure")
         self.spawn(in_turn(), wait)
 
+    def begin_slow_step(self) -> None:
+        """Heal before a long procedure that no fault may disturb."""
+        self.has_taken_slow_step = True
+        self.run(self.heal())
+
     def run_alone(self, procedure: Work) -> None:
         """Heal, and run a procedure to its end with no fault beside it."""
         with closing(procedure):
-            self.run(self.heal())
+            self.begin_slow_step()
             self.injector.disturbances.add("procedure")
             self.run(procedure)
 
@@ -221,6 +227,7 @@ class System:
         await final_checks.agree(self.loop, nodes)
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
+        await final_checks.check_queues(self.loop, self.voters())
         await final_checks.check_closed_connections(self.loop)
         final_checks.check_logs(self.loop.log, allow_data_loss=self.may_report_data_loss)
         self.check_properties()
@@ -241,8 +248,7 @@ class System:
         return is_plain and not (self.injector.wrong_clocks or self._has_checked_reports)
 
     async def check_reported(self, name: str, selector: NodeSelector) -> None:
-        """Heal, and check that a single lasting fault is reported."""
-        await self.heal()
+        """Check that a single lasting fault of a healed cluster is reported."""
         if self.may_check_reports:  # a procedure may have changed the members meanwhile
             node, self._has_checked_reports = self.node(selector), True
             self.may_report_data_loss = True
