@@ -15,6 +15,8 @@ from impl.testing.nodes import ServerNode
 from impl.testing.situations import Situation
 from impl.testing.system_under_test import System
 
+BLOCK = 64
+"""Places are chosen by blocks, so that SQLite's random salts do not change what a seed does."""
 ZEROED_BYTES = 1024
 TRIALS = 12
 """How many kinds of corruption one stop of a node is used for."""
@@ -59,6 +61,7 @@ async def _opens(node: ServerNode) -> bool:
 
 async def corrupt_while_running(system: System, node: ServerNode, random: Random) -> None:
     """Corrupt a file whose contents a healthy node has in memory, and check that it is replaced."""
+    await asyncio.sleep(2 * TICK_S)  # until a compaction that is due has happened
     files = [node.data / "store" / "identity", node.data / "addresses.json"]
     if (snapshot := node.raft.server.log.snapshot) is not None:
         files += 2 * [node.data / "snapshots" / Reference.of(snapshot.data).digest.hex()]
@@ -89,7 +92,7 @@ def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> 
         shutil.rmtree(target)
         return f"{name} was deleted"
     content = bytearray(target.read_bytes())
-    used = [offset for offset, byte in enumerate(content) if byte]
+    used = [at for at in range(0, len(content), BLOCK) if any(content[at : at + BLOCK])]
     foreign = random.choice(system.operator.nodes).data / name
     kind = random.choice(["delete", "truncate", "flip", "flip", "flip", "zero", "foreign"])
     if kind == "delete" or not used:
@@ -98,7 +101,7 @@ def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> 
     if kind == "foreign" and foreign != target and foreign.exists():
         shutil.copyfile(foreign, target)
         return f"{name} was replaced by that of another node"
-    offset = random.choice(used)
+    offset = min(random.choice(used) + random.randrange(BLOCK), len(content) - 1)
     if kind == "truncate":
         target.write_bytes(content[:offset])
         return f"{name} was truncated to {offset} bytes"
