@@ -35,9 +35,6 @@ TEXT_LENGTH = 1000
 """How much of the text of an exception is sent, to verify it and to stand in for it."""
 TOO_LARGE = f"it exceeds {MAX_BYTES:,} bytes"
 
-_ANY_PACKING = Packing()
-"""Shared by all results, since nothing depends on what their encoding has needed."""
-
 
 def of_value(command: Command, form: int, value: object) -> bytes:
     """Encode a result at once, since the next command may change what it refers to."""
@@ -47,7 +44,7 @@ def of_value(command: Command, form: int, value: object) -> bytes:
         if is_format_1(form):
             data = encode(value)
         else:
-            data = serialize(command.result.pack(value, _ANY_PACKING, MAX_DEPTH))
+            data = serialize(command.result.pack(value, Packing(), MAX_DEPTH))
         if len(data) > MAX_BYTES:
             raise Refused(TOO_LARGE)
     except Exception as error:

@@ -240,3 +240,42 @@ def test_an_exception_arrives_identical_or_as_command_raised():
             del raised.value.__notes__
             for look in repr, str, vars, lambda error: error.args:
                 assert picture(look(raised.value)) == picture(look(expected))
+
+
+@dataclass
+class Line:
+    """Its order gives it the attribute ``order``."""
+
+    item: str
+
+
+@dataclass
+class Order:
+    """Points its lines back to itself."""
+
+    lines: list[Line]
+
+    def __post_init__(self):
+        for line in self.lines:
+            line.order = self
+
+
+@dataclass
+class Desk:
+    """Keeps the last order."""
+
+    order: Order | None = None
+
+    @command
+    def put(self, order: Order) -> None:
+        self.order = order
+
+
+def test_attributes_that_an_enclosing_object_rebuilds_are_kept():
+    with Simulation(Desk) as cluster:
+        cluster.call(Desk.put, order := Order([Line("tea")]))
+        restart_from_snapshot(cluster, 3)
+        assert cluster.run(3, lambda m: m.read(lambda d: d.order.lines[0].order is d.order))
+        order.lines[0].note = "not rebuilt"
+        with pytest.raises(TypeError, match=r"order\.lines\[0\]\.note .* would be lost"):
+            cluster.call(Desk.put, order)
