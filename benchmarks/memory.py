@@ -1,4 +1,4 @@
-"""Measure the peak memory of a node under the heaviest load that its limits allow. Linux only.
+"""Measure the peak memory of a node under a heavy load within its limits. Linux only.
 
 The arguments are flags of ``serve``: ``python -m benchmarks.memory --memory-budget 1G``.
 """

@@ -317,6 +317,13 @@ def test_the_client_port_admits_only_a_complete_handshake(certificates: Path, lo
     message = bytes(range(256)) * 4000
     contexts = Contexts(files(certificates, "member-1"))
 
+    class Bounded(ssl.SSLObject):
+        def write(self, data):
+            assert len(data) <= 16 << 10, "OpenSSL would keep a buffer of this size"
+            return super().write(data)
+
+    contexts.server.current.sslobject_class = Bounded
+
     class Echo(asyncio.Protocol):
         def connection_made(self, transport):
             self.data_received = transport.write
