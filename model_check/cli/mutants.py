@@ -83,12 +83,13 @@ def run(mutant: Mutant, workers: int, *, shortest: bool = True) -> Row:
     )
 
 
-def with_harm(row: Row, workers: int) -> Row:
+def with_harm(row: Row) -> Row:
     """Add to a row the result of the search that shows the mutant's harm."""
     mutant = row.mutant
     if mutant.harm is None:
         return replace(row, harm=mutant.no_harm and f"none known: {mutant.no_harm}")
-    shown = run(mutant.at_its_harm(), workers, shortest=False)
+    # With a worker the search runs ahead of the checks, and may first report a later violation.
+    shown = run(mutant.at_its_harm(), 1, shortest=False)
     where = shown.bounds + ", after a scenario" * bool(mutant.harm.schedule)
     return replace(
         row,
@@ -119,7 +120,7 @@ def run_all(workers: int, *, quiet: bool) -> int:
     failed = []
     mutants = every()
     for mutant in mutants:
-        row = with_harm(run(mutant, workers), workers)
+        row = with_harm(run(mutant, workers))
         if not quiet:
             print(row, flush=True)
         if not row.as_expected:

@@ -73,7 +73,7 @@ def test_a_mutant_that_breaks_a_supporting_invariant_shows_its_harm_or_says_why_
 def test_the_mutant_table_rejects_bounds_that_show_no_harm() -> None:
     right = find("B03")
     wrong = replace(right, harm=replace(right.harm, explore="--servers 1 --terms 1"))
-    assert [with_harm(run(one, 1), 1).as_expected for one in (right, wrong)] == [True, False]
+    assert [with_harm(run(one, 1)).as_expected for one in (right, wrong)] == [True, False]
 
 
 def test_simulate_accepts_a_tier_name_as_a_property() -> None:
