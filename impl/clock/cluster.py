@@ -18,9 +18,6 @@ members only report such a step, since following a wrong one would end all locks
 **It is set back by a skew.** The log's time never decreases. If it is ahead of a quorum's wall
 clocks, the store records the difference (``impl.server.clock_correction``). ``EXAT``, ``PXAT``,
 ``EXPIREAT``, ``EXPIRETIME`` and ``TIME`` all refer to the cluster clock minus this skew.
-
-A time request is a ``Forward`` without commands. A version that predates it treats it as an empty
-write: if it leads, it puts its time into the log.
 """
 
 from __future__ import annotations
@@ -30,13 +27,15 @@ from math import inf
 
 from impl.clock.local import LoopClock
 from impl.health_conditions import Problem
-from impl.machine import decode_result, encode_result
-from impl.transport.wire import Forward, ForwardDone, ForwardFailed, NodeMessage
+from impl.transport.wire import (
+    NodeMessage,
+    TimeRequest,
+    TimeResponse,
+    TimeUnsupported,
+)
 from spec.quorum import is_quorum, members
-from spec.state import Configuration, Index, ServerId
+from spec.state import Configuration, ServerId
 
-TIME_REQUEST = 1 << 62
-"""The ID of a time request is this plus its send time in microseconds; other IDs are smaller."""
 MAX_SLEW = 0.0005
 """The rate at which the cluster clock approaches the wall clocks."""
 MAX_DRIFT = 0.01
@@ -257,35 +256,37 @@ class ClusterClock:
 
     def ask(self, peer: ServerId) -> bool:
         """Send a time request; return ``False`` if the peer is certainly unreachable."""
-        request_id = TIME_REQUEST + int(1e6 * self._clock.now())
-        return self._send(peer, Forward(request_id=request_id, commands=()))
+        return self._send(peer, TimeRequest(sent_us=int(1e6 * self._clock.now())))
 
     def connected(self, peer: ServerId) -> None:
         """Forget a peer that has reconnected: it may have another version or another clock."""
         self._walls.pop(peer, None)
         self._old_versions.discard(peer)
 
-    def answer(self, to: ServerId, request_id: int) -> None:
+    def answer(self, to: ServerId, request: TimeRequest) -> None:
         """Respond to a time request."""
-        clocks = encode_result([self.now_ms(), self.is_known, self._clock.wall_ms()])
-        self._send(to, ForwardDone(request_id=request_id, index=Index(0), results=(clocks,)))
+        response = TimeResponse(
+            sent_us=request.sent_us,
+            cluster_ms=max(0, self.now_ms()),
+            is_known=self.is_known,
+            wall_ms=max(0, self._clock.wall_ms()),
+        )
+        self._send(to, response)
 
-    def on_answer(self, source: ServerId, answer: ForwardDone | ForwardFailed) -> None:
+    def on_answer(self, source: ServerId, answer: TimeResponse | TimeUnsupported) -> None:
         """Handle the response to a time request."""
-        asked_ms, now_ms = (answer.request_id - TIME_REQUEST) / 1000, 1000 * self._clock.now()
+        asked_ms, now_ms = answer.sent_us / 1000, 1000 * self._clock.now()
         if self._samples is None or not 1000 * self._began_at - 0.01 <= asked_ms <= now_ms + 0.01:
             return  # it belongs to an earlier comparison or process
         self._samples[source] = self._walls[source] = None
-        match [decode_result(r) for r in answer.results] if type(answer) is ForwardDone else None:
-            case [[int(time_ms), bool(is_known), int(wall_ms)]]:
-                self._walls[source] = wall_ms - (asked_ms + now_ms) / 2
-                if is_known:  # it read its clock between the request and now, to a millisecond
-                    self._samples[source] = time_ms - 1 - now_ms, time_ms + 1 - asked_ms
-            case []:  # an old version leads, and has put the time into the log
-                self.is_known = True
-                self._old_versions.add(source)
-            case None if self.is_known:  # otherwise ask again: the old version may lead later
-                self._old_versions.add(source)
+        if isinstance(answer, TimeResponse):
+            self._walls[source] = answer.wall_ms - (asked_ms + now_ms) / 2
+            if answer.is_known:  # it read its clock between the request and now, to a millisecond
+                time_ms = answer.cluster_ms
+                self._samples[source] = time_ms - 1 - now_ms, time_ms + 1 - asked_ms
+        elif answer.is_in_log or self.is_known:  # otherwise ask again: it may lead later
+            self.is_known = True
+            self._old_versions.add(source)
         self._conclude()
 
     # --- Reporting ----------------------------------------------------------------------------

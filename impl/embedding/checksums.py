@@ -23,7 +23,7 @@ import msgspec
 from impl.embedding.base_state_machine import CHECK_TIME, Application, Digest
 from impl.member import Member
 from impl.node.writes import command_of
-from impl.transport.handshake import Checksum
+from impl.transport.wire import Checksum
 from spec.events import ClientRequest
 from spec.identity import numbers_in
 from spec.log import last_index

@@ -21,9 +21,8 @@ from impl.membership.legacy_handshake import (
     says_data_was_lost,
 )
 from impl.node.node import Node
-from impl.transport.handshake import Checksum, Offer
 from impl.transport.links import Peers
-from impl.transport.wire import NodeMessage, PeerMessage
+from impl.transport.wire import Checksum, NodeMessage, Offer, PeerMessage
 from spec.divergence import are_current, overwrites_committed
 from spec.fast_replace import replace
 from spec.fencing import (

@@ -8,8 +8,8 @@ from hashlib import sha256
 from impl.config.address import ConfigError
 from impl.config.settings import Settings
 from impl.membership.legacy_handshake import introduction_in
-from impl.transport.handshake import Offer
 from impl.transport.links import Peers
+from impl.transport.wire import Offer
 from spec.identity import ClusterId, Identity
 from spec.state import ServerId
 

@@ -6,7 +6,7 @@ release an empty directory is detected if it has version 5, and a stale copy is 
 
 from __future__ import annotations
 
-from impl.transport.handshake import Offer
+from impl.transport.wire import Offer
 from spec.fast_replace import replace
 from spec.fencing import Cause, Evidence, HighWaterMark, has_met_predecessor
 from spec.identity import Identity, Introduction, member_of

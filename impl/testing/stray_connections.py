@@ -14,8 +14,7 @@ from msgspec import msgpack
 from impl.testing.disk import Disk
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Machine
-from impl.transport.handshake import Offer
-from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardFailed, Hello
+from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardFailed, Hello, Offer
 from spec.identity import Identity, Introduction
 from spec.messages import StaleTerm
 from spec.state import ServerId, Term
@@ -84,5 +83,5 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         greeting + framed(msgpack.encode(["OfALaterVersion", []])),
         greeting + framed(msgpack.encode(["RequestVote", []])),
         greeting + PEER.frame(bad_offer),
-        greeting + Offer(introduction=stranger).frame(),
+        greeting + PEER.frame(Offer(introduction=stranger)),
     ]

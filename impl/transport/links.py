@@ -24,13 +24,23 @@ import msgspec
 from impl.config.address import Address, ConfigError
 from impl.health_conditions import SILENT
 from impl.transport.connections import Incoming, Outgoing
-from impl.transport.handshake import HandshakeError, Offer, RejectReason
+from impl.transport.handshake import HandshakeError, RejectReason
+from impl.transport.legacy import for_version
 from impl.transport.resolver import Resolver
-from impl.transport.wire import HANDSHAKE, NEWEST, PEER, VERSION, Health, Hello, PeerMessage
+from impl.transport.wire import (
+    HANDSHAKE,
+    NEWEST,
+    PEER,
+    VERSION,
+    Health,
+    Hello,
+    LinkMessage,
+    Offer,
+    PeerMessage,
+)
 from spec.fast_replace import replace
 from spec.fencing import Process, is_duplicate
-from spec.messages import AppendEntriesMismatch
-from spec.state import ServerId, Term
+from spec.state import ServerId
 
 log = logging.getLogger("impl.peers.transport")
 
@@ -38,8 +48,6 @@ KEEP_ALIVE = b"\0\0\0\0"
 """An empty frame: the sender is alive and has nothing to send."""
 HEALTH_SINCE = 4
 """The first wire version that has ``Health``."""
-TERMS_SINCE = 5
-"""The first wire version in which ``AppendEntriesMismatch`` has ``retry_term``."""
 NO_HANDSHAKE = {
     False: "did not answer the handshake: does it use TLS?",
     True: "did not answer the handshake: does it accept this node's certificate?",
@@ -222,7 +230,7 @@ class Link:
         offer = self._peers.offer_to(self.peer)
         if is_due or (self.answer is not None and offer != self._offered):
             self._offered = offer
-            connection.transport.write(self._peers.numbered(offer).frame())
+            connection.transport.write(self._peers.frame_of(offer, self.version))
 
     def try_next_address(self) -> None:
         """Disconnect from the wrong process, if the peer has other addresses to try."""
@@ -385,7 +393,7 @@ class Peers:
         self._tasks: dict[ServerId, asyncio.Task[None]] = {}
         self._listener: asyncio.Server | None = None
         self._keeper: asyncio.Task[None] | None = None
-        self._last: tuple[PeerMessage | None, bytes] = (None, b"")
+        self._last: tuple[LinkMessage | None, bytes] = (None, b"")
 
     async def start(self) -> None:
         """Listen, and connect to all members."""
@@ -445,12 +453,11 @@ class Peers:
         link = self.links.get(to)
         if link is None or not link.is_open or self.is_cut_off:
             return False
-        if link.version < TERMS_SINCE and type(message) is AppendEntriesMismatch:
-            message = replace(message, retry_term=Term(0))
+        translated = for_version(message, link.version)
         last, frame = self._last
-        if message != last:
-            frame = PEER.frame(message)
-            self._last = (message, frame)
+        if translated != last:
+            frame = PEER.frame(translated)
+            self._last = (translated, frame)
         return link.send(frame)
 
     def flush(self) -> None:
@@ -542,9 +549,10 @@ class Peers:
             looks_at=str(self.links[peer].address),
         )
 
-    def numbered(self, offer: Offer) -> Offer:
-        """Return a handshake offer with the next serial number, so peers can tell the newest."""
-        return msgspec.structs.replace(offer, serial=next(self._serials))
+    def frame_of(self, offer: Offer, version: int) -> bytes:
+        """Encode an offer with the next serial number, so that peers can tell the newest."""
+        numbered = msgspec.structs.replace(offer, serial=next(self._serials))
+        return PEER.frame(for_version(numbered, min(version, self.newest)))
 
     def on_incoming_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
         """Handle the handshake on an incoming connection, which replaces the peer's older one.

@@ -18,20 +18,23 @@ from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 import msgspec
 
 from spec.fast_replace import maker
+from spec.fencing import Evidence
+from spec.identity import Introduction, member_of
 from spec.messages import Message
 from spec.state import Index, ServerId
 
 VERSION = 3
 """The version of every handshake, and of the messages that all versions of the program understand.
 """
-NEWEST = 7
+NEWEST = 8
 """The version of the newest messages that this program understands.
 
 Raise it with every new message, and send that only to members that understand it (see
 ``impl.transport.handshake``). Messages and fields that exist never change. Version 4 has
 ``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, version 6 the introduction and
 the evidence in offers, and ``ForwardApplied``. Raise it with every new operation of the store, too
-(``impl.store.preconditions``): version 7 has ``set_skew``.
+(``impl.store.preconditions``): version 7 has ``set_skew``. Version 8 has ``Offer``,
+``TimeRequest`` and ``TimeResponse`` as messages of their own.
 """
 
 LENGTH = Struct(">I")
@@ -134,9 +137,96 @@ class Health:
     """How long ago that message arrived."""
 
 
-NodeMessage = Forward | ForwardDone | ForwardApplied | ForwardFailed | FetchSnapshot | SnapshotPiece
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TimeRequest:
+    """A request for the receiver's clocks; since version 8."""
+
+    sent_us: int
+    """When it was sent, by the sender's monotonic clock. The response repeats this."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TimeResponse:
+    """The sender's cluster clock and wall clock; since version 8."""
+
+    sent_us: int
+    cluster_ms: int
+    is_known: bool
+    """Whether the sender knows the cluster time."""
+    wall_ms: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TimeUnsupported:
+    """What the response of release 0.1, which has no cluster clock, means; see ``legacy``."""
+
+    sent_us: int
+    is_in_log: bool
+    """Whether the sender leads, and has put its time into the log instead."""
+
+
+class Checksum(msgspec.Struct, frozen=True, array_like=True):
+    """Checksums of the parts of a replica at one log index; see ``impl.embedding.checksums``."""
+
+    index: int
+    parts: dict[str, int]
+
+
+class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The handshake in which a member describes itself, before it sends any message.
+
+    It is encoded as a map, whose unknown fields are ignored. Version 4 sends only ``newest``.
+    """
+
+    newest: int = VERSION
+    """The version of the newest messages that the sender understands."""
+    introduction: Introduction | None = None
+    evidence: Evidence | None = None
+    serves_without: bool | None = None
+    """Whether the sender is ready, with a quorum that does not need the receiver."""
+    run: int | None = None
+    """Generated at each start of the sender's process."""
+    serial: int = 0
+    """Orders the offers of one process, which arrive on two connections."""
+    listens_at: str = ""
+    looks_at: str = ""
+    """Where the sender connects to the receiver."""
+    is_twin: bool = False
+    """Whether another process responds there with the receiver's member number."""
+    is_down: bool = False
+    """Whether the sender has been unready for a while; Sentinel replies then flag it as down."""
+    reaches: tuple[int, ...] = ()
+    """The members that the sender can reach; see ``impl.node.commit_stall``."""
+    checksums: tuple[Checksum, ...] | None = None
+    """The latest checksums of an embedded member."""
+
+    # Version 5 detects lost data by these; see ``impl.membership.legacy_handshake``.
+    own: tuple[int, int, int, int, int] | None = None
+    is_empty: bool = False
+    lost_at: int | None = None
+    yours: tuple[int, int, int, int, int] | None = None
+    had_data: bool = False
+    removed_at: int = 0
+
+    @property
+    def process(self) -> int | None:
+        """The random ID of the sending process, if known."""
+        return self.run if self.own is None else self.own[2]
+
+    def is_from(self, member: ServerId) -> bool:
+        """Return whether all server IDs in this handshake belong to this member number."""
+        identity = self.introduction and self.introduction.identity
+        named = (identity.incarnation, identity.server_id or member) if identity else ()
+        return all(member_of(server) == member for server in named)
+
+
+ForwardMessage = Forward | ForwardDone | ForwardApplied | ForwardFailed
+TimeMessage = TimeRequest | TimeResponse | TimeUnsupported
+NodeMessage = ForwardMessage | TimeMessage | FetchSnapshot | SnapshotPiece
 """What members send each other besides Raft's messages."""
 PeerMessage = Message | NodeMessage
+LinkMessage = PeerMessage | Health | Offer
+"""Everything that may follow ``Hello`` on a connection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +253,8 @@ def codec(kind: Any) -> Codec:
         return Codec(kind)
     if is_dataclass(kind):
         return _of_dataclass(kind)
+    if isinstance(kind, type) and issubclass(kind, msgspec.Struct):
+        return Codec(kind, _unchanged, _unchanged)
     origin, arguments = get_origin(kind), get_args(kind)
     if origin in (types.UnionType, Union):
         return _of_union(arguments)
@@ -173,6 +265,10 @@ def codec(kind: Any) -> Codec:
     if origin is frozenset:
         return _of_items(arguments[0], frozenset)
     raise TypeError(f"the type {kind!r} has no wire form, so a message to a peer cannot contain it")
+
+
+def _unchanged(value: Any) -> Any:
+    return value
 
 
 def _of_dataclass(kind: Any) -> Codec:
@@ -281,6 +377,8 @@ def _unless_none(convert: Callable[[Any], Any] | None) -> Callable[[Any], Any] |
 
 def _with_later_fields(kind: Any, raw: msgspec.Raw) -> msgspec.Raw | None:
     """Add to a record of an earlier version the fields that were appended since."""
+    if not is_dataclass(kind):
+        return None
     given, names = _array.decode(raw), fields(kind)
     values = [(field.default, codec(get_type_hints(kind)[field.name])) for field in names]
     missing = values[len(given) :]
@@ -309,12 +407,12 @@ class Wire:
         assert self._codec.load is not None
         try:
             return self._codec.load(self._decoder.decode(body))
-        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
             raise Malformed(str(error)) from error
 
 
 HANDSHAKE = Wire(Hello)
-PEER = Wire(PeerMessage | Health)
+PEER = Wire(LinkMessage)
 
 
 def version_in(body: bytes) -> int:

@@ -11,8 +11,8 @@ import pytest
 
 from impl.clock.cluster import WAIT_FOR_ALL_S, ClusterClock
 from impl.clock.local import LoopClock
-from impl.transport.wire import Forward, ForwardDone, ForwardFailed
-from spec.state import Configuration, Index, ServerId
+from impl.transport.wire import TimeRequest, TimeUnsupported
+from spec.state import Configuration, ServerId
 
 START_MS = 1_700_000_000_000
 HOUR_MS = 3_600_000
@@ -66,15 +66,12 @@ class ClockCluster:
         node = self.nodes.get(to)
         if node is None:
             return
-        if not isinstance(message, Forward):
+        if not isinstance(message, TimeRequest):
             node.on_answer(source, message)
         elif to not in self.legacy:
-            node.answer(source, message.request_id)
-        elif to == min(self.legacy):
-            done = ForwardDone(request_id=message.request_id, index=Index(9), results=())
-            self.nodes[source].on_answer(to, done)
+            node.answer(source, message)
         else:
-            refusal = ForwardFailed(request_id=message.request_id, unknown=False, reason="no")
+            refusal = TimeUnsupported(sent_us=message.sent_us, is_in_log=to == min(self.legacy))
             self.nodes[source].on_answer(to, refusal)
 
     def pass_time(self, seconds: float) -> None:

@@ -29,7 +29,8 @@ from impl.store.store import KeyValueStore
 from impl.testing.disk import Disk
 from impl.testing.network import NetworkLoop
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine
-from impl.transport.handshake import Offer, RejectReason, offer_in
+from impl.transport.handshake import RejectReason
+from impl.transport.legacy import for_version, unwrapped
 from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
 from impl.transport.wire import (
     HANDSHAKE,
@@ -40,6 +41,7 @@ from impl.transport.wire import (
     ForwardFailed,
     Hello,
     Impossible,
+    Offer,
     PeerMessage,
 )
 from spec.messages import AppendEntriesMismatch, TimeoutNow
@@ -189,10 +191,12 @@ def test_version_3_peer_receives_only_the_handshake() -> None:
     assert hello.version == VERSION
 
 
-def test_a_newer_peer_is_sent_the_newest_supported_version() -> None:
-    _, answer = asyncio.run(first_frames(WELCOME, Offer(99).frame()))
-    assert isinstance(answer, ForwardFailed)
-    assert offer_in(answer).newest == NEWEST
+@pytest.mark.parametrize(("version", "form"), [(7, ForwardFailed), (8, Offer), (99, Offer)])
+def test_a_peer_is_sent_the_newest_version_in_a_form_that_it_knows(version, form) -> None:
+    first_offer = PEER.frame(for_version(Offer(version), VERSION))
+    _, answer = asyncio.run(first_frames(WELCOME, first_offer))
+    assert isinstance(answer, form)
+    assert unwrapped(answer).newest == NEWEST
 
 
 @pytest.mark.parametrize("wrong", [{"cluster_id": "red"}, {"receiver": ServerId(3)}])

@@ -13,18 +13,24 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from impl.transport.handshake import Offer, offer_in
+from impl.transport.legacy import TIME_BIT, for_version, unwrapped
 from impl.transport.wire import (
     HANDSHAKE,
     LENGTH,
     PEER,
     VERSION,
+    Forward,
+    ForwardDone,
     ForwardFailed,
     Frames,
     Hello,
     Malformed,
     NodeMessage,
+    Offer,
     PeerMessage,
+    TimeRequest,
+    TimeResponse,
+    TimeUnsupported,
     codec,
     hello_in,
 )
@@ -125,7 +131,7 @@ NESTED = st.recursive(
 )
 
 
-@given(name=st.sampled_from([k.__name__ for k in get_args(PeerMessage)]), wrong=NESTED)
+@given(name=st.sampled_from([k.__name__ for k in get_args(PeerMessage | Offer)]), wrong=NESTED)
 def test_fields_of_a_wrong_shape_are_malformed(name: str, wrong: object) -> None:
     body = msgspec.msgpack.encode((name, wrong))
     with suppress(Malformed):
@@ -164,13 +170,31 @@ def test_extra_handshake_fields_of_later_versions_are_ignored(
 def test_version_offer_is_distinguished_from_every_other_message(
     message: PeerMessage, version: int
 ) -> None:
-    (body,) = Frames(LIMIT).feed(Offer(version).frame())
-    assert offer_in(PEER.value(body)) == Offer(version)
+    (body,) = Frames(LIMIT).feed(PEER.frame(for_version(Offer(version), VERSION)))
+    assert unwrapped(PEER.value(body)) == Offer(version)
     former = ForwardFailed(request_id=0, unknown=False, reason=f"speaks {version}")
-    assert offer_in(former) == Offer(version)
+    assert unwrapped(former) == Offer(version)
     assert PEER.value(body).reason.startswith(f"{former.reason} "), "older versions parse this"
     assume(not isinstance(message, ForwardFailed) or message.request_id)
-    assert offer_in(message) is None
+    with suppress(Malformed):
+        assert not isinstance(unwrapped(message), Offer)
+
+
+@given(sent_us=st.integers(0, TIME_BIT - 1), version=st.integers(3, 8))
+def test_time_messages_are_wrapped_only_for_earlier_versions(sent_us, version):
+    response = TimeResponse(sent_us=sent_us, cluster_ms=5, is_known=True, wall_ms=7)
+    for message in TimeRequest(sent_us=sent_us), response:
+        sent = for_version(message, version)
+        assert isinstance(sent, Forward | ForwardDone) == (version < 8)
+        assert unwrapped(sent) == message
+
+
+def test_responses_of_a_release_without_a_cluster_clock_are_understood():
+    request_id = for_version(TimeRequest(sent_us=5), VERSION).request_id
+    done = ForwardDone(request_id=request_id, index=9, results=())
+    refused = ForwardFailed(request_id=request_id, unknown=False, reason="no leader")
+    assert unwrapped(done) == TimeUnsupported(sent_us=5, is_in_log=True)
+    assert unwrapped(refused) == TimeUnsupported(sent_us=5, is_in_log=False)
 
 
 RECORDED = [
@@ -192,7 +216,7 @@ def test_wire_format_matches_frames_recorded_from_256bd4b(shown: str, frame: str
 
 def test_every_message_of_version_3_was_recorded() -> None:
     names = {shown.partition("(")[0] for shown, _ in RECORDED}
-    later = {"ForwardApplied"}
+    later = {"ForwardApplied", "TimeRequest", "TimeResponse", "TimeUnsupported"}
     assert names | later == {"Hello", *(kind.__name__ for kind in get_args(PeerMessage))}
 
 

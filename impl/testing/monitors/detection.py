@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from impl.clock.cluster import TIME_REQUEST
 from impl.testing.clusters import Operator
 from impl.testing.monitors.taps import tap_messages
 from impl.testing.nodes import Node
@@ -85,7 +84,7 @@ class Detector:
                 self._requested.add((node, message))
             case ForwardFailed(unknown=True):
                 self._situations.reach(Situation.FORWARD_UNKNOWN, node)
-            case ForwardFailed() if message.request_id < TIME_REQUEST:
+            case ForwardFailed():
                 self._situations.reach(Situation.FORWARD_REFUSED, node)
             case ForwardApplied():
                 self._situations.reach(Situation.FORWARD_LOCATED, node)
