@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
@@ -22,15 +22,13 @@ import msgspec
 
 from impl.backup.saved_snapshots import VerifiedSnapshot, head
 from impl.backup.snapshot_download import describe
-from impl.config.address import Address, ConfigError
+from impl.config.address import Address
 from impl.machine import StateMachine, machine_time_ms, restore_at_once
-from impl.membership import address_book
 from impl.membership.address_book import MemberAddresses, WithAddresses
 from impl.membership.identity_files import store_identity
 from impl.node.writes import commands_in
-from impl.storage.application_marker import REPLICA, application_of, bind_directory, check
+from impl.storage.application_marker import REPLICA, bind_directory, check
 from impl.storage.files import (
-    StorageDamaged,
     StorageError,
     disk_errors,
     make_directory,
@@ -39,7 +37,6 @@ from impl.storage.files import (
 from impl.storage.journal import Owner, read_owner
 from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import SqliteStorage, open_storage
-from impl.store.store import KeyValueStore
 from spec.events import PersistSnapshot, PersistTermAndVote
 from spec.identity import (
     NONCE_BITS,
@@ -52,8 +49,6 @@ from spec.identity import (
 )
 from spec.log import last_index, last_term
 from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
-
-EMBEDDED = "has no key-value store: save an embedded member with checked_raft.backup_directory"
 
 
 @contextmanager
@@ -89,56 +84,43 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
 
 
 def save_directory(
-    directory: Path, file: IO[bytes], machine: StateMachine | None = None, application: str = ""
+    directory: Path, file: IO[bytes], machine: StateMachine, application: str
 ) -> None:
     """Write the state in a stopped node's directory to a file. Raises ``StorageError``.
 
-    An embedded member needs its ``machine``, and the name of its ``application``.
+    ``machine`` is a new state machine of the ``application`` that has written the directory.
     """
     path = Path(file.name)
-    if not application and application_of(directory):
-        raise StorageError(f"{directory} {EMBEDDED}")
     check(directory, application)
     with stopped(directory, path.parent) as (owner, storage):
-        may_be_embedded = not (application or (directory / address_book.FILE).exists())
-        try:
-            covers, machine = replayed(storage, owner, machine)
-        except _UNREADABLE:
-            if may_be_embedded:
-                raise StorageError(f"{directory} {EMBEDDED}") from None
-            raise
-        keys = getattr(machine, "key_count", 0)
-        if may_be_embedded and not (keys or getattr(machine, "book", None)):
-            raise StorageError(f"{directory} {EMBEDDED}")
-        # In a cluster of several nodes, one clock does not prove that the log's time is ahead.
-        is_alone = numbers_in(covers.configuration) == (owner.server_id,)
-        now_ms = time.time_ns() // 1_000_000
-        with TemporaryFile(dir=path.parent) as contents:
-            written = ChunkWriter(path, contents)
-            for chunk in machine.snapshot():
-                written.write(chunk)
-            about = describe(
-                covers,
-                cluster=owner.cluster_id,
-                member=owner.server_id,
-                keys=keys,
-                written=written,
-                now_ms=now_ms if is_alone else max(now_ms, machine_time_ms(machine)),
-            )
-            file.write(head(msgspec.structs.replace(about, application=application)))
-            contents.seek(0)
-            shutil.copyfileobj(contents, file)
+        covers = replay(storage, owner, machine)
+    # In a cluster of several nodes, one clock does not prove that the log's time is ahead.
+    is_alone = numbers_in(covers.configuration) == (owner.server_id,)
+    now_ms = time.time_ns() // 1_000_000
+    with TemporaryFile(dir=path.parent) as contents:
+        written = ChunkWriter(path, contents)
+        for chunk in machine.snapshot():
+            written.write(chunk)
+        about = describe(
+            covers,
+            cluster=owner.cluster_id,
+            member=owner.server_id,
+            keys=getattr(machine, "key_count", 0),
+            written=written,
+            now_ms=now_ms if is_alone else max(now_ms, machine_time_ms(machine)),
+        )
+        file.write(head(msgspec.structs.replace(about, application=application)))
+        contents.seek(0)
+        shutil.copyfileobj(contents, file)
 
 
-def replayed(
-    storage: SqliteStorage, owner: Owner, machine: StateMachine | None = None
-) -> tuple[Snapshot, StateMachine]:
-    """Apply *all* entries in a directory to a new machine; return snapshot metadata and machine.
+def replay(storage: SqliteStorage, owner: Owner, machine: StateMachine) -> Snapshot:
+    """Apply *all* entries in a directory to a new machine; return what its state covers.
 
     A directory does not record which of its last entries were committed. They include every write
     that this server helped to acknowledge, and no client knows the outcome of the others.
     """
-    stored, machine = storage.load(), machine or WithAddresses(KeyValueStore())
+    stored = storage.load()
     if stored.first_index == 1 and not stored.entries:
         raise StorageError("there is nothing to save: the log in the data directory is empty")
     if stored.snapshot is not None:
@@ -147,39 +129,12 @@ def replayed(
         if isinstance(entry.payload, Command):
             machine.apply(*commands_in(entry.payload))
     server = stored.recovered(owner.server_id)
-    covers = Snapshot(
+    return Snapshot(
         last_included_index=last_index(server.log),
         last_included_term=last_term(server.log),
         configuration=server.configuration,
         data=b"",
     )
-    return covers, machine
-
-
-_UNREADABLE = (
-    *(msgspec.MsgspecError, ConfigError, StopIteration, RecursionError),
-    *(UnicodeDecodeError, LookupError, TypeError, ValueError),
-)
-"""The exceptions that a state machine raises when given an invalid state."""
-
-
-def read_state(saved: VerifiedSnapshot) -> WithAddresses:
-    """Load the state in a saved snapshot. Raises ``StorageDamaged`` if it is invalid."""
-    store = KeyValueStore()
-    machine = WithAddresses(store)
-    try:
-        restore_at_once(machine, saved.chunks())
-        store.check()
-    except _UNREADABLE as error:
-        raise StorageDamaged(
-            f"{saved.path}: the checksum is correct, but this version cannot load the contents: "
-            f"{type(error).__name__} {error}".rstrip()
-        ) from None
-    if machine.key_count != saved.about.keys:
-        raise StorageDamaged(
-            f"{saved.path} has {machine.key_count} keys, but its header says {saved.about.keys}"
-        )
-    return machine
 
 
 def restore(
@@ -188,17 +143,21 @@ def restore(
     cluster: str,
     members: Mapping[ServerId, Address],
     directories: Mapping[ServerId, Path],
+    load: Callable[[VerifiedSnapshot, str], StateMachine] | None = None,
 ) -> None:
     """Create the data directories for the given members of a new cluster: all, or none.
 
-    Raises ``StorageError``.
+    ``load`` returns the new cluster's state, given a text that identifies this restore. Without it
+    the saved state is copied unread. Raises ``StorageError``.
     """
     for directory in directories.values():
         _require_unused(directory)
     listed = ",".join(f"{member}={members[member]}" for member in sorted(members))
     origin = f"{saved.sha256} {cluster} {listed}"
     founders = frozenset(_incarnation(member, origin) for member in members)
-    machine = _state_for(saved, members, origin)
+    machine = load(saved, origin) if load else _unread_state(saved)
+    if isinstance(machine, WithAddresses):
+        machine.book = {member: MemberAddresses(address) for member, address in members.items()}
     with ExitStack() as undo:
         drafts = {
             member: _staging_directory(directory, undo) for member, directory in directories.items()
@@ -216,24 +175,12 @@ def _incarnation(member: ServerId, origin: str) -> ServerId:
     return incarnation_of(member, int.from_bytes(digest) % (1 << NONCE_BITS))
 
 
-def _state_for(
-    saved: VerifiedSnapshot, members: Mapping[ServerId, Address], origin: str
-) -> StateMachine:
-    """Return the saved state, adapted to be the initial state of a new cluster."""
-    if saved.about.application:
-        opaque = cast(StateMachine, _Opaque())
-        whole = opaque if saved.about.application == REPLICA else WithAddresses(opaque)
-        restore_at_once(whole, saved.chunks())
-        if not isinstance(machine := whole, WithAddresses):
-            return whole
-    else:
-        machine = read_state(saved)
-        try:
-            cast(KeyValueStore, machine.machine).start_new_cluster(saved.about.saved_at_ms, origin)
-        except ValueError:
-            text = f"{saved.path}: saved_at is not a valid time: {saved.about.saved_at}"
-            raise StorageDamaged(text) from None
-    machine.book = {member: MemberAddresses(address) for member, address in members.items()}
+def _unread_state(saved: VerifiedSnapshot) -> StateMachine:
+    if not saved.about.application:
+        raise StorageError(f"{saved.path} is a server's backup: use `raftctl snapshot restore`")
+    opaque = cast(StateMachine, _Opaque())
+    machine = opaque if saved.about.application == REPLICA else WithAddresses(opaque)
+    restore_at_once(machine, saved.chunks())
     return machine
 
 

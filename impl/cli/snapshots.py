@@ -12,7 +12,6 @@ from typing import IO
 import click
 import msgspec
 
-from impl.backup.restore import restore, save_directory
 from impl.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, new_file, verify
 from impl.cli.cluster_commands import CATCH_UP_S
 from impl.cli.common import (
@@ -27,6 +26,7 @@ from impl.cli.common import (
 from impl.client_connection import Connection
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.config.settings import parse_cluster
+from impl.server.offline_backup import restore, save_directory
 from impl.storage.files import StorageError, disk_errors
 from spec.state import ServerId
 

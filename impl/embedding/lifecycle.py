@@ -22,14 +22,14 @@ from impl.embedding.options import parse_indexes, parse_option, with_keyword_nam
 from impl.embedding.replay_marker import ReplayMarker
 from impl.embedding.startup import Candidates
 from impl.errors import ChangeRefused, OutcomeUnknown, Stopped, Unavailable
-from impl.health.checks import reaches_quorum
 from impl.health_conditions import Problem
 from impl.machine import StateMachine
 from impl.member import TICK_S, Member, open_directory
+from impl.membership import recovery_commands
+from impl.membership.change_commands import Refusal, wait_until
+from impl.membership.reachability import reaches_quorum
 from impl.node.node import Observer
 from impl.node.requests import Answer, Done, Outcome, outcome_of
-from impl.server import recovery
-from impl.server.reconfiguration import Refusal, wait_until
 from impl.storage.files import StorageError, WrongOwner
 from spec.identity import numbers_in
 from spec.log import last_index
@@ -275,7 +275,7 @@ class Host:
         Raises ``ChangeRefused`` or ``OutcomeUnknown``.
         """
         self._check_usable()
-        await self._operate(recovery.take_over(self._member))
+        await self._operate(recovery_commands.take_over(self._member))
 
     async def accept_rollback(self) -> None:
         """Continue from the newest copy, after the directories were restored from older copies.
@@ -283,7 +283,7 @@ class Host:
         Raises ``ChangeRefused`` or ``OutcomeUnknown``.
         """
         self._check_usable()
-        await self._operate(recovery.accept_rollback(self._member))
+        await self._operate(recovery_commands.accept_rollback(self._member))
 
     async def _operate(self, operation: Awaitable[object]) -> None:
         """Run an operator's command, and raise its refusal as an exception of the library."""

@@ -18,10 +18,10 @@ from impl.membership.admission import (
     OUTDATED,
     REPLACED,
 )
+from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
 from impl.transport.links import ONE_WAY
-from spec.identity import member_of, numbers_in
-from spec.quorum import is_quorum, members
-from spec.state import ServerId
+from spec.identity import numbers_in
+from spec.quorum import members
 
 NEARLY_FULL = 0.8
 """The fraction of ``maxmemory`` above which a node warns."""
@@ -97,28 +97,6 @@ def check_addresses(member: Monitored) -> Iterator[Problem]:
             "and any firewall"
         )
         yield Problem(kind="unreachable", text=text, is_ready=member.node.leader_id is not None)
-
-
-def unreachable(member: Monitored, servers: Iterable[ServerId]) -> dict[ServerId, str]:
-    """Return the unreachable servers, each with a text that gives its name and the reason."""
-    failures, servers = member.admission.failures(), sorted(servers, key=member_of)
-    return {i: f"n{member_of(i)} {failures[i]}" for i in servers if i in failures}
-
-
-def describe_reachability(member: Monitored) -> str:
-    """Describe how many members the node reaches, and why it does not reach the others."""
-    everyone = members(member.node.server.configuration)
-    missing = unreachable(member, everyone)
-    causes = f" ({', '.join(missing.values())})" if missing else ""
-    return f"reached {len(everyone) - len(missing)} of {len(everyone)}{causes}"
-
-
-def reaches_quorum(member: Monitored) -> bool:
-    """Return whether enough members can be reached to elect a leader and to commit."""
-    configuration = member.node.server.configuration
-    return is_quorum(
-        configuration, set(members(configuration)) - member.admission.failures().keys()
-    )
 
 
 def check_membership(member: Monitored) -> Problem | None:

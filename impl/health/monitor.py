@@ -14,6 +14,7 @@ from itertools import chain
 from impl.health import checks
 from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
+from impl.membership.reachability import describe_reachability
 from impl.node.requests import NotDone, Outcome
 from spec.fencing import Cause
 from spec.log import last_index
@@ -166,7 +167,7 @@ class Monitor:
             return f"{self._name} has neither bootstrapped nor joined a cluster yet"
         if node.leads:
             return f"the leader {self._name} has not heard from a majority"
-        return f"no leader is known: {checks.describe_reachability(self._member)}"
+        return f"no leader is known: {describe_reachability(self._member)}"
 
     def _why_no_commit(self) -> str:
         node = self._node

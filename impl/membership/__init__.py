@@ -5,4 +5,7 @@ stands between the node and its connections, and decides whose messages count. `
 which cluster an empty node may join. ``reconciler`` makes every change of the members.
 ``legacy_handshake`` translates the handshake of earlier releases. ``address_book`` is the
 replicated list of the members' addresses.
+
+Operators add and remove members with ``change_commands``; ``recovery_commands`` need no quorum.
+Both ask ``reachability`` which members are up.
 """

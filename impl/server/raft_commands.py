@@ -26,16 +26,16 @@ import msgspec
 
 from impl.backup.snapshot_download import Exports
 from impl.config.address import ConfigError, parse_member, whole
-from impl.health.checks import reaches_quorum
 from impl.health.status import Status
 from impl.member import Member
+from impl.membership import recovery_commands
 from impl.membership.address_book import MemberAddresses, WithAddresses, address_command
+from impl.membership.change_commands import MembershipChanges, Refusal, require_done, wait_until
+from impl.membership.reachability import reaches_quorum
 from impl.node.requests import Done, Outcome, outcome_of
 from impl.node.writes import commands_in
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
-from impl.server import recovery
-from impl.server.reconfiguration import MembershipChanges, Refusal, require_done, wait_until
 from impl.storage.files import StorageError
 from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, entry_at, last_index
@@ -112,9 +112,9 @@ class Administration:
                 case "SNAPSHOT", [subcommand, *rest]:
                     return await self._snapshot(subcommand.upper(), rest)
                 case "INIT", []:
-                    return _json(await recovery.initialize(self.member))
+                    return _json(await recovery_commands.initialize(self.member))
                 case "ACCEPT-ROLLBACK", []:
-                    return _json(await recovery.accept_rollback(self.member))
+                    return _json(await recovery_commands.accept_rollback(self.member))
                 case "COMPACT", []:
                     return _json(await self._compact())
                 case "TRANSFER", [number]:
@@ -169,7 +169,7 @@ class Administration:
             own, survivor = self.member.settings.member, parse_member(words[0])
             if survivor != own:
                 raise Refusal("REFUSED", f"this is n{own}: send the command to n{survivor}")
-            return await recovery.take_over(self.member)
+            return await recovery_commands.take_over(self.member)
         return await self._changes.ask(subcommand, words)
 
     async def _require_membership(self) -> None:

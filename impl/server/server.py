@@ -26,7 +26,7 @@ from impl.config import tls
 from impl.config.address import Address, ConfigError
 from impl.config.mistakes import open_access
 from impl.config.settings import Settings, read_password
-from impl.health.checks import check_certificates, check_clients, check_memory, reaches_quorum
+from impl.health.checks import check_certificates, check_clients, check_memory
 from impl.health.logging_setup import set_level
 from impl.health.metrics import Metrics, application, serve_http
 from impl.health.status import PeerStatus, Status, resident_bytes, version
@@ -34,6 +34,7 @@ from impl.health_conditions import Problem, printable
 from impl.member import Member, open_directory
 from impl.membership.address_book import MemberAddresses, WithAddresses, was_removed
 from impl.membership.invitation import show_cluster
+from impl.membership.reachability import reaches_quorum
 from impl.node.node import Observer, Probes
 from impl.node.requests import NotDone, outcome_of
 from impl.redis.auth import VERSION

@@ -10,8 +10,8 @@ from itertools import count
 from typing import Generic, TypeVar
 
 from impl.errors import OutcomeUnknown
-from impl.server import recovery
-from impl.server.reconfiguration import Refusal
+from impl.membership import recovery_commands
+from impl.membership.change_commands import Refusal
 from impl.testing.disk import Disks
 from impl.testing.final_checks import agree
 from impl.testing.network import NetworkLoop
@@ -149,7 +149,7 @@ class Cluster(ABC, Generic[N]):
         """Tell the survivor of a pair to take over. It may refuse, or crash meanwhile."""
         assert isinstance(survivor, EmbeddedNode)
         with suppress(Refusal, OutcomeUnknown):
-            await survivor.call(lambda: recovery.take_over(survivor.process))
+            await survivor.call(lambda: recovery_commands.take_over(survivor.process))
 
     def _has_recovered(self, node: N) -> bool:
         if node.task is None or "lost-data" in node.problems():

@@ -15,12 +15,14 @@ from pathlib import Path
 import pytest
 import redis
 
-from impl.backup.restore import read_state, replayed, restore, stopped
+from impl.backup.restore import stopped
 from impl.backup.saved_snapshots import verify
 from impl.config.address import Address
 from impl.machine import Result
 from impl.membership.address_book import WithAddresses
+from impl.server.offline_backup import read_state, restore
 from spec.state import ServerId
+from tests.support.directories import replayed
 from tests.support.processes import Node, eventually
 
 IN_2100_MS = 4_102_444_800_000

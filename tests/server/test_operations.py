@@ -17,8 +17,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from impl.backup.restore import read_state
 from impl.backup.saved_snapshots import verify
+from impl.server.offline_backup import read_state
 from tests.support.processes import PATIENCE_S, SLOW, Node, Nodes, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]

@@ -22,7 +22,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.__main__ import main
-from impl.backup.restore import read_state, replayed, restore, stopped
+from impl.backup.restore import stopped
 from impl.backup.saved_snapshots import SnapshotMetadata, head, new_file, verify
 from impl.backup.snapshot_download import PIECE_BYTES, Exports, describe
 from impl.clock.local import LoopClock
@@ -32,6 +32,7 @@ from impl.machine import Failure, StateMachine
 from impl.membership.address_book import MemberAddresses, WithAddresses
 from impl.node.compaction import Compaction, CompactionLimits
 from impl.node.writes import command_of
+from impl.server.offline_backup import read_state, restore
 from impl.server.raft_commands import Administration
 from impl.storage.files import StorageDamaged, StorageError
 from impl.storage.snapshots import ChunkWriter
@@ -42,6 +43,7 @@ from spec.events import PersistEntries, PersistTermAndVote
 from spec.persistent_sequence import Entries
 from spec.raft import recover
 from spec.state import Command, Configuration, Entry, Index, Log, ServerId, Snapshot, Term
+from tests.support.directories import replayed
 
 ONE, TWO = ServerId(1), ServerId(2)
 MEMBERS = {ONE: Address("127.0.0.1", 7001), TWO: Address("127.0.0.1", 7002)}
@@ -207,7 +209,7 @@ def test_a_forged_huge_length_allocates_no_memory(tmp_path: Path) -> None:
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (1 << 30, 1 << 30))
 from pathlib import Path
-from impl.backup.restore import read_state
+from impl.server.offline_backup import read_state
 from impl.backup.saved_snapshots import verify
 try:
     read_state(verify(Path({str(path)!r})))

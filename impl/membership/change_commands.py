@@ -13,14 +13,15 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 from impl.config.address import Address, ConfigError, parse_member, parse_members
-from impl.health.checks import unreachable
-from impl.member import Member
+from impl.config.settings import Settings
 from impl.membership.address_book import MemberAddresses, WithAddresses, address_command
+from impl.membership.reachability import Connected, unreachable
 from impl.membership.reconciler import Reconciler
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
+from impl.transport.links import Peers
 from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
 from spec.replacement import Change, members_after
@@ -33,6 +34,14 @@ ELECTION_S = 2.0
 """How long a change waits for a leader before it is refused."""
 CONNECT_S = 5.0
 """The timeout for connecting to a new member."""
+
+
+class Administered(Connected, Protocol):
+    """The parts of an ``impl.member.Member`` that an operator's commands use."""
+
+    settings: Settings
+    peers: Peers
+    reconciler: Reconciler
 
 
 class Refusal(Exception):
@@ -56,7 +65,7 @@ class _Request:
 class MembershipChanges:
     """Executes membership changes on one node."""
 
-    member: Member
+    member: Administered
     machine: WithAddresses
     own: Callable[[], MemberAddresses]
 
@@ -98,7 +107,7 @@ class MembershipChanges:
         if not self.node.leads:
             if address := self.leader_address():
                 raise Refusal("NOTLEADER", address.decode())
-            raise Refusal("NOLEADER", self.member.health.refusal().reason)
+            raise Refusal("NOLEADER", self.node.explain().reason)
 
     def leader_address(self) -> bytes | None:
         """Return the leader's address for clients, if it is known."""

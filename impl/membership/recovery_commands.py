@@ -10,11 +10,10 @@ import logging
 from collections.abc import Callable
 from typing import Any
 
-from impl.health.checks import describe_reachability, reaches_quorum, unreachable
-from impl.member import Member
 from impl.membership.admission import FOREIGN, LOST
+from impl.membership.change_commands import CONNECT_S, Administered, Refusal, wait_until
 from impl.membership.invitation import show_cluster
-from impl.server.reconfiguration import CONNECT_S, Refusal, wait_until
+from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
 from spec.fencing import Cause
 from spec.identity import knows_a_cluster, member_numbers, numbers_in
 from spec.quorum import members
@@ -26,7 +25,7 @@ ELECTIONS = 10
 """How many election timeouts a command waits for its effect, in addition to ``CONNECT_S``."""
 
 
-async def initialize(member: Member) -> dict[str, Any]:
+async def initialize(member: Administered) -> dict[str, Any]:
     """Create a cluster whose founders are all the initial members, and wait for its leader."""
     admission = member.admission
     if member.settings.join or member.settings.cluster_id:
@@ -50,7 +49,7 @@ async def initialize(member: Member) -> dict[str, Any]:
     }
 
 
-def _existing_cluster(member: Member) -> str:
+def _existing_cluster(member: Administered) -> str:
     admission = member.admission
     nodes = {member.settings.member: admission.introduction, **admission.introductions}
     for number, node in nodes.items():
@@ -60,7 +59,7 @@ def _existing_cluster(member: Member) -> str:
     return ""
 
 
-def _missing_founders(member: Member, asked_at: float) -> str:
+def _missing_founders(member: Administered, asked_at: float) -> str:
     listed, invited = member.admission.introduction.members, member.admission.invited
     if listed != dict(member.settings.members).keys():
         return f"{member.settings.data_dir} was created with other --members: use a new directory"
@@ -73,12 +72,12 @@ def _missing_founders(member: Member, asked_at: float) -> str:
     return ""
 
 
-async def take_over(member: Member) -> dict[str, Any]:
+async def take_over(member: Administered) -> dict[str, Any]:
     """Remove the other member of a pair without its consent, and expect its successor."""
     node, admission = member.node, member.admission
     await wait_until(lambda: admission.has_waited, _timeout_s(member))  # a partner may object
     if node.fence is not None:
-        raise _refused(member.health.refusal().reason)
+        raise _refused(member.node.explain().reason)
     if not may_take_over(node.server):
         raise _refused(f"n{member.settings.member} is not a voter in a cluster of two")
     before = node.server.configuration
@@ -99,7 +98,7 @@ async def take_over(member: Member) -> dict[str, Any]:
     return {"before": numbers_in(before), "after": after, "done": True}
 
 
-async def accept_rollback(member: Member) -> dict[str, Any]:
+async def accept_rollback(member: Administered) -> dict[str, Any]:
     """Lift the fences of all stale copies, and wait until the newest copy leads."""
     node, admission = member.node, member.admission
     await wait_until(lambda: admission.has_waited, _timeout_s(member))
@@ -124,7 +123,7 @@ async def accept_rollback(member: Member) -> dict[str, Any]:
     return {"done": True}
 
 
-def _has_leader(member: Member) -> bool:
+def _has_leader(member: Administered) -> bool:
     offers = member.peers.offers().values()
     return member.node.leader is not None or any(offer.serves_without for offer in offers)
 
@@ -133,11 +132,11 @@ def _refused(reason: str) -> Refusal:
     return Refusal("REFUSED", f"{reason}; nothing was changed")
 
 
-def _timeout_s(member: Member) -> float:
+def _timeout_s(member: Administered) -> float:
     return CONNECT_S + ELECTIONS * member.settings.election_timeout_max
 
 
-async def _await_effect(member: Member, has_effect: Callable[[], bool]) -> None:
+async def _await_effect(member: Administered, has_effect: Callable[[], bool]) -> None:
     if not await wait_until(has_effect, _timeout_s(member)):
-        reason = member.health.refusal().reason
+        reason = member.node.explain().reason
         raise Refusal("UNKNOWN", f"the command was accepted, but is not complete: {reason}")
