@@ -3,7 +3,7 @@
 Begin with ``store``. ``database`` has the keys and the operations on them, ``revisions`` the log's
 time, revisions and changes, ``sessions`` the results of retried commands, and ``cow_map`` a
 copy-on-write map for snapshots; ``glob`` and ``floats`` behave as in Redis. The leader checks
-``preconditions`` before a command enters the log, with the help of a ``dry_run``. ``limits`` bounds
-the store's memory. ``operations`` has the decorators that declare an operation, and ``cost``
-estimates the work of a batch.
+``preconditions`` before a command enters the log, with the help of a ``dry_run``. Both see the
+store through its ``interface``. ``limits`` bounds the store's memory. ``operations`` has the
+decorators that declare an operation, and ``cost`` estimates the work of a batch.
 """

@@ -7,24 +7,28 @@ It puts a failure into the log in place of an operation that would exceed a limi
 Limits are checked where a key changes, so they hold for every operation. A command that does not
 grow the data is within the quota. One that does must begin within it, and may end beyond it by one
 value. Adding a TTL does not count as growth, since it is a way to free memory.
+
+The copy has the entry's time, the store's revisions and its sessions, since these decide which
+commands take effect: a repeated request, for one, neither takes memory nor frees it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cached_property, partial
 from math import inf
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
-from impl.store.database import KEY_BYTES, MAX_VALUE_BYTES, Database, Record
+from impl.machine import Result
+from impl.store.database import KEY_BYTES, MAX_VALUE_BYTES, Database, Record, bounded
+from impl.store.interface import Store
 from impl.store.limits import StoreLimits
 from impl.store.operations import Stores, stored_by
-
-if TYPE_CHECKING:
-    from impl.store.store import KeyValueStore
+from impl.store.sessions import Sessions
 
 T = TypeVar("T")
 
@@ -53,7 +57,7 @@ class ValueTooLong(Exception):
 
 
 class QuotaExceeded(Exception):
-    """A command has grown the data so far that trying the rest of it would exhaust memory."""
+    """A command has grown the data too far; trying the rest of it might exhaust memory."""
 
 
 @dataclass(slots=True)
@@ -101,6 +105,8 @@ class _Attempt:
     meter: Meter
     before: dict[tuple[Database, bytes], Record | None] = field(default_factory=dict)
     set_keys: set[tuple[int, bytes]] = field(default_factory=set)
+    is_rewritten: bool = False
+    """Whether a step was replaced by a failure."""
 
     def note(self, database: Database, key: bytes, value: bytes | None) -> None:
         self.meter.count(database, key, value)
@@ -113,14 +119,35 @@ class _Attempt:
             database.load(key, record)
 
 
+class _SessionsCopy(Sessions):
+    """A copy of a session table, which shares each session with the original until it is used."""
+
+    def __init__(self, original: Sessions) -> None:
+        vars(self).update(vars(original))
+        self._originals = original._sessions
+        self._sessions = original._sessions.copy()
+
+    def call(
+        self, time_ms: int, client_id: int, serial: int, oldest: int, run: Callable[[], Result]
+    ) -> Result:
+        session = self._sessions.get(client_id)
+        if session is not None and session is self._originals.get(client_id):
+            results = session.results.copy()
+            self._sessions[client_id] = msgspec.structs.replace(session, results=results)
+        return super().call(time_ms, client_id, serial, oldest, run)
+
+
 class DryRun:
     """Runs commands in order, on a store that has only the keys which they name."""
 
-    def __init__(self, real: KeyValueStore, commands: Sequence[bytes]) -> None:
+    def __init__(self, real: Store, commands: Sequence[bytes], time_ms: int) -> None:
+        self._real = real
         self._store = store = type(real)(SCRATCH)
-        store.timeline.time_ms = real.timeline.now_ms
+        self._time_ms = store.timeline.time_ms = max(time_ms, real.timeline.time_ms)
         store.timeline.skew_ms = real.timeline.skew_ms
         store.timeline.revision = real.timeline.revision
+        if (due := real.next_due()) is not None and due <= self._time_ms:
+            store.timeline.revision += 1  # for the removal of expired keys
         self.set_keys: set[tuple[int, bytes]] = set()
         """The keys that the accepted commands have set, with their databases."""
         keys: set[bytes] = set()
@@ -135,6 +162,10 @@ class DryRun:
                 copy.load(key, source.records.get(key))
             self._other_bytes[number] = source.used_bytes - copy.used_bytes
 
+    @cached_property
+    def _sessions(self) -> Sessions:
+        return _SessionsCopy(self._real.sessions)
+
     def close(self) -> None:
         """Free the values now: a store has reference cycles, and full collections are rare."""
         self._store.timeline.forget((0, 0))
@@ -146,55 +177,71 @@ class DryRun:
 
         A limit of 0 means none.
         """
-        other_bytes = self._other_bytes.copy()
+        timeline = self._store.timeline
+        timeline.number = 0
+        revision, other_bytes = timeline.revision, self._other_bytes.copy()
         used = self._store.used_bytes + sum(other_bytes.values())
         attempt = _Attempt(Meter(max_value or MAX_VALUE_BYTES, quota - used if quota else inf))
         try:
             operation = _decode(command)
-            with suppress(QuotaExceeded):
-                allowed = self._run(operation, attempt, 0)
-                if attempt.meter.fits:
-                    self.set_keys |= attempt.set_keys
-                    return command if allowed == operation else _encode(allowed)
+            self._run_within_quota(operation, attempt)
         except NOT_AN_OPERATION:
             return command
-        attempt.undo()
-        self._other_bytes = other_bytes
-        return _encode(_out_of_memory(operation))
+        except QuotaExceeded:
+            attempt.undo()
+            timeline.revision, self._other_bytes = revision, other_bytes
+            return self.run(_encode(_out_of_memory(operation)))  # its session keeps the failure
+        self.set_keys |= attempt.set_keys
+        return _encode(operation) if attempt.is_rewritten else command
 
-    def _run(self, operation: list[Any], attempt: _Attempt, number: int) -> list[Any]:
-        """Try an operation; return it with each step that exceeds ``max-value`` made a failure."""
+    def _run_within_quota(self, operation: list[Any], attempt: _Attempt) -> Result:
+        result = self._run(operation, attempt, 0)
+        if attempt.meter.fits:
+            return result
+        raise QuotaExceeded
+
+    def _run(self, operation: list[Any], attempt: _Attempt, number: int) -> Result:
+        """Run an operation as the store will, in database ``number``."""
         match operation:
             case ["in", int(other), inner]:
-                return ["in", other, self._run(inner, attempt, other)]
-            case ["session_call", *call, inner]:
-                return ["session_call", *call, self._run(inner, attempt, number)]
-            case ["exec", watched, inner]:
-                if self._store.are_unchanged(watched):
-                    inner = [self._run(each, attempt, number) for each in inner]
-                return ["exec", watched, inner]
+                return self._run(inner, attempt, other)
+            case ["session_open"]:
+                return self._sessions.open(self._time_ms)
+            case ["session_call", client_id, serial, oldest, inner]:
+                run = partial(self._run_within_quota, inner, attempt)
+                return self._sessions.call(self._time_ms, client_id, serial, oldest, run)
+            case ["exec", watched, steps]:
+                if not self._store.are_unchanged(watched):
+                    return None
+                return bounded([self._run(step, attempt, number) for step in steps])
             case ["flush_all"]:
                 for other in {*self._other_bytes, *self._store.key_counts}:
                     self._run(["flush"], attempt, other)
-                return operation
-            case ["flush"]:
-                attempt.meter.growth -= self._other_bytes.pop(number, 0)
-        attempt.meter.begin(operation[0])
+                return "OK"
+            case ["flush"] if self._other_bytes.get(number):
+                attempt.meter.growth -= self._other_bytes.pop(number)
+                self._store.timeline.note(number, b"", None)  # for the keys that were not copied
+        return self._run_step(operation, attempt, number)
+
+    def _run_step(self, step: list[Any], attempt: _Attempt, number: int) -> Result:
+        """Run an operation on keys. If it exceeds ``max-value``, make it a failure, in place."""
+        attempt.meter.begin(step[0])
         database = self._store.database(number)
         database.before_change = attempt.note
         try:
-            self._store.execute(number, operation)
+            return self._store.execute(number, step)
         except ValueTooLong as error:
-            return ["fail", "ERR", str(error)]
+            step[:] = "fail", "ERR", str(error)
+            attempt.is_rewritten = True
+            return self._store.execute(number, step)
         finally:
             database.before_change = None
-        return operation
 
 
 def _out_of_memory(operation: list[Any]) -> list[Any]:
     """Return an operation that fails with OOM, to be logged in place of ``operation``.
 
-    A request that is repeated in a session still gets its first result.
+    The failure becomes the result of the request in its session, so that a retry gets it too.
     """
     match operation:
         case ["session_call", *call, _]:

@@ -20,18 +20,15 @@ a deadline would expire early, or at once.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from impl.machine import CONDITIONAL
 from impl.store.database import MAX_VALUE_BYTES
 from impl.store.dry_run import DryRun, parts_of
+from impl.store.interface import Store
 from impl.store.operations import FIRST, OPERATIONS, Stores
 from impl.store.revisions import ALL, Timeline
-
-if TYPE_CHECKING:
-    from impl.store.store import KeyValueStore
 
 CHECKED_SINCE = 4
 """The first version whose leaders check preconditions; older ones get the bare command."""
@@ -107,9 +104,7 @@ def _parsed(command: bytes, version: int, member: int) -> _Conditional:
     return _Conditional([], command, b"")
 
 
-def for_leader(
-    store: KeyValueStore, commands: Sequence[bytes], version: int, leader: int
-) -> list[bytes]:
+def for_leader(store: Store, commands: Sequence[bytes], version: int, leader: int) -> list[bytes]:
     """Return the commands to forward, with the preconditions that the leader's version supports."""
     is_near_quota = sum(map(len, commands)) > store.room
     forwarded = []
@@ -124,21 +119,22 @@ def for_leader(
 
 
 def for_log(
-    store: KeyValueStore, commands: Sequence[bytes], version: int, member: int
+    store: Store, commands: Sequence[bytes], version: int, member: int, time_ms: int
 ) -> list[bytes]:
     """Check preconditions and limits on the leader, and return the commands for its next entry.
 
     ``version`` is the oldest wire version in the cluster, and ``member`` is a member that runs it.
+    The entry will have the time ``time_ms``.
     """
     timeline = store.timeline
     entry = [_parsed(command, max(version, timeline.version), member) for command in commands]
     has_limits = sum(map(len, commands)) > store.room or any(g.longest or g.quota for g in entry)
     bare = [given.command for given in entry]
-    dry_run = DryRun(store, bare) if has_limits else None
+    dry_run = DryRun(store, bare, time_ms) if has_limits else None
     decided: list[bytes] = []
     for given in entry:
         if dry_run is None and any(key in c for _, key, _ in given.missing for c in decided):
-            dry_run = DryRun(store, bare)
+            dry_run = DryRun(store, bare, time_ms)
             for command in decided:
                 dry_run.run(command)
         is_set = any(

@@ -165,6 +165,32 @@ def test_a_repeated_request_gets_its_first_result_from_a_full_store(run_scenario
     run_scenario(scenario, 1)
 
 
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_a_repeated_script_that_no_longer_fits_gets_its_first_result(run_scenario, place) -> None:
+    script = "for n = 1, 4 do redis.call('SETRANGE', n, 3500000, 'x') end return 7"
+
+    async def scenario(operator, *_):
+        node = operator.by_role()[place]
+        call = "SESSION", "CALL", await node.ask("SESSION", "OPEN"), 1, 1, "EVAL"
+        await node.ask("SET", "k", 1)
+        call += f"if redis.call('DEL', 'k') == 1 then return 5 end {script}", 0
+        assert await node.ask(*call) == 5
+        await node.ask("CONFIG", "SET", "maxmemory", 1)
+        assert await node.ask(*call) == 5
+
+    run_scenario(scenario)
+
+
+def test_a_repeated_deletion_makes_no_room(run_scenario) -> None:
+    async def scenario(operator, node):
+        deletion = f"SESSION CALL {await node.ask('SESSION', 'OPEN')} 1 1 DEL k"
+        await pipeline(node, deletion, f"SET k {VALUE}", "CONFIG SET maxmemory 1000")
+        repeated, added = await pipeline(node, deletion, "SET other 1")
+        assert (repeated, is_oom(added)) == (0, True)
+
+    run_scenario(scenario, 1)
+
+
 def test_config_set_rejects_unsupported_values(run_scenario) -> None:
     async def scenario(operator, node):
         for setting in ("maxmemory-policy allkeys-lru", "notify-keyspace-events Ex", "timeout 9"):
