@@ -61,7 +61,7 @@ LOSS_INDICATORS = (
 """The fields of INFO that change when Redis replaces or drops its data."""
 
 
-class Server:
+class Endpoint:
     """A client of Redis or of the cluster. Commands go to the database number ``database``."""
 
     def __init__(self, name: str, access: ClusterAccess) -> None:
@@ -127,8 +127,8 @@ class Copy:
     """The import of one Redis database into the cluster's database with the same number."""
 
     number: int
-    redis: Server
-    store: Server
+    redis: Endpoint
+    store: Endpoint
     copied: int = 0
     unchanged: int = 0
     deleted: int = 0
@@ -265,7 +265,7 @@ def _check_unchanged(before: Fingerprint, after: Fingerprint, *, deletes: bool) 
         raise Refused("nothing was deleted: Redis has fewer keys than before, so stop its clients")
 
 
-async def _read_info(redis: Server) -> dict[bytes, bytes]:
+async def _read_info(redis: Endpoint) -> dict[bytes, bytes]:
     """Return the fields of HELLO, which needs no permission, and of INFO, which is older."""
     hello, *infos = await redis.ask([("HELLO", 2), ("INFO",), ("INFO", "commandstats")], "")
     info_fields = dict(zip(hello[::2], hello[1::2], strict=True)) if isinstance(hello, list) else {}
@@ -292,7 +292,7 @@ def _check_source(info_fields: dict[bytes, bytes], *, deletes: bool) -> None:
         )
 
 
-async def _inspect(redis: Server, number: int | None, deletes: bool) -> Fingerprint:
+async def _inspect(redis: Endpoint, number: int | None, deletes: bool) -> Fingerprint:
     """Check the source, and return its fingerprint."""
     sizes = {}
     for redis.database in range(1 << 16) if number is None else (number,):
@@ -320,7 +320,10 @@ async def _import(
     copies: list[Copy],
 ) -> None:
     """Copy one database, or all that Redis has; ``copies`` records the progress."""
-    with closing(Server("Redis", source)) as redis, closing(Server("the cluster", target)) as store:
+    with (
+        closing(Endpoint("Redis", source)) as redis,
+        closing(Endpoint("the cluster", target)) as store,
+    ):
         before = await _inspect(redis, number, deletes)
         for database, size in before.sizes.items():
             copies.append(copy := Copy(database, redis, store))
