@@ -1,8 +1,8 @@
 """Declares the operations on keys, with all that the rest of the server must know about each.
 
 A method of ``Database`` becomes an operation by ``@read`` or ``@write``. Dispatch, version checks,
-dry runs, batching and cache tracking follow from that. The defaults are safe for any operation.
-A released operation never changes its arguments or its behaviour.
+dry runs, batching, cache tracking and the flags in ``COMMAND`` follow from that. The defaults are
+safe for any operation. A released operation never changes its arguments or its behaviour.
 """
 
 from __future__ import annotations

@@ -10,6 +10,7 @@ import hiredis
 import pytest
 
 from impl.redis.commands import command_info
+from impl.redis.commands.data import COMMANDS
 from impl.redis.commands.server import KNOWN
 from impl.redis.commands.syntax import OptionReader, parse
 from tests.support.redis_commands import Server, Words, ask, real_redis
@@ -69,6 +70,17 @@ def test_command_info_arity_and_key_positions_match_redis(tmp_path: Path) -> Non
                 assert (ours[1], ours[3:6]) == (theirs[1], theirs[3:6]), command.name
                 compared += 1
     assert compared > 80
+
+
+@needs_redis
+def test_the_flags_that_operations_imply_match_redis(tmp_path: Path) -> None:
+    client, reader = Server().connect(), hiredis.Reader()
+    with real_redis(tmp_path) as redis:
+        for name in COMMANDS:
+            words = b"COMMAND", b"INFO", name.encode()
+            (theirs,), (ours,) = ask(redis, reader, words), client.call(*words)
+            for flag in (b"readonly", b"write", b"denyoom"):
+                assert theirs is None or (flag in ours[2]) == (flag in theirs[2]), name
 
 
 @pytest.mark.parametrize(

@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from random import getrandbits
-from typing import Generic, TypeAlias, TypeVar
+from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 from impl.machine import Failure
 from impl.redis.commands import syntax
 from impl.store import floats
 from impl.store.database import INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, integer
+from impl.store.operations import OPERATIONS, Declaration, Stores
 
 Operation: TypeAlias = tuple[object, ...]
 """A name and arguments, as ``KeyValueStore`` takes them."""
@@ -109,6 +110,39 @@ def table(*lines: str | tuple[str, T, str]) -> dict[str, Command[T]]:
     return commands
 
 
+class Row(NamedTuple):
+    """A command on keys, in ``data_table``."""
+
+    usage: str
+    operation: str
+    """The operation that it runs; of several, one that can store the most."""
+    summary: str
+    convert: Convert | None = None
+    """By default, the operation gets the command's arguments as they are."""
+
+
+def data_table(*lines: str | Row) -> dict[str, Command[Convert]]:
+    """Build a ``table``, and add to each command the flags that its operation implies."""
+    commands: dict[str, Command[Convert]] = {}
+    heading = "- - -"
+    for line in lines:
+        if isinstance(line, str):
+            heading = line
+            continue
+        flags = _flags_of(OPERATIONS[line.operation])
+        convert = line.convert or _same(line.operation)
+        commands |= table(f"{flags},{heading}", (line.usage, convert, line.summary))
+    return commands
+
+
+def _flags_of(declaration: Declaration) -> str:
+    if not declaration.writes:
+        return "readonly"
+    if declaration.stores in (Stores.NOTHING, Stores.SAME_VALUE):
+        return "write"
+    return "write,denyoom"
+
+
 def within(database: int, operation: T) -> T | Operation:
     """Wrap a store operation so that it runs in the Redis database with this number."""
     return ("in", database, operation) if database else operation
@@ -165,6 +199,10 @@ def _expiry(given: syntax.Options, name: str) -> tuple[str, int]:
             kind, unit = _EXPIRIES[option]
             return kind, _positive_time(arguments[-1], kind, unit, name) if unit else 0
     return "none", 0
+
+
+def _get(args: list[bytes]) -> Operation:
+    return "get", args[1]
 
 
 def _set(args: list[bytes]) -> Operation:
@@ -250,6 +288,10 @@ def _scan(args: list[bytes]) -> Operation:
     return "scan", int(args[1]), None if pattern == b"*" else pattern, count
 
 
+def _randomkey(args: list[bytes]) -> Operation:
+    return "randomkey", getrandbits(32)
+
+
 def _flush(name: str) -> Convert:
     def operation(args: list[bytes]) -> Operation:
         _named(args).given(args)
@@ -301,82 +343,104 @@ def wrong_number(name: str) -> Failure:
 
 _TIME = "[NX | XX | GT | LT]"
 _UNTIL = "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
-COMMANDS: Mapping[str, Command[Convert]] = table(
-    "readonly,fast string RO,access",
-    ("get key", lambda w: ("get", w[1]), "Get the value of a key"),
-    ("mget key...", _same("mget"), "Get the values of keys"),
-    "readonly,fast string RO",
-    ("strlen key", _same("strlen"), "Get the length of a value"),
-    "readonly string RO,access",
-    ("getrange key start end", _getrange, "Get a substring, both ends included"),
-    ("substr key start end", _getrange, "Get a substring, both ends included"),
-    "write,denyoom string OW,update",
-    (
+_ON_KEYS = data_table(
+    "fast string RO,access",
+    Row("get key", "get", "Get the value of a key", _get),
+    Row("mget key...", "mget", "Get the values of keys"),
+    "fast string RO",
+    Row("strlen key", "strlen", "Get the length of a value"),
+    "- string RO,access",
+    Row("getrange key start end", "getrange", "Get a substring, both ends included", _getrange),
+    Row("substr key start end", "getrange", "Get a substring, both ends included", _getrange),
+    "- string OW,update",
+    Row(
         f"set key value [NX | XX | IFEQ comparison] [GET] [{_UNTIL} | KEEPTTL]",
-        _set,
+        "set_with",
         "Set a key",
+        _set,
     ),
-    ("setex key seconds value", _setex(1000), "Set a key with a TTL in seconds"),
-    ("psetex key milliseconds value", _setex(1), "Set a key with a TTL in milliseconds"),
-    ("mset (key value)...", _pairs("mset"), "Set several keys atomically"),
-    "write,denyoom string OW,insert",
-    ("msetnx (key value)...", _pairs("msetnx"), "Set keys if none of them exists"),
-    "write,denyoom string RW,update",
-    ("setrange key offset value", _setrange, "Overwrite part of a value; return its length"),
-    "write,denyoom,fast string RW,access,update",
-    ("incr key", _incr(1, takes_number=False), "Add one"),
-    ("incrby key increment", _incr(1, takes_number=True), "Add a number"),
-    ("decr key", _incr(-1, takes_number=False), "Subtract one"),
-    ("decrby key decrement", _incr(-1, takes_number=True), "Subtract a number"),
-    ("incrbyfloat key increment", _incrbyfloat, "Add a floating-point number"),
-    ("getset key value", _getset, "Set a key and return its previous value"),
-    "write,denyoom,fast string RW,insert",
-    ("append key value", _same("append"), "Append to a value and return its length"),
-    "write,denyoom,fast string OW,insert",
-    ("setnx key value", _same("msetnx"), "Set a key if it does not exist"),
-    "write,fast string RW,access,update",
-    (f"getex key [{_UNTIL} | PERSIST]", _getex, "Get a value and change its expiry"),
-    "write,fast string RW,access,delete",
-    ("getdel key", _same("getdel"), "Remove a key and return its value"),
-    "write keyspace RM,delete",
-    ("del key...", _same("del"), "Remove keys"),
-    "write,fast keyspace RM,delete",
-    ("unlink key...", _same("del"), "Remove keys"),
-    ("delex key [IFEQ comparison]", _delex, "Remove a key; with IFEQ, only if it matches"),
-    "write,fast keyspace RW,update",
-    (f"expire key seconds {_TIME}", _expire("in", 1000), "Expire in seconds"),
-    (f"pexpire key milliseconds {_TIME}", _expire("in", 1), "Expire in milliseconds"),
-    (f"expireat key unix-time {_TIME}", _expire("at", 1000), "Expire at a Unix time"),
-    (f"pexpireat key unix-time {_TIME}", _expire("at", 1), "Expire at a time in ms"),
-    ("persist key", _same("persist"), "Remove the expiry of a key"),
-    "write,denyoom keyspace RO,access;OW,update",
-    ("copy source destination [REPLACE]", _copy, "Copy a value to another key"),
-    "write keyspace RW,access,delete;OW,update",
-    ("rename key newkey", _same("rename"), "Rename a key"),
-    "write,fast keyspace RW,access,delete;OW,insert",
-    ("renamenx key newkey", _same("renamenx"), "Rename a key unless the new name exists"),
-    "write keyspace,dangerous -",
-    ("flushall [ASYNC | SYNC]", _flush("flush_all"), "Remove all keys"),
-    ("flushdb [ASYNC | SYNC]", _flush("flush"), "Remove all keys of the database"),
-    "readonly,fast keyspace RO",
-    ("exists key...", _same("exists"), "Count how many of the keys exist"),
-    ("touch key...", _same("exists"), "Count how many of the keys exist"),
-    ("revisions key...", _same("revisions"), "Get the revision of each key's last change"),
-    ("type key", _same("type"), "Get the type of a key: string or none"),
-    "readonly,fast keyspace RO,access",
-    ("ttl key", _same("ttl"), "Get a key's TTL in seconds"),
-    ("pttl key", _same("pttl"), "Get a key's TTL in milliseconds"),
-    ("expiretime key", _same("expiretime"), "Get a key's expiry as a Unix time"),
-    ("pexpiretime key", _same("pexpiretime"), "Get a key's expiry as a Unix time in ms"),
-    "readonly keyspace -",
-    ("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", _scan, "Iterate over keys"),
-    ("randomkey", lambda w: ("randomkey", getrandbits(32)), "Get a random key"),
-    "readonly keyspace,dangerous -",
-    ("keys pattern", _same("keys"), "List the keys that match, up to a limit"),
+    Row("setex key seconds value", "set_with", "Set a key with a TTL in seconds", _setex(1000)),
+    Row(
+        "psetex key milliseconds value",
+        "set_with",
+        "Set a key with a TTL in milliseconds",
+        _setex(1),
+    ),
+    Row("mset (key value)...", "mset", "Set several keys atomically", _pairs("mset")),
+    "- string OW,insert",
+    Row("msetnx (key value)...", "msetnx", "Set keys if none of them exists", _pairs("msetnx")),
+    "- string RW,update",
+    Row(
+        "setrange key offset value",
+        "setrange",
+        "Overwrite part of a value; return its length",
+        _setrange,
+    ),
+    "fast string RW,access,update",
+    Row("incr key", "incr", "Add one", _incr(1, takes_number=False)),
+    Row("incrby key increment", "incr", "Add a number", _incr(1, takes_number=True)),
+    Row("decr key", "incr", "Subtract one", _incr(-1, takes_number=False)),
+    Row("decrby key decrement", "incr", "Subtract a number", _incr(-1, takes_number=True)),
+    Row("incrbyfloat key increment", "incrbyfloat", "Add a floating-point number", _incrbyfloat),
+    Row("getset key value", "set_with", "Set a key and return its previous value", _getset),
+    "fast string RW,insert",
+    Row("append key value", "append", "Append to a value and return its length"),
+    "fast string OW,insert",
+    Row("setnx key value", "msetnx", "Set a key if it does not exist"),
+    "fast string RW,access,update",
+    Row(f"getex key [{_UNTIL} | PERSIST]", "getex", "Get a value and change its expiry", _getex),
+    "fast string RW,access,delete",
+    Row("getdel key", "getdel", "Remove a key and return its value"),
+    "- keyspace RM,delete",
+    Row("del key...", "del", "Remove keys"),
+    "fast keyspace RM,delete",
+    Row("unlink key...", "del", "Remove keys"),
+    Row(
+        "delex key [IFEQ comparison]",
+        "del_if",
+        "Remove a key; with IFEQ, only if it matches",
+        _delex,
+    ),
+    "fast keyspace RW,update",
+    Row(f"expire key seconds {_TIME}", "expire", "Expire in seconds", _expire("in", 1000)),
+    Row(f"pexpire key milliseconds {_TIME}", "expire", "Expire in milliseconds", _expire("in", 1)),
+    Row(f"expireat key unix-time {_TIME}", "expire", "Expire at a Unix time", _expire("at", 1000)),
+    Row(f"pexpireat key unix-time {_TIME}", "expire", "Expire at a time in ms", _expire("at", 1)),
+    Row("persist key", "persist", "Remove the expiry of a key"),
+    "- keyspace RO,access;OW,update",
+    Row("copy source destination [REPLACE]", "copy", "Copy a value to another key", _copy),
+    "- keyspace RW,access,delete;OW,update",
+    Row("rename key newkey", "rename", "Rename a key"),
+    "fast keyspace RW,access,delete;OW,insert",
+    Row("renamenx key newkey", "renamenx", "Rename a key unless the new name exists"),
+    "- keyspace,dangerous -",
+    Row("flushall [ASYNC | SYNC]", "flush", "Remove all keys", _flush("flush_all")),
+    Row("flushdb [ASYNC | SYNC]", "flush", "Remove all keys of the database", _flush("flush")),
+    "fast keyspace RO",
+    Row("exists key...", "exists", "Count how many of the keys exist"),
+    Row("touch key...", "exists", "Count how many of the keys exist"),
+    Row("revisions key...", "revisions", "Get the revision of each key's last change"),
+    Row("type key", "type", "Get the type of a key: string or none"),
+    "fast keyspace RO,access",
+    Row("ttl key", "ttl", "Get a key's TTL in seconds"),
+    Row("pttl key", "pttl", "Get a key's TTL in milliseconds"),
+    Row("expiretime key", "expiretime", "Get a key's expiry as a Unix time"),
+    Row("pexpiretime key", "pexpiretime", "Get a key's expiry as a Unix time in ms"),
+    "- keyspace -",
+    Row(
+        "scan cursor [MATCH pattern] [COUNT count] [TYPE type]", "scan", "Iterate over keys", _scan
+    ),
+    Row("randomkey", "randomkey", "Get a random key", _randomkey),
+    "- keyspace,dangerous -",
+    Row("keys pattern", "keys", "List the keys that match, up to a limit"),
+    "fast keyspace -",
+    Row("dbsize", "dbsize", "Count the keys"),
+)
+_ON_THE_STORE = table(
     "readonly,fast keyspace -",
-    ("dbsize", _same("dbsize"), "Count the keys"),
     ("revision", _same("revision"), "Get the revision of the last change"),
     "loading,stale,fast - -",
     ("time", _same("time"), "Get the Unix time in seconds and microseconds"),
 )
+COMMANDS: Mapping[str, Command[Convert]] = _ON_KEYS | _ON_THE_STORE
 """All data commands, by lower-case name."""
