@@ -22,6 +22,7 @@ from impl.membership.admission import Admission
 from impl.membership.identity_files import IdentityStore
 from impl.membership.invitation import Invitation
 from impl.membership.reconciler import Reconciler
+from impl.membership.routing import Router
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.node import Node, Observer, Probes
@@ -29,7 +30,8 @@ from impl.storage.journal import PersistentState
 from impl.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.storage.writer_threads import DiskThread, SnapshotThread
 from impl.trace_recording import Recorder
-from impl.transport.links import PeerLimits, Peers, Security
+from impl.transport.endpoint import PeerLimits, Security
+from impl.transport.peers import Peers
 from spec.identity import as_identified
 from spec.log import base_index, last_index
 from spec.quorum import members
@@ -102,7 +104,8 @@ class Member:
         if not (records.identity.was_called or records.identity.has_seen_cluster):
             check_first_members(settings, stored)
         invitation = Invitation(settings, self.peers)
-        self.admission = Admission(self.peers, records, stored.configuration, invitation)
+        invitation.check_directory(records.identity)
+        router = Router(self.peers)
         self._recorder = recorder_of(settings)
         self.disk = DiskThread(storage, clock.now, on_failure, synced)
         self.node = Node(
@@ -110,7 +113,7 @@ class Member:
             options=SERVER,
             machine=machine,
             disk=self.disk,
-            network=self.admission,
+            network=router,
             clock=clock,
             random=clock.random,
             timing=Timing(
@@ -121,15 +124,14 @@ class Member:
             limits=limits.node,
             files=self.files,
             observe=observe or self._recorder,
-            probes=replace(
-                probes, committed=self._on_committed, compacts=self.admission.note_history
-            ),
+            probes=replace(probes, committed=self._on_committed, compacts=self._on_compaction),
             on_failure=on_failure,
         )
+        self.admission = Admission(self.node, self.peers, records, stored.configuration, invitation)
+        router.attach(self.node, self.admission)
         self.health = Monitor(self)
         self.node.explain = self.health.refusal
         self.admission.is_ready = lambda: self.health.was_ready
-        self.admission.attach(self.node)
         self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
         self._saving = 0
         """The number of pending writes of the address book."""
@@ -189,6 +191,9 @@ class Member:
             self._saves_from = now + TICK_S
             self.admission.save()
 
+    def _on_compaction(self) -> None:
+        self.admission.evidence_keeper.note_history()
+
     async def _tick_forever(self) -> None:
         while True:
             self.health.tick()
@@ -222,7 +227,7 @@ class Member:
         await self.peers.close()
         await self.files.close()
         self.disk.close()
-        self.admission.close()
+        self.admission.evidence_keeper.close()
         if self._recorder is not None:
             self._recorder.close()
         self.storage.close()

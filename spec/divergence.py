@@ -68,6 +68,8 @@ def is_superseded(history: History, other: History) -> bool:
 
 def contradict(one: History, other: History) -> bool:
     """Return whether two histories cannot describe the same log (§5.4.3)."""
+    if one == other:
+        return False
     if one[:-2] == other[:-2]:  # the usual case: only the latest term can differ
         one, other = one[-2:], other[-2:]
     return is_superseded(one, other) or is_superseded(other, one)
@@ -157,6 +159,8 @@ def merged_openings(log: Log, own: Openings, other: Openings) -> Openings:
 
 def have_different_leaders(one: Openings, other: Openings) -> bool:
     """Return whether two logs have entries of one term from different leaders (§5.2)."""
+    if one == other:
+        return False
     if one[:-1] == other[:-1]:  # the usual case: only the latest term can differ
         one, other = one[-1:], other[-1:]
     by_term = {opening.term: opening for opening in other}

@@ -115,10 +115,10 @@ def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evid
     """
     if theirs.rollbacks > evidence.rollbacks:
         evidence = after_rollback(evidence, server, theirs.rollbacks)
-    if evidence.fence is not None or _has_rewritten_its_log(evidence, theirs):
+    if evidence.fence is not None:
         return evidence
     cause = _why_outdated(evidence, server, theirs)
-    if cause is None:
+    if cause is None or _has_rewritten_its_log(evidence, theirs):
         return evidence
     return replace(evidence, fence=Fence(cause=cause, witness=member_of(theirs.own.incarnation)))
 
@@ -162,7 +162,7 @@ def _why_outdated(evidence: Evidence, server: Server, theirs: Evidence) -> Cause
     mark = _mark_of(evidence, witness=theirs)
     if mark is not None and _lacks(server, evidence.history, mark):
         return Cause.STALE_COPY
-    if _was_outgrown(evidence, server, theirs) and have_diverged(evidence, theirs):
+    if have_diverged(evidence, theirs) and _was_outgrown(evidence, server, theirs):
         return Cause.CONTRADICTED
     return None
 
@@ -340,12 +340,16 @@ def has_met_predecessor(identity: Identity, theirs: Evidence) -> bool:
 
 def _highest(one: HighWaterMark, other: HighWaterMark) -> HighWaterMark:
     """Return the least high-water mark that covers both of these."""
-    latest = [mark for mark in (one, other) if mark.term == max(one.term, other.term)]
+    if one == other:
+        return one
+    committed = max(one.committed, other.committed)
+    if one.term != other.term:
+        return replace(one if one.term > other.term else other, committed=committed)
     return replace(
-        latest[0],
-        has_voted=any(mark.has_voted for mark in latest),
-        match_index=max(mark.match_index for mark in latest),
-        committed=max(one.committed, other.committed),
+        one,
+        has_voted=one.has_voted or other.has_voted,
+        match_index=max(one.match_index, other.match_index),
+        committed=committed,
     )
 
 

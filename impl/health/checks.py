@@ -11,13 +11,7 @@ from impl.config.tls import Validity
 from impl.health.identity_checks import check_identity, takeover_advice
 from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
-from impl.membership.admission import (
-    DIVERGED,
-    FOREIGN,
-    LOST,
-    OUTDATED,
-    REPLACED,
-)
+from impl.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
 from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
 from impl.transport.links import ONE_WAY
 from spec.identity import numbers_in
@@ -37,8 +31,9 @@ def _check_disk(member: Monitored) -> Iterator[Problem]:
     node, where = member.node, member.settings.data_dir
     if member.storage.gone is not None:
         return
-    if member.admission.storage_error and not member.disk.is_refusing:
-        text = f"the disk of {where} rejects writes ({member.admission.storage_error}): check it"
+    error = member.admission.identity_keeper.storage_error
+    if error and not member.disk.is_refusing:
+        text = f"the disk of {where} rejects writes ({error}): check it"
         is_full = os.strerror(ENOSPC) in text or os.strerror(EFBIG) in text
         yield Problem(kind="disk-full" if is_full else "disk-barred", text=text, is_ready=False)
     elif member.disk.is_refusing:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
-from impl.membership.admission import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
+from impl.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
 from impl.membership.invitation import show_cluster
 from impl.membership.legacy_handshake import evidence_in, introduction_in
 from spec.divergence import is_superseded

@@ -9,7 +9,7 @@ from impl.membership.admission import Admission
 from impl.node.node import Node
 from impl.storage.storage import SqliteStorage
 from impl.storage.writer_threads import DiskThread
-from impl.transport.links import Peers
+from impl.transport.peers import Peers
 
 
 class Monitored(Protocol):

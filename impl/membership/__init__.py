@@ -1,7 +1,8 @@
 """Cluster membership. The rules are in ``spec.identity``, ``fencing``, ``replacement``.
 
-``identity_files`` stores a directory's identity and its evidence about lost data. ``admission``
-stands between the node and its connections, and decides whose messages count. ``invitation`` says
+Begin with ``admission``, which decides whose messages count; ``exclusions`` has its reasons, and
+``routing`` passes the messages. ``identity_keeper`` and ``evidence_keeper`` maintain a directory's
+identity and its evidence about lost data, which ``identity_files`` stores. ``invitation`` says
 which cluster an empty node may join. ``reconciler`` makes every change of the members.
 ``legacy_handshake`` translates the handshake of earlier releases. ``address_book`` is the
 replicated list of the members' addresses.

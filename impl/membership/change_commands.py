@@ -21,7 +21,7 @@ from impl.membership.address_book import MemberAddresses, WithAddresses, address
 from impl.membership.reachability import Connected, unreachable
 from impl.membership.reconciler import Reconciler
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
-from impl.transport.links import Peers
+from impl.transport.peers import Peers
 from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
 from spec.replacement import Change, members_after
@@ -189,7 +189,7 @@ class MembershipChanges:
             raise Refusal("REFUSED", f"{text}, or cancel it by removing n{joining[0]}")
 
     def _cancel_additions(self, members: frozenset[ServerId]) -> None:
-        self.member.admission.stop_awaiting(members)
+        self.member.admission.evidence_keeper.stop_awaiting(members)
         for change in list(self._reconciler.requested):
             if change.joining is not None and member_of(change.joining) in members:
                 self._withdraw(change)

@@ -8,7 +8,7 @@ from hashlib import sha256
 from impl.config.address import ConfigError
 from impl.config.settings import Settings
 from impl.membership.legacy_handshake import introduction_in
-from impl.transport.links import Peers
+from impl.transport.peers import Peers
 from impl.transport.wire import Offer
 from spec.identity import ClusterId, Identity
 from spec.state import ServerId

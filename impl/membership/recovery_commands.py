@@ -10,8 +10,8 @@ import logging
 from collections.abc import Callable
 from typing import Any
 
-from impl.membership.admission import FOREIGN, LOST
 from impl.membership.change_commands import CONNECT_S, Administered, Refusal, wait_until
+from impl.membership.exclusions import FOREIGN, LOST
 from impl.membership.invitation import show_cluster
 from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
 from spec.fencing import Cause
@@ -39,7 +39,7 @@ async def initialize(member: Administered) -> dict[str, Any]:
     )
     if obstacle := _existing_cluster(member) or _missing_founders(member, asked_at):
         raise _refused(obstacle)
-    if not admission.create_cluster():
+    if not admission.identity_keeper.create_cluster(list(admission.invited.values())):
         raise _refused("this node is busy storing its identity, or a member number is too large")
     await _await_effect(member, lambda: member.node.leader is not None)
     return {
@@ -92,7 +92,8 @@ async def take_over(member: Administered) -> dict[str, Any]:
 
     numbers = sorted(member_numbers(lost))
     log.warning("taking over from %s, by command", ", ".join(f"n{number}" for number in numbers))
-    admission.declare_lost(lost)
+    admission.evidence_keeper.declare_lost(lost)
+    admission.tick()
     await _await_effect(member, is_complete)
     after = numbers_in(node.server.configuration)
     return {"before": numbers_in(before), "after": after, "done": True}
@@ -118,7 +119,8 @@ async def accept_rollback(member: Administered) -> dict[str, Any]:
         if offers[number].serves_without is None:
             raise _refused(f"n{number} runs an earlier version: upgrade it")
     log.warning("accepting a rollback, by command: writes that no member has are lost")
-    admission.accept_rollback()
+    admission.evidence_keeper.accept_rollback()
+    admission.tick()
     await _await_effect(member, lambda: _has_leader(member))
     return {"done": True}
 

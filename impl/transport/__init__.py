@@ -1,5 +1,6 @@
 """Messages between members.
 
-``wire`` encodes messages. ``links`` keeps ``connections`` to all members, each of which begins with
-a ``handshake``. ``resolver`` looks up their names. ``legacy`` translates for earlier releases.
+``wire`` encodes messages. ``peers`` has all ``connections`` of a node's ``endpoint``, each of which
+begins with a ``handshake``. ``links`` keeps the outgoing ones open, and ``resolver`` looks up their
+names. ``legacy`` translates for earlier releases.
 """

@@ -17,7 +17,7 @@ from impl.config.tls import Validity
 from impl.health.checks import check_certificates, check_clients, check_data, check_links
 from impl.health_conditions import Problem
 from impl.membership.address_book import MemberAddresses, was_removed
-from impl.transport.links import PeerHealth
+from impl.transport.peers import PeerHealth
 from impl.transport.wire import Health
 from spec.history_variables import initial_server
 from spec.identity import Identity, Introduction
@@ -53,7 +53,7 @@ def member(
         storage=SimpleNamespace(gone=None, lacks_snapshot=False),
         admission=SimpleNamespace(
             exclusions={},
-            storage_error="",
+            identity_keeper=SimpleNamespace(storage_error=""),
             identity=FOUNDER.identity,
             introduction=FOUNDER,
             introductions={},

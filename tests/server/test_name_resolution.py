@@ -11,7 +11,8 @@ import uvloop
 
 from impl.config.address import Address
 from impl.transport import resolver
-from impl.transport.links import PeerLimits, Peers, Security
+from impl.transport.endpoint import PeerLimits, Security
+from impl.transport.peers import Peers
 from tests.support.processes import PATIENCE_S, free_port
 
 

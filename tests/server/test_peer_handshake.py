@@ -29,9 +29,11 @@ from impl.store.store import KeyValueStore
 from impl.testing.disk import Disk
 from impl.testing.network import NetworkLoop
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine
+from impl.transport.endpoint import PeerLimits, Security
 from impl.transport.handshake import RejectReason
 from impl.transport.legacy import for_version, unwrapped
-from impl.transport.links import KEEP_ALIVE, PeerLimits, Peers, Security
+from impl.transport.links import KEEP_ALIVE
+from impl.transport.peers import Peers
 from impl.transport.wire import (
     HANDSHAKE,
     LENGTH,

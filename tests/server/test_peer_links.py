@@ -7,7 +7,9 @@ from types import SimpleNamespace
 from typing import cast
 
 from impl.config.address import Address
-from impl.transport.links import Link, Outgoing, PeerLimits, Peers, Security
+from impl.transport.endpoint import PeerLimits, Security
+from impl.transport.links import Link, Outgoing
+from impl.transport.peers import Peers
 from spec.state import ServerId
 
 
@@ -36,8 +38,8 @@ def test_frames_queued_for_a_closed_connection_are_dropped_silently() -> None:
     peers = SimpleNamespace(
         limits=PeerLimits(), now=lambda: 0.0, on_connected=lambda peer: None, given={}
     )
-    peers.offer_to = lambda peer: SimpleNamespace(frame=lambda: b"offer")
-    peers.numbered = lambda offer: offer
+    peers.offer_to = lambda peer: b"offer"
+    peers.frame_of = lambda offer, version: offer
     link = Link(cast(Peers, peers), ServerId(2), Address("127.0.0.1", 1))
     link.on_handshake(cast(Outgoing, SimpleNamespace(transport=transport)))
     assert link.send(b"one")
