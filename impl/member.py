@@ -128,6 +128,8 @@ class Member:
             on_failure=on_failure,
         )
         self.admission = Admission(self.node, self.peers, records, stored.configuration, invitation)
+        if self._book is None:  # it has no commands, and adds the members that its settings list
+            self.admission.adding.update(others)
         router.attach(self.node, self.admission)
         self.health = Monitor(self)
         self.node.explain = self.health.refusal

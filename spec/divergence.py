@@ -15,7 +15,7 @@ from zlib import crc32
 
 from spec.log import base_index, base_term, entry_at, first_of_term, last_index, last_term, term_at
 from spec.messages import AppendEntries
-from spec.state import Command, Configuration, Index, Log, NoOp, Payload, Server, Term
+from spec.state import Command, Configuration, Index, Leader, Log, NoOp, Payload, Server, Term
 
 TERMS_KEPT = 128
 """A divergence in older terms is not detected."""
@@ -102,9 +102,10 @@ def _condensed(positions: list[Position]) -> History:
 
 
 class Opening(NamedTuple):
-    """The checksums of a term's entries up to its first command, committed or not.
+    """A term's entries up to its first command, committed or not, and who wrote them.
 
-    A command contains the time at which its leader proposed it, so it identifies that leader.
+    The leader's nonce travels beside the log, so that earlier releases can read the entries. Where
+    it is unknown the checksums decide: a command contains the time at which it was proposed.
     """
 
     term: Term
@@ -112,6 +113,8 @@ class Opening(NamedTuple):
     checksums: tuple[int, ...] = ()
     is_complete: bool = False
     """Whether the last checksum is that of a command."""
+    nonce: int = 0
+    """The random number of the leader's process; 0 if unknown, or while there is no command."""
 
 
 Openings = tuple[Opening, ...]
@@ -133,6 +136,16 @@ def openings_of(log: Log, known: Openings) -> Openings:
     return tuple(found[term] for term in sorted(found))[-TERMS_KEPT:]
 
 
+def signed(openings: Openings, server: Server, nonce: int) -> Openings:
+    """Let a leader add its random number to the opening of its term (§5.2)."""
+    if not openings or not isinstance(server.role, Leader):
+        return openings
+    last = openings[-1]
+    if last.term != server.current_term or not last.is_complete or last.nonce:
+        return openings
+    return (*openings[:-1], last._replace(nonce=nonce))
+
+
 def are_current(log: Log, known: Openings) -> bool:
     """Return whether the openings end with the complete one of the log's last term (§5.3)."""
     if not known:
@@ -143,16 +156,18 @@ def are_current(log: Log, known: Openings) -> bool:
 
 
 def merged_openings(log: Log, own: Openings, other: Openings) -> Openings:
-    """Add the openings that an installed snapshot covers, from a log that agrees (§7)."""
+    """Add nonces, and the openings that a snapshot covers, from a log that agrees (§7)."""
     if own == other:
         return own
+    with_nonce = {opening._replace(nonce=0): opening for opening in other}
+    own = tuple(with_nonce.get(opening, opening) for opening in own)
     covered = [
         opening
         for opening in sorted(set(other) - set(own))
         if opening.first_index <= base_index(log)
     ]
     kept = [*own, *(_extended(_truncated(opening, log), log) for opening in covered)]
-    longest_last = sorted(kept, key=lambda opening: len(opening.checksums))
+    longest_last = sorted(kept, key=lambda opening: (len(opening.checksums), opening.nonce))
     by_term = {opening.term: opening for opening in longest_last if opening.checksums}
     return tuple(sorted(by_term.values()))[-TERMS_KEPT:]
 
@@ -168,6 +183,8 @@ def have_different_leaders(one: Openings, other: Openings) -> bool:
 
 
 def _differ(one: Opening, other: Opening) -> bool:
+    if one.nonce and other.nonce and one.nonce != other.nonce:
+        return True
     shared = min(len(one.checksums), len(other.checksums))
     return (
         one.first_index != other.first_index or one.checksums[:shared] != other.checksums[:shared]
@@ -181,7 +198,7 @@ def _truncated(opening: Opening, log: Log) -> Opening:
         is_compacted = last < base_index(log) and opening.term <= base_term(log)
         if is_compacted or term_at(log, last) == opening.term:
             break
-        opening = opening._replace(checksums=opening.checksums[:-1], is_complete=False)
+        opening = opening._replace(checksums=opening.checksums[:-1], is_complete=False, nonce=0)
     return opening
 
 

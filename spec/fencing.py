@@ -7,7 +7,7 @@ message. A server that lacks part of it is fenced.
 
 If no such peer is up, a stale copy can make logs diverge (``spec.divergence``). Neither side can
 then prove the other wrong. They ignore each other, so the side with a quorum keeps serving, and the
-other keeps its entries.
+other keeps its entries. If both have a quorum, ``yields_to`` says which is not ready.
 
 ``check_evidence`` decides whether this node is fenced, and ``why_ignored`` whether it hears a peer.
 A fenced node does not campaign, vote, acknowledge or serve: its driver gives its server no events.
@@ -120,6 +120,8 @@ def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evid
     cause = _why_outdated(evidence, server, theirs)
     if cause is None or _has_rewritten_its_log(evidence, theirs):
         return evidence
+    if _accuses_a_majority(evidence, server, theirs):
+        return evidence
     return replace(evidence, fence=Fence(cause=cause, witness=member_of(theirs.own.incarnation)))
 
 
@@ -137,6 +139,15 @@ def have_diverged(one: Evidence, other: Evidence) -> bool:
     if contradict(one.history, other.history):
         return True
     return have_different_leaders(one.openings, other.openings)
+
+
+def yields_to(evidence: Evidence, theirs: Evidence) -> bool:
+    """Return whether a node must not be ready while this peer has a quorum too (§5.4.3).
+
+    Nothing shows which of two diverged logs is the right one. A copy rarely has more members than
+    the cluster, so the smaller side yields, and both do if they are equal. Neither is fenced.
+    """
+    return have_diverged(evidence, theirs) and len(evidence.members) <= len(theirs.members)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -179,6 +190,24 @@ def _has_rewritten_its_log(evidence: Evidence, theirs: Evidence) -> bool:
     """Return whether a peer contradicts its own earlier commits. Its word then fences nobody."""
     mark = _mark_of(theirs, witness=evidence)
     return mark is not None and contradict(theirs.history, (mark.committed,))
+
+
+def _accuses_a_majority(evidence: Evidence, server: Server, theirs: Evidence) -> bool:
+    """Return whether a member has seen a majority acknowledge a log that contradicts this node's.
+
+    It may have run among copies of them. It has no quorum here, so ignoring it is enough.
+    """
+    voters = member_numbers(server.configuration.old)
+    accused = {
+        member_of(mark.incarnation)
+        for mark in theirs.witnessed
+        if contradict(evidence.history, (mark.committed,))
+        or have_diverged(evidence, summary_up_to(theirs, mark.committed[0]))
+    }
+    is_ignored = have_diverged(evidence, theirs)
+    return (
+        is_ignored and member_of(theirs.own.incarnation) in voters and is_majority(accused, voters)
+    )
 
 
 def _was_replaced(server: Server, theirs: Evidence) -> bool:
@@ -260,6 +289,18 @@ def with_history(evidence: Evidence, server: Server) -> Evidence:
         _with_members(evidence, server),
         history=extended_history(evidence.history, server),
         openings=openings_of(server.log, evidence.openings),
+    )
+
+
+def summary_up_to(evidence: Evidence, index: Index) -> Evidence:
+    """Return only what the evidence says about the log up to an index (§7).
+
+    For the entries in a snapshot, nothing else can tell. That part must never be lost.
+    """
+    return Evidence(
+        own=HighWaterMark(incarnation=evidence.own.incarnation),
+        history=tuple(position for position in evidence.history if position[0] <= index),
+        openings=tuple(opening for opening in evidence.openings if opening.first_index <= index),
     )
 
 

@@ -12,7 +12,8 @@ exchange messages only within one cluster. While its log is empty a node may sti
 identity: it keeps its term and its vote, so it forgets nothing. Its first entry binds it.
 
 A node joins by *invitation*: only a cluster that it has reached at an address in its own settings,
-or whose ID it was given. Any other peer is a *caller*, which can only keep it from bootstrapping.
+whose ID it was given, or, failing both, that was told to add it. Any other peer is a *caller*,
+which can only keep it from bootstrapping.
 
 A cluster that was created by an earlier release has no ID at first. Its servers use their member
 numbers, and it gets an ID when all its voters have an incarnation.
@@ -175,6 +176,32 @@ def as_identified(identity: Identity, server: Server, initial: Configuration) ->
 
 
 # --- Choosing an identity -----------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Contact:
+    """How a node and a peer have come to be connected."""
+
+    is_at_listed_address: bool
+    """Whether the node has reached the peer at the address in its settings."""
+    is_at_stored_address: bool
+    """Whether it has reached the peer at the address that it has learned from the log."""
+    is_adding: bool
+    """Whether an operator has told the peer to add the node."""
+
+
+def is_invitation(
+    own: Introduction, peer: Introduction, contact: Contact, *, waits_to_be_added: bool
+) -> bool:
+    """Return whether a node that was given no cluster ID may take that of a peer (§5.1).
+
+    A node ``waits_to_be_added`` if it is to join a cluster, but its settings list no other member.
+    """
+    if contact.is_at_listed_address:
+        return True
+    if own.has_entries:
+        return contact.is_at_stored_address and member_of(peer.identity.incarnation) in own.members
+    return waits_to_be_added and contact.is_adding
 
 
 def next_identity(

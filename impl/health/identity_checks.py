@@ -13,7 +13,7 @@ from impl.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLAC
 from impl.membership.invitation import show_cluster
 from impl.membership.legacy_handshake import evidence_in, introduction_in
 from spec.divergence import is_superseded
-from spec.fencing import Cause, Fence
+from spec.fencing import Cause, Fence, yields_to
 from spec.identity import is_foreign, knows_a_cluster
 from spec.replacement import is_voter, may_take_over
 from spec.state import ServerId
@@ -82,7 +82,7 @@ def _own_loss(member: Monitored) -> str:
         return _why_not_writing(member)
     if fence is not None and fence.cause is not Cause.NO_CLUSTER:
         return _why_fenced(member, fence)
-    return _why_contradicted(member) or _why_empty(member)
+    return _why_contradicted(member) or _why_split(member) or _why_empty(member)
 
 
 def _why_not_writing(member: Monitored) -> str:
@@ -128,6 +128,21 @@ def _why_contradicted(member: Monitored) -> str:
             if _is_dispensable(member):
                 text += "; to accept their loss, start it with an empty directory"
             return text
+    return ""
+
+
+def _why_split(member: Monitored) -> str:
+    """Return why a node is not ready, if it and a peer have different logs, and each a quorum."""
+    admission = member.admission
+    for peer, reason in sorted(admission.exclusions.items()):
+        offer = member.peers.latest_offer(peer)
+        if offer is None or not offer.has_quorum or reason not in (DIVERGED, REPLACED):
+            continue
+        if admission.has_quorum() and yields_to(admission.evidence, evidence_in(peer, offer)):
+            return (
+                f"this node and n{peer} each have a quorum, with different logs: one side runs on "
+                "copies; stop that side, and save its writes with `snapshot save --data-dir`"
+            )
     return ""
 
 

@@ -65,7 +65,7 @@ class Admission:
     ) -> None:
         """Set up peer admission; ``initial`` is the data directory's first configuration."""
         self._node, self._peers, self.invitation = node, peers, invitation
-        self.evidence_keeper = EvidenceKeeper(node, records)
+        self.evidence_keeper = EvidenceKeeper(node, records, nonce=peers.run or 0)
         self.identity_keeper = IdentityKeeper(
             node, records, initial, may_bootstrap=invitation.may_bootstrap
         )
@@ -80,6 +80,8 @@ class Admission:
         """The connected peers that have tried to overwrite committed entries of this node."""
         self.exclusions: dict[ServerId, str] = {}
         """Why connected peers take no part, by member number."""
+        self.adding: set[ServerId] = set()
+        """The member numbers that an operator has told this node to add."""
         self.has_waited = False
         self.checksums: tuple[Checksum, ...] | None = None
         """What an embedded member offers for comparison."""
@@ -148,6 +150,12 @@ class Admission:
         is_founder = member in member_numbers(identity.cluster)
         return member in self._node.server.configuration.old and not is_founder
 
+    def has_quorum(self) -> bool:
+        """Return whether this node knows a leader, and has admitted a quorum."""
+        node, server = self._node, self._node.server
+        is_reached = is_quorum(server.configuration, {server.server_id, *self.routes})
+        return is_reached and node.fence is None and node.leader_id is not None
+
     def serves_without(self, member: ServerId) -> bool:
         """Return whether this node is ready, and reaches a quorum that does not need a member."""
         server = self._node.server
@@ -175,6 +183,8 @@ class Admission:
             evidence=for_any_release(self.evidence),
             checksums=self.checksums,
             serves_without=self.serves_without(peer),
+            has_quorum=peer in self.exclusions and self.has_quorum(),
+            is_adding=peer in self.adding and peer not in own.members,
             is_empty=not own.has_entries and own.identity.server_id is None,
             had_data=has_had_data(self.evidence, peer),
         )
@@ -190,7 +200,7 @@ class Admission:
         own, theirs = self.introduction, introduction_in(peer, offer)
         if own.has_entries or exchanges_messages(own, theirs):
             return is_foreign(own, theirs)
-        return not self.invitation.covers(peer, offer)
+        return not self.invitation.covers(own, peer, offer)
 
     def is_admitted(self, peer: ServerId) -> bool:
         """Return whether messages from this member number count."""
@@ -248,6 +258,9 @@ class Admission:
         before = self._node.fence, self.routes
         self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
         self.evidence_keeper.note_history()
+        self.adding -= {
+            m for m in self.sources if m in offers and self.introductions[m].has_entries
+        }
         self.invited = self._invited_among(offers)
         if not self.identity_keeper.storage_error:  # after an error, only ``tick`` tries again
             self._choose_identity()
@@ -266,7 +279,7 @@ class Admission:
         return {
             member: self.introductions[member]
             for member, offer in offers.items()
-            if self.invitation.covers(member, offer)
+            if self.invitation.covers(self.introduction, member, offer)
             and not have_diverged(self.evidence, evidence_in(member, offer))
         }
 

@@ -189,6 +189,7 @@ class MembershipChanges:
             raise Refusal("REFUSED", f"{text}, or cancel it by removing n{joining[0]}")
 
     def _cancel_additions(self, members: frozenset[ServerId]) -> None:
+        self.member.admission.adding -= members
         self.member.admission.evidence_keeper.stop_awaiting(members)
         for change in list(self._reconciler.requested):
             if change.joining is not None and member_of(change.joining) in members:
@@ -212,6 +213,8 @@ class MembershipChanges:
         for member, address in request.new.items():
             if self.network.addresses.get(member) != address:
                 self.network.add(member, address, is_trial=True)
+        self.member.admission.adding.update(request.new)
+        self.network.offer_changes()
         server_at = self.member.admission.server_at
 
         def obstacles() -> list[str]:
@@ -220,6 +223,7 @@ class MembershipChanges:
             return [f"n{m} {failures.get(m, 'has not answered')}" for m in missing]
 
         if not await wait_until(lambda: not obstacles(), CONNECT_S):
+            self.member.admission.adding.difference_update(request.new)
             remedy = "start it with --join and check its address; nothing was changed"
             raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
         return frozenset(filter(None, map(server_at, request.new)))

@@ -11,12 +11,13 @@ from impl.membership.legacy_handshake import (
 )
 from impl.node.node import Node
 from impl.transport.wire import Offer
-from spec.divergence import are_current
+from spec.divergence import are_current, signed
 from spec.fast_replace import replace
 from spec.fencing import (
     after_rollback,
     after_takeover,
     check_evidence,
+    summary_up_to,
     with_history,
     with_own_mark,
     with_witnessed,
@@ -25,14 +26,15 @@ from spec.identity import (
     Introduction,
     exchanges_messages,
 )
+from spec.log import base_index
 from spec.state import Server, ServerId
 
 
 class EvidenceKeeper:
     """Collects the evidence that reveals lost data, from the node's log and its peers' offers."""
 
-    def __init__(self, node: Node, records: IdentityStore) -> None:
-        self._node, self._records = node, records
+    def __init__(self, node: Node, records: IdentityStore, nonce: int) -> None:
+        self._node, self._records, self._nonce = node, records, nonce
         self.evidence = records.evidence
         self._summarized: Server | None = None
         """The state that the evidence describes."""
@@ -41,7 +43,10 @@ class EvidenceKeeper:
         """Bring the summary of the log up to date. Call it before a snapshot hides entries."""
         server = self._node.server
         if server is not self._summarized:
-            self.evidence = with_history(self.evidence, server)
+            evidence = with_history(self.evidence, server)
+            self.evidence = replace(
+                evidence, openings=signed(evidence.openings, server, self._nonce)
+            )
             self._summarized = server
 
     def note_opening(self) -> None:
@@ -70,6 +75,8 @@ class EvidenceKeeper:
         """Store the evidence in the background, if it has changed."""
         if self._may_store():
             self._records.write_evidence(self.evidence)
+        if compacted := base_index(self._node.server.log):
+            self._records.write_compacted(summary_up_to(self.evidence, compacted))
 
     def close(self) -> None:
         """Store the evidence a last time, at shutdown."""

@@ -1,13 +1,15 @@
 """The files ``store/identity`` and ``store/marks``: a directory's ``Identity`` and ``Evidence``.
 
 The identity is replaced atomically, and is durable before it is used. The marks are overwritten in
-place and are rarely fsynced: older marks only detect less, and never raise a false alarm.
+place and are rarely fsynced: older marks only detect less, and never raise a false alarm. The
+summary of the compacted entries cannot be collected again, so the identity's file has it too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import asdict
 from functools import partial
 from random import Random
 
@@ -25,7 +27,7 @@ from spec.state import ServerId
 class _Marks(msgspec.Struct):
     """The contents of ``store/marks``, the file by which lost or stale data is detected.
 
-    The fields before ``evidence`` are those of the earlier format (commit 60b23bd).
+    The fields before ``evidence`` are those of the earlier format (release 0.3).
     """
 
     origin: int
@@ -36,6 +38,12 @@ class _Marks(msgspec.Struct):
     evidence: Evidence | None = None
     cause: Cause = Cause.STALE_COPY
     """Why the directory is fenced, if ``missed_by`` is set."""
+
+
+class _Compacted(msgspec.Struct):
+    """What ``store/identity`` has besides the fields of ``Identity``."""
+
+    compacted: Evidence | None = None
 
 
 class IdentityStore:
@@ -51,12 +59,16 @@ class IdentityStore:
         has_entries: bool,
     ) -> None:
         self._storage, self._files = storage, files
-        self.identity = _load_identity(storage, member, random, has_entries=has_entries)
+        content = storage.read_identity()
+        self._compacted = msgspec.json.decode(content or b"{}", type=_Compacted).compacted
+        self._identity_writes = 0
+        """How many writes of the identity's file are pending."""
+        self.identity = _load_identity(storage, content, member, random, has_entries=has_entries)
         """The identity that is durable."""
         self.error = ""
         """Why the last identity could not be written."""
         self._written = storage.read_marks()
-        self._marks = _Marks(origin=self.identity.incarnation)
+        self._marks = _Marks(origin=self.identity.incarnation, evidence=self._compacted)
         if self._written is not None:
             self._marks = msgspec.json.decode(self._written, type=_Marks)
         self.evidence = _evidence_in(self._marks, self.identity)
@@ -65,21 +77,39 @@ class IdentityStore:
 
     def write_identity(self, identity: Identity, done: Callable[[], None]) -> None:
         """Store an identity, then call ``done``. After an ``error`` the disk may have either."""
+        compacted = self._compacted
 
         def write() -> None:
             try:
-                store_identity(self._storage, identity)
+                store_identity(self._storage, identity, compacted)
             except StorageError as error:
                 self.error = str(error)
             else:
                 self.error = ""
 
         def finish(_: bool) -> None:
+            self._identity_writes -= 1
             if not self.error:
-                self.identity = identity
+                self.identity, self._compacted = identity, compacted
             done()
 
+        self._identity_writes += 1
         self._files.write_in_background(write, finish)
+
+    def write_compacted(self, summary: Evidence) -> None:
+        """Store the summary of the compacted entries, if it has another term."""
+        is_stored = summary.openings == (self._compacted.openings if self._compacted else ())
+        if is_stored or self._identity_writes or self.error or self._storage.gone:
+            return
+
+        def done(is_written: bool) -> None:
+            self._identity_writes -= 1
+            if is_written:
+                self._compacted = summary
+
+        self._identity_writes += 1
+        write = partial(store_identity, self._storage, self.identity, summary)
+        self._files.write_in_background(write, done)
 
     def write_evidence(self, evidence: Evidence) -> None:
         """Store the records that detect data loss, if they have changed.
@@ -118,9 +148,12 @@ class IdentityStore:
         return msgspec.json.encode(self._marks)
 
 
-def store_identity(storage: SqliteStorage, identity: Identity) -> None:
+def store_identity(
+    storage: SqliteStorage, identity: Identity, compacted: Evidence | None = None
+) -> None:
     """Make a directory's identity durable. Raises ``StorageError``."""
-    content = msgspec.json.encode(identity, order="deterministic")
+    fields = asdict(identity) | ({"compacted": compacted} if compacted else {})
+    content = msgspec.json.encode(fields, order="deterministic")
     storage.write_identity(content, has_cluster=identity.cluster is not None)
 
 
@@ -135,13 +168,17 @@ def _outline(marks: _Marks) -> object:
 
 
 def _load_identity(
-    storage: SqliteStorage, member: ServerId, random: Random, *, has_entries: bool
+    storage: SqliteStorage,
+    content: bytes | None,
+    member: ServerId,
+    random: Random,
+    *,
+    has_entries: bool,
 ) -> Identity:
-    """Read the data directory's identity, or create one.
+    """Decode the data directory's identity, or create one.
 
     A directory with entries but no server ID is from an earlier release: it gets its member number.
     """
-    content = storage.read_identity()
     if content is None:
         identity = Identity(incarnation=incarnation_of(member, random.getrandbits(NONCE_BITS)))
         store_identity(storage, identity)

@@ -7,10 +7,10 @@ from hashlib import sha256
 
 from impl.config.address import ConfigError
 from impl.config.settings import Settings
-from impl.membership.legacy_handshake import introduction_in
+from impl.membership.legacy_handshake import introduction_in, is_adding
 from impl.transport.peers import Peers
 from impl.transport.wire import Offer
-from spec.identity import ClusterId, Identity
+from spec.identity import ClusterId, Contact, Identity, Introduction, is_invitation
 from spec.state import ServerId
 
 
@@ -31,15 +31,20 @@ class Invitation:
         """Whether the node may create a cluster without a command."""
         return self.settings.bootstrap and self.settings.cluster_id is None
 
-    def covers(self, peer: ServerId, offer: Offer) -> bool:
+    def covers(self, own: Introduction, peer: ServerId, offer: Offer) -> bool:
         """Return whether the node may join the cluster of the peer that sent a handshake."""
-        settings = self.settings
+        settings, theirs = self.settings, introduction_in(peer, offer)
         if settings.cluster_id is not None:
-            cluster = introduction_in(peer, offer).identity.cluster
-            return show_cluster(cluster) == settings.cluster_id
-        if settings.join and all(member == settings.member for member, _ in settings.members):
-            return True  # it was told to wait for whichever cluster adds it
-        return self.peers.is_at_given_address(peer, offer)
+            return show_cluster(theirs.identity.cluster) == settings.cluster_id
+        reached_at = self.peers.reached_at(peer, offer)
+        is_reached = reached_at is not None
+        contact = Contact(
+            is_at_listed_address=is_reached and reached_at == self.peers.given.get(peer),
+            is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(peer),
+            is_adding=is_adding(settings.member, peer, offer),
+        )
+        lists_nobody = all(member == settings.member for member, _ in settings.members)
+        return is_invitation(own, theirs, contact, waits_to_be_added=settings.join and lists_nobody)
 
     def check_directory(self, identity: Identity) -> None:
         """Raise ``ConfigError`` if the data directory has another cluster ID than the settings."""

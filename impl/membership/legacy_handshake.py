@@ -28,10 +28,20 @@ def evidence_in(member: ServerId, offer: Offer) -> Evidence:
 
 
 def for_any_release(evidence: Evidence) -> Evidence:
-    """Return evidence that commit e2fe87c8 can decode too: it lacks ``Cause.REPLACED``."""
+    """Return evidence that release 0.4 can decode too: it lacks ``Cause.REPLACED``."""
     if evidence.fence is None or evidence.fence.cause is not Cause.REPLACED:
         return evidence
     return replace(evidence, fence=replace(evidence.fence, cause=Cause.STALE_COPY))
+
+
+def is_adding(own: ServerId, member: ServerId, offer: Offer) -> bool:
+    """Return whether a peer was told to add this node.
+
+    Releases before 0.5 do not say so. They are believed unless they count this member already.
+    """
+    if offer.is_adding is None:
+        return own not in introduction_in(member, offer).members
+    return offer.is_adding
 
 
 def says_data_was_lost(identity: Identity, offer: Offer) -> bool:

@@ -58,6 +58,8 @@ class Router:
         else:
             self._node.receive(source, message)
             if self._have_openings_changed():
+                if offer := self._peers.incoming_offer(member):  # it has the nonce of these entries
+                    self._keeper.collect(admission.introduction, {member: offer})
                 admission.reevaluate()
 
     def _have_openings_changed(self) -> bool:

@@ -105,7 +105,7 @@ class Peers:
         )
         """This node's greeting."""
         self.gate: Gate | None = None
-        self._run, self._serials = run, count(1)
+        self.run, self._serials = run, count(1)
         self.addresses = dict(addresses)
         """The addresses of all members but this one."""
         self.given = given or {}
@@ -286,7 +286,7 @@ class Peers:
         return msgspec.structs.replace(
             self.gate.offer(peer) if self.gate else Offer(),
             newest=self.newest,
-            run=self._run,
+            run=self.run,
             is_twin=is_twin,
             is_down=self.is_down,
             reaches=self.reaches,
@@ -369,12 +369,11 @@ class Peers:
         reached = Process(run=answer.process, is_foreign=self._is_foreign(peer, answer))
         return is_duplicate(caller, reached)
 
-    def is_at_given_address(self, peer: ServerId, offer: Offer) -> bool:
-        """Return whether a handshake is from the process at the peer's address in the settings."""
+    def reached_at(self, peer: ServerId, offer: Offer) -> Address | None:
+        """Return the address at which this node has reached the process that sent a handshake."""
         link = self.links[peer]
         answer = link.answer or Offer()  # version 3 sends none
-        is_reached = link.is_open and link.address == self.given.get(peer)
-        return is_reached and answer.process == offer.process
+        return link.address if link.is_open and answer.process == offer.process else None
 
     def recheck_duplicates(self, peer: ServerId) -> None:
         """Close a peer's connections that are newly, or no longer, from a duplicate process.

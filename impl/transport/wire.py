@@ -184,6 +184,10 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     evidence: Evidence | None = None
     serves_without: bool | None = None
     """Whether the sender is ready, with a quorum that does not need the receiver."""
+    has_quorum: bool = False
+    """Whether the sender excludes the receiver, and has a leader and a quorum, ready or not."""
+    is_adding: bool | None = None
+    """Whether an operator has told the sender to add the receiver; ``None`` before version 8."""
     run: int | None = None
     """Generated at each start of the sender's process."""
     serial: int = 0

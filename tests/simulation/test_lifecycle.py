@@ -90,6 +90,26 @@ def test_an_empty_node_does_not_join_a_cluster_that_only_calls_it(run_scenario) 
     run_scenario(scenario)
 
 
+def test_a_joining_node_that_lists_nobody_waits_for_the_command_that_adds_it(run_scenario) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
+        leader, node, _ = operator.by_role()
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        place = f"{node.member}={node.process.settings.peer_address}"
+        wipe(node)
+        node.flags |= {"members": place, "join": "true"}
+        node.start()
+        await asyncio.sleep(2)
+        assert not node.server.status().cluster_id
+        assert f"--cluster-id {leader.server.status().cluster_id}" in texts(node)
+        await leader.ask("RAFT", "MEMBER", "REMOVE", node.member)
+        await asyncio.sleep(1)
+        assert not node.server.status().cluster_id
+        assert b'"done": true' in await leader.ask("RAFT", "MEMBER", "ADD", place)
+        await all_have(operator, b"v")
+
+    run_scenario(scenario)
+
+
 def test_a_directory_of_another_cluster_than_the_given_one_is_refused(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         await node.stop()
@@ -118,7 +138,7 @@ def test_a_learner_that_has_caught_up_no_longer_reports_its_lost_disk(run_scenar
 
 @pytest.fixture
 def restores_without_id(monkeypatch) -> None:
-    """Restore as commit e2fe87c8 did."""
+    """Restore as release 0.4 did."""
     monkeypatch.setattr("impl.backup.restore.store_identity", lambda *_: None)
 
 
@@ -157,7 +177,7 @@ def test_an_empty_member_gets_the_id_from_a_leader_with_a_slow_disk(run_scenario
 
 
 @pytest.mark.usefixtures("restores_without_id")
-@pytest.mark.parametrize("absence", ["down", "cut off"])
+@pytest.mark.parametrize("absence", ["down", "cut off", "outdated settings"])
 def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path, absence) -> None:
     async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
         restore_on(await save(n1, tmp_path / "saved"), n1, n2, n3)
@@ -166,7 +186,10 @@ def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path,
         learner = await operator.add(as_learner=True)
         assert await n1.ask("APPEND", "k", "v") == 1
         await agree(operator.loop, [n1, n2, learner])
-        if absence == "down":
+        if absence == "outdated settings":
+            await asyncio.sleep(0.5)
+            learner.flags["members"] = "4=127.0.0.1:8004,9=127.0.0.1:8009"
+        if absence != "cut off":
             learner.kill()
         learner.server.peers.is_cut_off = True
         isolate(operator, learner)

@@ -90,6 +90,27 @@ def test_a_session_from_after_the_backup_is_not_given_out_again(run_scenario, tm
     run_scenario(scenario, 1)
 
 
+def test_one_file_restored_twice_under_one_name_repeats_no_number(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
+        assert await node.ask("SET", "k", "saved") == b"OK"
+        saved, address = await save(node, tmp_path / "saved"), f"127.0.0.1:{node.clients}"
+        revisions = []
+        async with Client(address) as first, Client(address) as second:
+            for client, writes in ((first, 1), (second, 2)):
+                restore_on(saved, node)
+                node.start()
+                await ready(node)
+                for _ in range(writes):
+                    await client.set("k", "other")
+                    revisions += await node.ask("REVISIONS", "k")
+            await first.get("k")  # it reconnects
+            await first.set("k", "v")
+            assert await node.ask("GET", "k") == b"v"
+        assert revisions == sorted(set(revisions))
+
+    run_scenario(scenario, 1)
+
+
 def test_health_reports_endpoints_of_two_clusters(run_scenario) -> None:
     async def scenario(operator: Operator, node: ServerNode) -> None:
         other = operator.twin(node)
