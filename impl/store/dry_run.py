@@ -145,7 +145,7 @@ class DryRun:
         self._store = store = type(real)(SCRATCH)
         self._time_ms = store.timeline.time_ms = max(time_ms, real.timeline.time_ms)
         store.timeline.skew_ms = real.timeline.skew_ms
-        store.timeline.revision = real.timeline.revision
+        store.timeline.revision = real.timeline.revision + real.timeline.unseen_at(time_ms)
         if (due := real.next_due()) is not None and due <= self._time_ms:
             store.timeline.revision += 1  # for the removal of expired keys
         self.set_keys: set[tuple[int, bytes]] = set()

@@ -28,6 +28,8 @@ FORMAT = 1
 """The snapshot format of a state that only operations of the first version have changed."""
 ALL = 1 << 62
 """The number in a position that follows all events of its revision."""
+REVISIONS_PER_MS = 1000
+"""More revisions, and more sessions, than any cluster makes."""
 MAX_QUIET, MAX_QUIET_BYTES = 10_000, 1024
 """For how many prefixes, and up to which length, quiet periods are remembered."""
 
@@ -91,6 +93,10 @@ class Timeline:
         """The number of the next event within its revision; 0 begins a new revision."""
         self._quiet: dict[tuple[int, bytes, Position], Position] = {}
         """For a database, prefix and position: up to where no such key has changed."""
+        self.saved_at_ms = 0
+        """When the state was saved, if it was restored and has applied nothing since; else 0."""
+        self._skipped: tuple[int, Position] | None = None
+        """The revision before ``skip``, and the position after it. This is not replicated state."""
         self.forget((0, 0))
 
     @property
@@ -113,6 +119,17 @@ class Timeline:
         self._newest: list[Event] = []
         """The events that are in no piece yet."""
         self._newest_bytes = 0
+
+    def unseen_at(self, time_ms: int) -> int:
+        """Return how many revisions an earlier restore of the same backup may have used by now."""
+        return REVISIONS_PER_MS * abs(time_ms - self.saved_at_ms) if self.saved_at_ms else 0
+
+    def skip(self, count: int) -> None:
+        """Never use the next revisions. A watcher at one of them gets TRIMMED."""
+        before = self.revision
+        self.revision += count
+        self.forget((self.revision, 0))
+        self._skipped = before, self.dropped
 
     def note(self, database: int, key: bytes, value: bytes | None) -> int:
         """Record a change, and return its revision."""
@@ -154,7 +171,7 @@ class Timeline:
         self, position: Position, prefix: Prefix | None = None
     ) -> Iterator[Event] | None:
         """Return the later changes in order, lazily; ``None`` if some are no longer kept."""
-        if position < self.dropped:
+        if position < self.dropped and (position[0], self.dropped) != self._skipped:
             return None
         later = [*takewhile(lambda piece: piece.last > position, reversed(self._events))]
         pieces = (_decode(p.data) for p in reversed(later) if prefix is None or p.has(prefix))

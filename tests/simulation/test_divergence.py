@@ -85,13 +85,14 @@ def test_a_directory_from_a_copy_of_the_cluster_does_not_fence_the_majority(run_
         for clone, node in zip(clones, operator.nodes, strict=True):
             clone.restore(node.copy())
             clone.flags["members"] = "1=127.0.0.1:8701,2=127.0.0.1:8702,3=127.0.0.1:8703"
+        n1.kill()
         start(*clones)
         await ready(*clones)
         for _ in range(5):
             assert await clones[0].ask("SET", "k", "drill") == b"OK"
-        assert await n1.ask("SET", "k", "v") == b"OK"
+        assert await others[0].ask("SET", "k", "v") == b"OK"
         await asyncio.sleep(1)
-        for node in (n1, *clones):
+        for node in clones:
             node.kill()
         n1.restore(clones[0].copy())
         n1.start()
