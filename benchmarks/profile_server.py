@@ -19,7 +19,7 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
-import impl.node.node
+import impl.node.core
 from impl.clock.local import Timing
 from impl.node.limits import Limits
 from impl.node.node import Node
@@ -42,7 +42,7 @@ REST, TOGETHER = "rest of the node", "total"
 STAGES: list[tuple[str, object, Sequence[str]]] = [
     ("command parsing", Session, ["feed"]),
     ("connection and reply encoding", Client, ["data_received", "proceed"]),
-    ("Raft step function", impl.node.node, ["step"]),
+    ("Raft step function", impl.node.core, ["step"]),
     ("peer message codec", Wire, ["frame", "value"]),
     ("journal record encoding", journal, ["_pack", "_encode", "_chain"]),
     ("key-value store", KeyValueStore, ["apply", "query"]),

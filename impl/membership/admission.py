@@ -305,7 +305,7 @@ class Admission:
             if member in offers
         )
         is_allowed = may_campaign(self.identity, server, has_waited=self.has_waited)
-        self._node.may_campaign = is_allowed and not defers
+        self._node.timers.may_campaign = is_allowed and not defers
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
         """Map each peer connection to its Raft server ID, and notify the node of changes."""

@@ -2,12 +2,18 @@
 
 Start with ``node``, the main loop. Each other module does one part of its work:
 
+- ``core``         the state of Raft, and its steps
+- ``timers``       election, heartbeat and retry timeouts
+- ``receiving``    routes the messages of peers
 - ``requests``     client requests and their outcomes
 - ``writes``       the queue of writes, the log entries that carry them, and their answers
+- ``proposing``    turns queued writes into log entries
+- ``ticks``        empty entries that let keys expire
 - ``forwarding``   writes that a follower forwards to the leader
 - ``reads``        linearizable reads (ReadIndex)
 - ``flow_control`` what is sent to each follower, and when
 - ``persistence``  durable writes, and the messages that wait for them
+- ``succession``   when to transfer leadership, and to which member
 - ``commit_stall`` detects a leader whose reachable followers cannot store entries
 - ``applying``     applies committed entries to the state machine
 - ``compaction``   takes snapshots, and serves them to peers

@@ -23,13 +23,15 @@ LATEST = 100
 class ApplyGracePeriod:
     """Estimates how long other servers may still be busy applying entries."""
 
-    def __init__(self, clock: LoopClock) -> None:
+    def __init__(self, clock: LoopClock, heartbeat_s: float) -> None:
+        self._heartbeat_s = heartbeat_s
         self._clock = clock
         self._others_apply_until = 0.0
 
     def applied_in(self, took_s: float) -> None:
-        """Record a slow local apply; if this server leads, its followers do the same work now."""
-        self._others_apply_until = self._clock.now() + SLOWER * took_s
+        """Record a local apply; if this server leads, its followers do the same work now."""
+        if took_s > self._heartbeat_s:
+            self._others_apply_until = self._clock.now() + SLOWER * took_s
 
     def left_s(self, server: Server, applied: Index) -> float:
         """Return the remaining grace period, in seconds."""

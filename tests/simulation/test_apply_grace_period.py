@@ -50,7 +50,7 @@ def test_a_crashed_leader_is_replaced_despite_the_grace_period() -> None:
 
 def test_grace_period_is_proportional_to_the_leaders_own_apply_time() -> None:
     now = [0.0]
-    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: now[0]))
+    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: now[0]), heartbeat_s=0.04)
     cluster = ScriptedCluster()
     server = cluster.nodes[cluster.leader].server
     assert waiting.left_s(server, 0) == 0.0

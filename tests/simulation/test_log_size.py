@@ -196,6 +196,8 @@ def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str)
     """Otherwise it would need the next snapshot too, and so on forever."""
     now = [0.0]
     compaction = Compaction(
+        core=None,
+        before_compacting=None,
         files=SimpleNamespace(
             read=lambda *_: b"piece", save=lambda image, done: done(b"reference")
         ),

@@ -8,7 +8,7 @@ from itertools import permutations
 
 import pytest
 
-from impl.node import node as driver
+from impl.node import timers
 from impl.testing.network import LATENCY_S
 from spec import check_quorum, pre_vote
 
@@ -78,8 +78,8 @@ def test_the_monitor_notices_a_wrong_election_timer(
     def wrong_timer(clock, timing, *more):
         return timer(clock, replace(timing, election_timeout_s=(timeout_s, 1.2 * timeout_s)), *more)
 
-    timer = driver.ElectionTimer
-    monkeypatch.setattr(driver, "ElectionTimer", wrong_timer)
+    timer = timers.ElectionTimer
+    monkeypatch.setattr(timers, "ElectionTimer", wrong_timer)
     with pytest.raises(AssertionError, match=violation):
         run_scenario(cut_off_a_follower, **TIMERS)
 
@@ -95,7 +95,7 @@ def test_the_monitor_notices_a_wrong_election_timer(
 def test_the_monitor_notices_a_wrong_heartbeat_timer(run_scenario, place, changes, violation):
     async def scenario(cluster, *_):
         raft = cluster.by_role()[place].raft
-        raft.timing = replace(raft.timing, **changes)
+        raft.timers.timing = replace(raft.timing, **changes)
         await cut_off_a_follower(cluster)
 
     with pytest.raises(AssertionError, match=violation):

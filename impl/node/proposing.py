@@ -1,0 +1,125 @@
+"""Turns queued writes into log entries at a leader, and forwards them from a follower."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import repeat
+
+from impl.clock.cluster import ClusterClock
+from impl.clock.local import LoopClock
+from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
+from impl.node.applying import Applier
+from impl.node.compaction import Compaction
+from impl.node.core import RaftCore
+from impl.node.forwarding import Forwarding
+from impl.node.io_interfaces import Network
+from impl.node.limits import Limits
+from impl.node.reads import Reads
+from impl.node.writes import Writes, command_of
+from impl.transport.wire import (
+    NEWEST,
+    VERSION,
+)
+from spec.events import (
+    ClientRequest,
+    ClientRequestAccepted,
+)
+from spec.identity import member_of
+from spec.log import last_index
+from spec.membership import peers
+from spec.state import (
+    Term,
+)
+
+TICKS = 4
+"""While the state machine has a backlog, this many ticks may follow an entry."""
+BYTES_PER_TICK = 2000
+"""One more tick may follow per this many bytes, which add no more keys than one tick expires."""
+
+
+@dataclass(eq=False, kw_only=True)
+class Proposer:
+    """Decides when the queued writes leave the queue, and in which form."""
+
+    core: RaftCore
+    machine: StateMachine
+    network: Network
+    clock: LoopClock
+    time: ClusterClock
+    limits: Limits
+    writes: Writes
+    reads: Reads
+    forwarding: Forwarding
+    applying: Applier
+    compaction: Compaction
+    schedule_turn: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._announced = Term(0)
+        """The last term that this node announced to its leader, as it must before forwarding."""
+        self._batches_until = 0.0
+        """Until this time, no new entry is proposed while another is uncommitted."""
+        self._is_batching = False
+
+    def submit(self) -> None:
+        """Propose or forward the queued writes, if their time has come."""
+        if self.core.leads:
+            self._propose()
+        elif self.core.leader_id is not None:
+            if self._announced != self.core.server.current_term:
+                self._announced = self.core.server.current_term
+                self.core.handle(self.reads.announcement())
+            self.forwarding.forward(self.core.leader_id, self._decided)
+
+    def _propose(self) -> None:
+        """Propose the queued writes as one log entry, unless too many entries are uncommitted."""
+        server = self.core.server
+        in_flight = last_index(server.log) - server.commit_index
+        if in_flight >= self.limits.open_entries:
+            return
+        if in_flight and (wait_s := self._batches_until - self.clock.now()) > 0:
+            if not self._is_batching:
+                self._is_batching = True
+                self.clock.call_later(wait_s, self._end_batching)
+            return
+        if self.compaction.is_overdue or not self.time.can_stamp(server.configuration):
+            return  # until a later turn
+        writes = self.writes.take()
+        if not writes:
+            return
+        commands = [c for write in writes for c in write.commands]
+        if self.applying.index < last_index(server.log) and self._need_decision(commands):
+            self.writes.put_back(writes)  # deciding needs all earlier entries applied
+            return
+        now_ms = self.time.now_ms()
+        entries = [command_of(now_ms, self._decided(commands))]
+        if backlog := backlog_of(self.machine):
+            missing = backlog - 1 - (last_index(server.log) - self.applying.index)
+            max_ticks = TICKS + len(entries[0].data) // BYTES_PER_TICK
+            entries += [command_of(now_ms, ())] * min(missing, max_ticks)
+        for effect in self.core.handle(ClientRequest(commands=tuple(entries))):
+            if isinstance(effect, ClientRequestAccepted):
+                self.writes.on_accepted(effect, writes)
+                self._batches_until = self.clock.now() + self.limits.batching_s
+                return
+        self.writes.put_back(writes)
+
+    def _need_decision(self, commands: Sequence[bytes]) -> bool:
+        """Return whether one of the commands has a precondition, or they may exceed a quota."""
+        if sum(map(len, commands)) + self.writes.open_bytes > room_of(self.machine):
+            return bool(commands)
+        return any(map(bytes.startswith, commands, repeat(CONDITIONAL)))
+
+    def _decided(self, commands: Sequence[bytes]) -> Sequence[bytes]:
+        """Resolve conditional commands into a form that every recipient's version supports."""
+        if not self._need_decision(commands):
+            return commands
+        me, spoken = self.core.server.server_id, self.network.spoken
+        others = peers(self.core.server) if self.core.leads else [self.core.leader_id or me]
+        version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
+        return decided(self.machine, commands, version, member_of(oldest), self.core.leads)
+
+    def _end_batching(self) -> None:
+        self._is_batching = False
+        self.schedule_turn()
