@@ -1,4 +1,4 @@
-"""Test a replicated object on simulated members. It needs Hypothesis."""
+"""Test a replicated object on simulated members. It needs the extra ``testing``."""
 
 from importlib.util import find_spec
 
@@ -7,6 +7,6 @@ from impl.testing.object_simulation import Simulation
 __all__ = ["ObjectStateMachine", "Simulation", "state_machine"]
 
 if find_spec("hypothesis") is None:
-    raise ImportError("checked_raft.testing needs Hypothesis: pip install hypothesis")
+    raise ImportError("checked_raft.testing needs Hypothesis: pip install 'checked-raft[testing]'")
 
 from impl.testing.stateful_user_objects import ObjectStateMachine, state_machine
