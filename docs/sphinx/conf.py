@@ -21,7 +21,7 @@ extensions = [
     "myst_parser",
     "sphinx.ext.autodoc",
     "sphinxcontrib.mermaid",
-    "exports",
+    "api_reference",
     "navigation",
     "source_pages",
 ]
