@@ -87,6 +87,8 @@ class Timeline:
         """The cluster time of the current query."""
         self.revision = 0
         """The revision of the last change."""
+        self.flushed = 0
+        """The revision at which this node last applied a flush. Snapshots do not have it."""
         self.version = FORMAT
         """The newest version of any applied operation, or else ``FORMAT``."""
         self.number = 0
