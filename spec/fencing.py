@@ -225,6 +225,8 @@ def _was_outgrown(evidence: Evidence, server: Server, theirs: Evidence) -> bool:
 
     A copy from before the cluster grew may have a quorum of its own, so ignoring it is not enough.
     """
+    if not is_member(server.configuration, server.server_id):
+        return False
     met = [mark.incarnation for mark in evidence.witnessed if mark.committed != START]
     known = member_numbers([*met, *members(server.configuration)])
     counted = member_numbers(theirs.members)
@@ -335,8 +337,7 @@ def with_witnessed(
 ) -> Evidence:
     """Record what ``peer`` has acknowledged, to detect if it later loses that data (§5.3).
 
-    The sources are its own report and, on a leader, its match_index. The peer's evidence also
-    fills the gaps that an installed snapshot has left in the summary of this node's log (§7).
+    The sources are its own report and, on a leader, its match_index.
     """
     if why_ignored(evidence, peer, theirs) or theirs.rollbacks < evidence.rollbacks:
         return evidence
@@ -355,9 +356,19 @@ def with_witnessed(
         marks[member_of(peer)] = _highest(former, mark)
     elif former is None or _has_succeeded(server, peer, mark):
         marks[member_of(peer)] = mark
+    witnessed = tuple(marks[member] for member in sorted(marks))
+    return with_summary_of(replace(evidence, witnessed=witnessed), server, theirs)
+
+
+def with_summary_of(evidence: Evidence, server: Server, theirs: Evidence) -> Evidence:
+    """Fill the gaps in the summary of the node's log from a peer whose log agrees (§7).
+
+    The sender of a snapshot, or of a term's first command, must be the first to fill its gap.
+    """
+    if (evidence.history[:-1], evidence.openings) == (theirs.history[:-1], theirs.openings):
+        return evidence
     return replace(
         evidence,
-        witnessed=tuple(marks[member] for member in sorted(marks)),
         history=merged_history(evidence.history, theirs.history),
         openings=merged_openings(server.log, evidence.openings, theirs.openings),
     )

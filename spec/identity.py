@@ -132,8 +132,14 @@ def is_foreign(own: Introduction, peer: Introduction) -> bool:
     one, other = own.identity, peer.identity
     is_founder = one.incarnation in (other.cluster or ()) and one.cluster is None
     has_founder = other.incarnation in (one.cluster or ()) and other.cluster is None
-    are_bound = own.has_entries and peer.has_entries
+    are_bound = own.has_entries and peer.has_entries and not _are_upgraded_together(one, other)
     return are_bound and one.cluster != other.cluster and not (is_founder or has_founder)
+
+
+def _are_upgraded_together(one: Identity, other: Identity) -> bool:
+    """Return whether two IDs were given to one cluster: only then do they share a directory."""
+    shared = (one.cluster or frozenset()) & (other.cluster or frozenset())
+    return one.is_upgraded and other.is_upgraded and bool(shared)
 
 
 def exchanges_messages(own: Introduction, peer: Introduction) -> bool:
@@ -219,8 +225,10 @@ def next_identity(
     connect to it. ``had_data`` says that a peer has seen another directory of this member.
     """
     identity = own.identity
+    if own.has_entries and identity.cluster is not None:
+        return _agree_on_cluster_id(identity, [*invited, *callers])
     if own.has_entries:
-        return _accept_cluster_id(identity, invited, callers)
+        return _accept_cluster_id(own, invited, callers)
     others = [*invited, *(p for p in callers if is_in_cluster_of(identity, p))]
     existing = [p for p in others if p.identity.cluster is not None and knows_a_cluster(p)]
     if existing:
@@ -378,21 +386,38 @@ def propose_cluster_id(
 
 
 def _accept_cluster_id(
-    identity: Identity, invited: Collection[Introduction], callers: Collection[Introduction]
+    own: Introduction, invited: Collection[Introduction], callers: Collection[Introduction]
 ) -> Identity:
     """Let a node with entries but no cluster ID adopt the ID that its cluster has got meanwhile.
 
     A directory that the ID does not list, such as a learner that was down, keeps its log and
-    becomes a new server. So it has no vote that it could have forgotten.
+    becomes a new server. So it has no vote that it could have forgotten. A second directory of a
+    listed voter stays outside.
     """
-    if identity.cluster is not None:
-        return identity
+    identity = own.identity
     for peer in (*invited, *callers):
         cluster = peer.identity.cluster
         if cluster is None or not peer.has_entries:
             continue
-        was_absent = member_of(identity.incarnation) not in member_numbers(cluster)
-        may_follow = was_absent and peer.identity.is_upgraded and peer in invited
+        is_rival = own.is_member and member_of(identity.incarnation) in member_numbers(cluster)
+        may_follow = not is_rival and peer.identity.is_upgraded and peer in invited
         if identity.incarnation in cluster or may_follow:
             return replace(_in_cluster(identity, cluster), is_upgraded=True)
     return identity
+
+
+def _agree_on_cluster_id(identity: Identity, others: Collection[Introduction]) -> Identity:
+    """Take the greatest of the IDs that leaders have given to this node's upgraded cluster.
+
+    A leader may be cut off before it announces its ID, and the next one may see other directories.
+    The server ID stays as it is, so Raft is not affected.
+    """
+    related = [p.identity for p in others if _are_upgraded_together(identity, p.identity)]
+    clusters = [each.cluster for each in (identity, *related) if each.cluster is not None]
+    return replace(identity, cluster=max(clusters, key=precedence))
+
+
+def precedence(cluster: ClusterId | None) -> tuple[int, list[ServerId]]:
+    """Return the key by which the IDs of one upgraded cluster are ordered (§5.1)."""
+    founders = sorted(cluster or ())
+    return len(founders), founders

@@ -14,12 +14,14 @@ from impl.transport.wire import Offer
 from spec.divergence import are_current, signed
 from spec.fast_replace import replace
 from spec.fencing import (
+    Evidence,
     after_rollback,
     after_takeover,
     check_evidence,
     summary_up_to,
     with_history,
     with_own_mark,
+    with_summary_of,
     with_witnessed,
 )
 from spec.identity import (
@@ -27,7 +29,7 @@ from spec.identity import (
     exchanges_messages,
 )
 from spec.log import base_index
-from spec.state import Server, ServerId
+from spec.state import Server, ServerId, Snapshot
 
 
 class EvidenceKeeper:
@@ -38,16 +40,26 @@ class EvidenceKeeper:
         self.evidence = records.evidence
         self._summarized: Server | None = None
         """The state that the evidence describes."""
+        self._expected: tuple[Snapshot, Evidence] | None = None
+        """The snapshot that is being received, with the evidence of its sender."""
 
     def note_history(self) -> None:
         """Bring the summary of the log up to date. Call it before a snapshot hides entries."""
         server = self._node.server
         if server is not self._summarized:
             evidence = with_history(self.evidence, server)
+            if self._expected is not None and server.log.snapshot == self._expected[0]:
+                evidence = with_summary_of(evidence, server, self._expected[1])
+                self._expected = None
             self.evidence = replace(
                 evidence, openings=signed(evidence.openings, server, self._nonce)
             )
             self._summarized = server
+
+    def expect_snapshot(self, snapshot: Snapshot, theirs: Evidence) -> None:
+        """Keep the summary of a snapshot's entries, since its sender may be gone when it is due."""
+        self.note_history()
+        self._expected = snapshot, theirs
 
     def note_opening(self) -> None:
         """Bring the openings up to date. That is cheap enough to do for each message."""

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from impl.membership.admission import Admission
+from impl.membership.legacy_handshake import evidence_in
 from impl.node.node import Node
 from impl.transport.peers import Peers
 from impl.transport.wire import NodeMessage, Offer, PeerMessage
@@ -50,6 +51,8 @@ class Router:
         source = admission.sources.get(member)
         if source is None:
             return
+        if type(message) is InstallSnapshot and (offer := self._peers.incoming_offer(member)):
+            self._keeper.expect_snapshot(message.snapshot, evidence_in(member, offer))
         if type(message) is not AppendEntries:
             self._node.receive(source, message)
         elif overwrites_committed(self._keeper.evidence.history, self._node.server, message):

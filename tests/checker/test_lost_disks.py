@@ -24,16 +24,15 @@ from spec.state import Index, ServerId, Term
 MUTANTS = [mutant for mutant in every() if mutant.scenario]
 QUICK_SCENARIOS = {
     "grow",
+    "split",
     "longer-list",
-    "learner",
     "stuck",
     "stranger",
     "duplicate",
     "stale-pair",
-    "upgrade-pair",
     "upgrade-learner",
 }
-SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15", "D22"}
+SLOW_MUTANTS = {"D04", "D05", "D06", "D07", "D08", "D13", "D15", "D22", "D24", "D26", "D27"}
 Capture = pytest.CaptureFixture[str]
 
 

@@ -9,7 +9,7 @@ import pytest
 from impl.testing import Operator, ServerNode
 from spec import divergence
 from tests.simulation.test_lifecycle import isolate, texts
-from tests.simulation.test_lost_data import all_have, lost_data, start, wipe
+from tests.simulation.test_lost_data import all_have, lost_data, start, until, wipe
 from tests.simulation.test_restores import ready
 
 
@@ -74,6 +74,27 @@ def test_two_leaders_of_a_compacted_term_are_told_apart(
         await asyncio.sleep(2)
         assert [node.is_ready for node in (n1, n2, n3)] == [False, True, True]
         assert all("n1 has a log that contradicts" in lost_data(node) for node in (n2, n3))
+
+    run_scenario(scenario)
+
+
+def test_a_snapshot_brings_its_summary_even_if_the_sender_dies_at_once(run_scenario) -> None:
+    async def scenario(operator: Operator, *_: ServerNode) -> None:
+        leader, other, node = operator.by_role()
+        wipe(node)
+        assert await leader.ask("SET", "k", "v") == b"OK"
+        await leader.ask("RAFT", "COMPACT")
+        await asyncio.sleep(0.5)
+        node.start()
+        node.disk.takes_s = 0.1, 0.1
+        await until(lambda: any(node.data.glob("snapshots/*")))
+        await asyncio.sleep(0.02)  # the file has arrived, and is being fsynced
+        leader.kill()
+        other.kill()
+        await asyncio.sleep(0.5)
+        assert node.raft.server.log.snapshot
+        received, sent = (each.process.admission.evidence.openings for each in (node, leader))
+        assert received == sent
 
     run_scenario(scenario)
 

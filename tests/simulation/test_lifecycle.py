@@ -191,6 +191,7 @@ def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path,
             learner.flags["members"] = "4=127.0.0.1:8004,9=127.0.0.1:8009"
         if absence != "cut off":
             learner.kill()
+            await asyncio.sleep(0.1)  # until its connections have closed
         learner.server.peers.is_cut_off = True
         isolate(operator, learner)
         await asyncio.sleep(20 * (absence == "cut off"))  # until its connections have timed out
@@ -199,6 +200,36 @@ def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path,
         operator.loop.cut.clear()
         learner.server.peers.is_cut_off = False
         learner.start()
+        await operator.promote(learner)
+        assert ("as a new server" in learner.logged()) == (absence != "cut off")
+        await all_have(operator, b"v")
+
+    run_scenario(scenario)
+
+
+@pytest.mark.usefixtures("restores_without_id")
+def test_two_leaders_that_each_create_an_id_agree_on_one(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
+        assert await n1.ask("SET", "k", "v") == b"OK"
+        restore_on(await save(n1, tmp_path / "saved"), n1, n2, n3)
+        operator.settings["cluster"] = "new"
+        start(n1, n2)
+        learner = await operator.add(as_learner=True)
+        await agree(operator.loop, [n1, n2, learner])
+        await asyncio.sleep(0.5)
+        (first,) = leaders([n1, n2])
+        first.disk.hangs = True
+        n3.start()
+        await asyncio.sleep(1)  # it begins to store an ID that lists the learner
+        isolate(operator, first)
+        learner.kill()
+        first.disk.hangs = False
+        await until(lambda: first.server.status().cluster_id and n3.server.status().cluster_id)
+        assert len(cluster_ids([first, n3])) == 2
+        operator.loop.cut.clear()
+        learner.start()
+        await asyncio.sleep(3)
+        assert len(cluster_ids(operator.nodes)) == 1
         await operator.promote(learner)
         await all_have(operator, b"v")
 
