@@ -184,7 +184,7 @@ class Admission:
             checksums=self.checksums,
             serves_without=self.serves_without(peer),
             has_quorum=peer in self.exclusions and self.has_quorum(),
-            is_adding=peer in self.adding and peer not in own.members,
+            is_adding=peer in self.adding | self.evidence.awaited and peer not in own.members,
             is_empty=not own.has_entries and own.identity.server_id is None,
             had_data=has_had_data(self.evidence, peer),
         )

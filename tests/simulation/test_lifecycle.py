@@ -316,6 +316,20 @@ def test_a_partner_that_is_removed_after_a_takeover_stays_removed(run_scenario) 
     run_scenario(scenario, 2)
 
 
+def test_a_takeover_invites_a_joining_partner_that_lists_nobody(run_scenario) -> None:
+    async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode) -> None:
+        assert await n1.ask("SET", "k", "v") == b"OK"
+        await asyncio.sleep(1)
+        wipe(n2)
+        n2.flags |= {"members": "2=127.0.0.1:8002", "join": "true"}
+        n2.start()
+        await asyncio.sleep(1)
+        await take_over(n1)
+        await all_have(operator, b"v")
+
+    run_scenario(scenario, 2)
+
+
 def test_one_of_three_members_cannot_take_over(run_scenario) -> None:
     async def scenario(operator: Operator, n1: ServerNode, *others: ServerNode) -> None:
         wipe(*others)
