@@ -24,8 +24,9 @@ from impl.clock.local import Timing
 from impl.node.limits import Limits
 from impl.node.node import Node
 from impl.redis.change_stream import Watchers
-from impl.redis.connection import Client
-from impl.redis.listener import ClientLimits, ClientListener
+from impl.redis.connection import ClientConnection
+from impl.redis.listener import ClientListener
+from impl.redis.services import ClientLimits
 from impl.redis.session import Session
 from impl.storage import journal
 from impl.store.store import KeyValueStore
@@ -41,7 +42,7 @@ KEYS, VALUE = 10_000, b"x" * 128
 REST, TOGETHER = "rest of the node", "total"
 STAGES: list[tuple[str, object, Sequence[str]]] = [
     ("command parsing", Session, ["feed"]),
-    ("connection and reply encoding", Client, ["data_received", "proceed"]),
+    ("connection and reply encoding", ClientConnection, ["data_received", "proceed"]),
     ("Raft step function", impl.node.core, ["step"]),
     ("peer message codec", Wire, ["frame", "value"]),
     ("journal record encoding", journal, ["_pack", "_encode", "_chain"]),
@@ -226,7 +227,7 @@ async def profile(name: str, clients: int, rounds: int, watch: Stopwatch) -> Spe
         query=lambda query: leader.store.query(leader.node.time.now_ms(), query),
     )
     replies, random = Replies(), Random(1)
-    connections = [Client(listener) for _ in range(clients)]
+    connections = [ClientConnection(listener) for _ in range(clients)]
     for connection in connections:
         connection.connection_made(replies)
     found: list[Spent] = []

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING
 
 from impl.machine import Failure
 from impl.node.requests import NotDone
+from impl.redis.client_interfaces import Connection, SessionView
 from impl.redis.command_actions import Action, Read, Script, Unparsed, Write
 from impl.redis.commands.data import SYNTAX, Refused, number, shown
 from impl.redis.commands.syntax import Options
 from impl.store.database import integer
-
-if TYPE_CHECKING:
-    from impl.redis.connection import Client
-    from impl.redis.session import Session
 
 _FIELDS = (
     *("id", "addr", "laddr", "fd", "name", "age", "idle", "flags", "db", "sub", "psub", "ssub"),
@@ -31,10 +27,12 @@ _UNBLOCKED = NotDone("client unblocked via CLIENT UNBLOCK", "UNBLOCKED")
 class ClientRegistry:
     """All clients of a node."""
 
-    def __init__(self, clients: Collection[Client] = (), now: Callable[[], float] = float) -> None:
+    def __init__(
+        self, clients: Collection[Connection] = (), now: Callable[[], float] = float
+    ) -> None:
         self._clients = clients
         self._now = now
-        self.followers: set[Client] = set()
+        self.followers: set[Connection] = set()
         """The clients that are notified when the leader changes."""
         self.is_paused = False
         self._stops_reads = False
@@ -43,11 +41,11 @@ class ClientRegistry:
 
     # --- Listing --------------------------------------------------------------------------------
 
-    def info(self, session: Session) -> bytes:
+    def info(self, session: SessionView) -> bytes:
         """Handle ``CLIENT INFO``."""
         return self._line(session, self.find(session.identity.number))
 
-    def _line(self, session: Session, client: Client | None) -> bytes:
+    def _line(self, session: SessionView, client: Connection | None) -> bytes:
         fields = session.described() | (client.described(self._now()) if client else {})
         return " ".join(f"{name}={fields.get(name, 0)}" for name in _FIELDS).encode() + b"\n"
 
@@ -59,7 +57,7 @@ class ClientRegistry:
             raise Refused(Failure("ERR", "Invalid client ID"))
         return b"".join(self._line(c.session, c) for c in self._matching(given))
 
-    def _matching(self, given: Options) -> list[Client]:
+    def _matching(self, given: Options) -> list[Connection]:
         """Return the clients that pass all filters, oldest first."""
         kind = given.get(b"TYPE", [b""])[-1].lower()
         if kind and kind not in _TYPES:
@@ -68,7 +66,7 @@ class ClientRegistry:
             raise Refused(Failure("ERR", f"No such user '{shown(user)}'"))
         age_s = number(given.get(b"MAXAGE", [b"0"])[-1])
 
-        def matches(client: Client) -> bool:
+        def matches(client: Connection) -> bool:
             identity = client.session.identity
             attributes = {
                 b"ID": b"%d" % identity.number,
@@ -83,7 +81,7 @@ class ClientRegistry:
 
         return sorted(filter(matches, self._clients), key=lambda c: c.session.identity.number)
 
-    def find(self, number: int) -> Client | None:
+    def find(self, number: int) -> Connection | None:
         """Return the client with an ID."""
         return next((c for c in self._clients if c.session.identity.number == number), None)
 
@@ -95,7 +93,7 @@ class ClientRegistry:
 
     # --- Killing and unblocking -----------------------------------------------------------------
 
-    def kill(self, args: Sequence[bytes], given: Options, requester: Session) -> object:
+    def kill(self, args: Sequence[bytes], given: Options, requester: SessionView) -> object:
         """Handle ``CLIENT KILL ip:port``, or its form with filters, which spares the caller."""
         is_old = len(args) == 3
         if any((integer(word) or 0) <= 0 for word in given.get(b"ID", ())):

@@ -5,24 +5,21 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from impl.machine import Result
 from impl.node.requests import NotDone, Unknown
 from impl.redis.command_actions import ReadChanges
-
-if TYPE_CHECKING:
-    from impl.redis.connection import Client
-    from impl.redis.listener import ClientListener
+from impl.redis.services import ClientServices
 
 
 @dataclass(eq=False)
 class StreamRead:
     """An XREAD in progress, which lasts until it finds a change, times out, or fails."""
 
-    listener: ClientListener
+    services: ClientServices
     action: ReadChanges
-    client: Client
+    on_reply: Callable[[bytes], None]
+    on_failure: Callable[[NotDone | Unknown], None]
 
     def __post_init__(self) -> None:
         self.is_over = False
@@ -32,18 +29,18 @@ class StreamRead:
 
     def answer(self, results: Sequence[Result] = ()) -> None:
         """Queue this XREAD's check for changes, since thousands of readers may wake at once."""
-        self.listener.stream_queue.add(self._poll)
+        self.services.stream_queue.add(self._poll)
 
     def _poll(self) -> None:
         if self.is_over:
             return
         xread = self.action.xread
-        reply = self.action.take(self.listener.query(self.action.query))
+        reply = self.action.take(self.services.query(self.action.query))
         if reply is not None or not self.blocks:
             self._end()
-            self.client.reply(reply or self.action.nothing())
+            self.on_reply(reply or self.action.nothing())
             return
-        self._stop_watching = self.listener.watchers.add(xread, self.answer)
+        self._stop_watching = self.services.watchers.add(xread, self.answer)
         if xread.block_ms and self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(
                 xread.block_ms / 1000, self.time_out
@@ -53,13 +50,13 @@ class StreamRead:
         """Stop blocking, as at a timeout."""
         if self.blocks and not self.is_over:
             self._end()
-            self.client.reply(self.action.nothing())
+            self.on_reply(self.action.nothing())
 
     def fail(self, outcome: NotDone | Unknown) -> None:
         """Reply with an error: the node cannot know whether there was a change."""
         if not self.is_over:
             self._end()
-            self.client.fail(outcome)
+            self.on_failure(outcome)
 
     def _end(self) -> None:
         self.is_over = True

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 
 from impl.config.settings import Settings
 from impl.member import MemberLimits, limits_of
-from impl.redis.listener import ClientLimits, raise_file_limit
+from impl.redis.listener import raise_file_limit
+from impl.redis.services import ClientLimits
 from impl.store.limits import StoreLimits
 
 

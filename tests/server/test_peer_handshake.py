@@ -24,7 +24,8 @@ from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files
 from impl.node.node import Node
 from impl.redis.change_stream import Watchers
-from impl.redis.listener import OTHER_FILES, ClientLimits, ClientListener, raise_file_limit
+from impl.redis.listener import OTHER_FILES, ClientListener, raise_file_limit
+from impl.redis.services import ClientLimits
 from impl.store.store import KeyValueStore
 from impl.testing.disk import Disk
 from impl.testing.network import NetworkLoop

@@ -21,6 +21,7 @@ from impl.redis import transactions
 from impl.redis.client_memory_limit import UNCOUNTED, ClientMemory
 from impl.redis.client_registry import ClientRegistry
 from impl.redis.command_actions import Admin, Local, Read, Write
+from impl.redis.commands.server import KNOWN
 from impl.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
@@ -80,7 +81,7 @@ CORRUPTED = st.builds(
 @settings(max_examples=300)
 @given(st.binary(max_size=200) | CORRUPTED, st.lists(st.integers(0, 300), max_size=4))
 def test_malformed_input_yields_replies_or_one_closing_error(data: bytes, cuts: list[int]) -> None:
-    session = Session(dict)
+    session = Session(KNOWN, dict)
     actions = [action for piece in pieces(data, cuts) for action in session.feed(piece)]
     closing = [a for a in actions if isinstance(a, Local) and a.close]
     assert closing in ([], actions[-1:])
@@ -110,7 +111,7 @@ def test_malformed_input_yields_replies_or_one_closing_error(data: bytes, cuts: 
 def test_a_protocol_error_is_reported_and_closes_the_connection(data: bytes, text: str) -> None:
     good = encoded(b"PING")
     for before in (b"", good):
-        *rest, last = Session(dict).feed(before + data)
+        *rest, last = Session(KNOWN, dict).feed(before + data)
         assert rest == [Local(b"+PONG\r\n")] * bool(before)
         assert isinstance(last, Local)
         assert last.close
@@ -472,7 +473,7 @@ def test_oversized_transaction_is_aborted(
 
 def test_values_above_max_value_are_rejected(server: Server) -> None:
     client = Connection(server)
-    client.session = Session(dict, max_value=100)
+    client.session = Session(KNOWN, dict, max_value=100)
     assert client.call("SET", "k", "v" * 100) == b"OK"
     client.call("SESSION", "OPEN")
     for words in (
@@ -684,7 +685,7 @@ def test_no_value_grows_beyond_max_value(
     if before:
         client.call("SET", "k", before)
         words = ["DEL k", *words]
-    client.session = Session(dict, max_value=100)
+    client.session = Session(KNOWN, dict, max_value=100)
     lines = ["MULTI", *words, "EXEC"] if is_transaction else words
     sent = [
         [{"LONG": LONG, "LONGER": LONGER}.get(word, word).encode() for word in line.split(" ")]

@@ -11,6 +11,7 @@ import pytest
 from impl.client_connection import encode
 from impl.redis.command_actions import Write, pack
 from impl.redis.commands.data import COMMANDS, Refused
+from impl.redis.commands.server import KNOWN
 from impl.redis.session import Session
 from impl.store.database import EXPIRY_BYTES, KEY_BYTES
 from impl.store.operations import OPERATIONS, Stores, stored_by
@@ -51,7 +52,7 @@ def longest(store: KeyValueStore) -> int:
 
 def submit(store: KeyValueStore, args: list[bytes]) -> object:
     """Pass a command through a connection and a leader."""
-    (action,) = Session(dict, max_value=MAX_VALUE).feed(encode(args))
+    (action,) = Session(KNOWN, dict, max_value=MAX_VALUE).feed(encode(args))
     assert isinstance(action, Write)
     return store.apply(1, store.decide([action.command]))[0]
 

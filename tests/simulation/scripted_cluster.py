@@ -14,6 +14,7 @@ from impl.client_connection import encode
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone
+from impl.redis.commands.server import KNOWN
 from impl.redis.session import Session
 from impl.server.limits import ServerLimits
 from impl.store.limits import StoreLimits
@@ -243,7 +244,7 @@ class ScriptedCluster:
 
 def action(*words: bytes):
     """Return the action that a client session parses from one command."""
-    (parsed,) = Session(dict).feed(encode(words))
+    (parsed,) = Session(KNOWN, dict).feed(encode(words))
     return parsed
 
 

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 from hypothesis.stateful import initialize
 
-from impl.redis.connection import Client
+from impl.redis.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
 from impl.testing.runner import run
@@ -64,13 +64,13 @@ def test_written_and_generated_bugs_apply_to_the_sources():
 
 
 def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):
-    connection_lost = Client.connection_lost
+    connection_lost = ClientConnection.connection_lost
 
     def leak(self, error):
         connection_lost(self, error)
         self.cycle = self
 
-    monkeypatch.setattr(Client, "connection_lost", leak)
+    monkeypatch.setattr(ClientConnection, "connection_lost", leak)
     with pytest.raises(AssertionError, match="stay in memory"), replay(StoreMachine) as state:
         state.start(size=1, seed=0)
 

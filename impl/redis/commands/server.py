@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from math import inf
 from time import time
-from typing import TYPE_CHECKING, Any, NoReturn, TypeAlias
+from typing import Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
 from impl.redis.change_stream import parse
+from impl.redis.client_interfaces import SessionView
 from impl.redis.command_actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
 from impl.redis.commands import command_info
 from impl.redis.commands.data import (
@@ -24,15 +25,13 @@ from impl.redis.commands.data import (
     wrong_number,
 )
 from impl.redis.replies import NIL, NO_ARRAY, OK
+from impl.redis.session import Session
 from impl.redis.tracking import enabled
 from impl.store.database import KEY_BYTES, integer
 
-if TYPE_CHECKING:
-    from impl.redis.session import Session
-
-Handler: TypeAlias = Callable[["Session", list[bytes]], Action]
+Handler: TypeAlias = Callable[[Session, list[bytes]], Action]
 """Returns the action of a command; raises ``Refused``."""
-Compute: TypeAlias = Callable[["Session", list[bytes]], object]
+Compute: TypeAlias = Callable[[Session, list[bytes]], object]
 _NO_SLOTS = "This instance has cluster support disabled"
 
 
@@ -182,7 +181,7 @@ def _tracking_info(session: Session, args: list[bytes]) -> object:
 # --- The node and the leader --------------------------------------------------------------------
 
 
-def is_master(session: Session, leads: bool, sentinel_client_hosts: Collection[str]) -> bool:
+def is_master(session: SessionView, leads: bool, sentinel_client_hosts: Collection[str]) -> bool:
     """Return whether INFO reports this node as a master.
 
     A follower normally reports itself as a replica, although it accepts every command. But two
