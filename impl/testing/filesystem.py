@@ -23,8 +23,12 @@ from weakref import finalize
 import apsw
 
 PAGE = 4096
+ZEROS = bytes(PAGE)
+"""All empty pages share this memory, since most of a write-ahead log is empty."""
 UNWRITTEN = 1
 """The modification time that marks a file as unchanged since its last fsync."""
+SWEEP_FILES = 16
+"""After so many new files, the descriptors of removed ones are closed."""
 BASE_VFS = "unix"
 """The SQLite VFS below this one."""
 
@@ -52,7 +56,8 @@ class DurableFile:
 
     def read(self, page: int) -> bytes:
         """Return a page as processes read it."""
-        return os.pread(self.file, PAGE, page * PAGE)
+        content = os.pread(self.file, PAGE, page * PAGE)
+        return ZEROS if content == ZEROS else content
 
 
 class FileSystem(apsw.VFS):
@@ -66,6 +71,7 @@ class FileSystem(apsw.VFS):
         self.root = root
         self._cleanup = ExitStack()
         self._stored: dict[int, DurableFile] = {}
+        self._sweep_above = SWEEP_FILES
         self.steps = 0
         """How many writes, renames, removals and fsyncs there were."""
         self.fails_at: int | None = None
@@ -114,11 +120,9 @@ class FileSystem(apsw.VFS):
 
     def at(self, path: Path | str) -> DurableFile:
         """Return the durable state of the file that is at a path now."""
-        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        number = os.fstat(file).st_ino
-        if number in self._stored:
-            os.close(file)
-        else:
+        number = os.stat(path).st_ino
+        if number not in self._stored:
+            file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             self._stored[number] = stored = DurableFile(number, file)
             self._cleanup.callback(finalize(stored, os.close, file))
         return self._stored[number]
@@ -126,7 +130,7 @@ class FileSystem(apsw.VFS):
     def _fsync(self, descriptor: int) -> None:
         """Replace ``os.fsync``, which Python's files and all directories use."""
         path = os.readlink(f"/proc/self/fd/{descriptor}")
-        if not Path(path).is_relative_to(self.root):
+        if not f"{path}/".startswith(f"{self.root}/"):
             return
         self.before_operation(path)
         self.step()
@@ -141,7 +145,13 @@ class FileSystem(apsw.VFS):
 
     def note_names(self, directory: Path) -> None:
         """Make the names in a directory durable."""
-        self.at(directory).names = {path.name: self.at(path) for path in directory.iterdir()}
+        with os.scandir(directory) as entries:
+            self.at(directory).names = {entry.name: self.at(entry.path) for entry in entries}
+        if len(self._stored) > self._sweep_above:
+            self._forget_removed_files()
+            self._sweep_above = len(self._stored) + SWEEP_FILES
+
+    def _forget_removed_files(self) -> None:
         for stored in list(self._stored.values()):
             if not os.fstat(stored.file).st_nlink:
                 del self._stored[stored.number]  # it may still be durable under a former name
