@@ -12,7 +12,7 @@ from typing import Generic, TypeVar
 from impl.errors import OutcomeUnknown
 from impl.membership import recovery_commands
 from impl.membership.change_commands import Refusal
-from impl.testing.disk import Disks
+from impl.testing.disks import Disks
 from impl.testing.final_checks import agree
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import EmbeddedNode, M, Node, ReplicaNode, ServerNode

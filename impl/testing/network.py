@@ -13,6 +13,7 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from impl.testing.log_capture import Log
+from impl.testing.monitors.stable_leader import StableLeader
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
@@ -45,6 +46,8 @@ class NetworkLoop(Loop):
         self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
         self._ports = 40_000
         self.log = Log(self)
+        self.stable_leader = StableLeader(self)
+        """The monitor that all nodes share."""
 
     def close(self) -> None:
         super().close()

@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple, TypeVar
 
-from impl.testing.disk import Disks
+from impl.testing.disks import Disks
 from impl.testing.network import NetworkLoop
 
 T = TypeVar("T")

@@ -16,13 +16,10 @@ from functools import partial
 from heapq import heappop, heappush
 from itertools import count
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from impl.storage.files import StorageError
-from impl.testing.monitors.stable_leader import StableLeader
-
-if TYPE_CHECKING:
-    from impl.testing.disk import Disk
+from impl.testing.disk import Disk
 
 Callback = Callable[..., object]
 Job = tuple[asyncio.Future[Any], Callback]
@@ -120,8 +117,6 @@ class Loop(asyncio.BaseEventLoop):
         """A context that belongs to no machine."""
         self.errors: list[str] = []
         """Violations and unexpected exceptions that no caller could receive."""
-        self.stable_leader = StableLeader(self)
-        """The monitor that all nodes share."""
         self.cleanup = ExitStack()
         """Is closed with the loop."""
 

@@ -1,0 +1,21 @@
+"""The view of a node for the monitors that every node runs, and that it therefore imports."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from impl.member import Member
+from impl.node.node import Node
+from impl.testing.virtual_time_loop import Machine
+
+
+class ObservedNode(Protocol):
+    """A part of ``impl.testing.nodes.Node``."""
+
+    process: Member
+    machine: Machine
+    speed: float
+
+    @property
+    def raft(self) -> Node:
+        """The Raft node in the current process."""
