@@ -28,6 +28,7 @@ def test_a_full_disk_does_not_crash_a_node(monkeypatch: pytest.MonkeyPatch) -> N
     assert not run_seed(1, seconds=1).failure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", REPORTS)
 def test_a_lasting_fault_is_reported(run_scenario, fault: str) -> None:
     run_scenario(lambda operator, node, *_: check_reported(operator, fault, node, lasts_s=REPORT_S))

@@ -15,6 +15,11 @@ from impl.testing.stateful import StoreMachine, check, replay
 from tests.support.mutant_server import AppliesTwice, install
 
 
+def test_store_passes_a_short_seeded_stateful_run() -> None:
+    check(examples=3, seed=0)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_store_passes_seeded_stateful_runs(seed) -> None:
     check(examples=5, seed=seed)
