@@ -8,6 +8,7 @@ Start with ``node``, the main loop. Each other module does one part of its work:
 - ``requests``     client requests and their outcomes
 - ``writes``       the queue of writes, the log entries that carry them, and their answers
 - ``proposing``    turns queued writes into log entries
+- ``preparation``  lets the application work out an entry's commands first
 - ``ticks``        empty entries that let keys expire
 - ``forwarding``   writes that a follower forwards to the leader
 - ``reads``        linearizable reads (ReadIndex)

@@ -15,7 +15,9 @@ from impl.node.core import RaftCore
 from impl.node.forwarding import Forwarding
 from impl.node.io_interfaces import Network
 from impl.node.limits import Limits
+from impl.node.preparation import Draft, Preparation, unapplied_entries
 from impl.node.reads import Reads
+from impl.node.requests import PendingWrite
 from impl.node.writes import Writes, command_of
 from impl.transport.wire import (
     NEWEST,
@@ -56,6 +58,7 @@ class Proposer:
     schedule_turn: Callable[[], None]
 
     def __post_init__(self) -> None:
+        self.preparation = Preparation(self.writes, self.schedule_turn)
         self._announced = Term(0)
         """The last term that this node announced to its leader, as it must before forwarding."""
         self._batches_until = 0.0
@@ -85,15 +88,45 @@ class Proposer:
             return
         if self.compaction.is_overdue or not self.time.can_stamp(server.configuration):
             return  # until a later turn
-        writes = self.writes.take()
-        if not writes:
+        if self.preparation.is_running:
             return
-        commands = [c for write in writes for c in write.commands]
-        if self.applying.index < last_index(server.log) and self._need_decision(commands):
-            self.writes.put_back(writes)  # deciding needs all earlier entries applied
+        if (prepared := self.preparation.result(server)) is not None:
+            writes = self.writes.take_first(len(prepared.writes))
+            self._append(writes, prepared.time_ms, prepared.commands)
+        elif writes := self.writes.take():
+            commands = [c for write in writes for c in write.commands]
+            if self._need_decision(commands):
+                self._decide(writes, commands)
+            else:
+                self._append(writes, self.time.now_ms(), commands)
+
+    def _decide(self, writes: Sequence[PendingWrite], commands: Sequence[bytes]) -> None:
+        """Propose commands that depend on the state, or have them prepared, or let them wait."""
+        server, preparer, now_ms = self.core.server, self.preparation.preparer, self.time.now_ms()
+        is_applied = self.applying.index == last_index(server.log)
+        if is_applied and not (preparer and preparer.is_needed(commands)):
+            self._append(writes, now_ms, self._decided(commands))
             return
-        now_ms = self.time.now_ms()
-        entries = [command_of(now_ms, self._decided(commands))]
+        self.writes.put_back(writes)
+        if preparer is None or self.applying.is_restoring:
+            return
+        if (unapplied := unapplied_entries(server.log, self.applying.index)) is not None:
+            version, member = self._oldest_recipient()
+            draft = Draft(
+                time_ms=now_ms,
+                commands=commands,
+                unapplied=unapplied,
+                version=version,
+                member=member,
+            )
+            self.preparation.begin(server, writes, draft)
+
+    def _append(
+        self, writes: Sequence[PendingWrite], now_ms: int, commands: Sequence[bytes]
+    ) -> None:
+        """Propose one entry, and ticks if the state machine needs them."""
+        server = self.core.server
+        entries = [command_of(now_ms, commands)]
         if backlog := backlog_of(self.machine):
             missing = backlog - 1 - (last_index(server.log) - self.applying.index)
             max_ticks = TICKS + len(entries[0].data) // BYTES_PER_TICK
@@ -101,6 +134,7 @@ class Proposer:
         for effect in self.core.handle(ClientRequest(commands=tuple(entries))):
             if isinstance(effect, ClientRequestAccepted):
                 self.writes.on_accepted(effect, writes)
+                self.preparation.discard()
                 self._batches_until = self.clock.now() + self.limits.batching_s
                 return
         self.writes.put_back(writes)
@@ -111,14 +145,19 @@ class Proposer:
             return bool(commands)
         return any(map(bytes.startswith, commands, repeat(CONDITIONAL)))
 
+    def _oldest_recipient(self) -> tuple[int, int]:
+        """Return the oldest wire version among the recipients, and a member that has it."""
+        me, spoken = self.core.server.server_id, self.network.spoken
+        others = peers(self.core.server) if self.core.leads else [self.core.leader_id or me]
+        version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
+        return version, member_of(oldest)
+
     def _decided(self, commands: Sequence[bytes]) -> Sequence[bytes]:
         """Resolve conditional commands into a form that every recipient's version supports."""
         if not self._need_decision(commands):
             return commands
-        me, spoken = self.core.server.server_id, self.network.spoken
-        others = peers(self.core.server) if self.core.leads else [self.core.leader_id or me]
-        version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
-        return decided(self.machine, commands, version, member_of(oldest), self.core.leads)
+        version, member = self._oldest_recipient()
+        return decided(self.machine, commands, version, member, self.core.leads)
 
     def _end_batching(self) -> None:
         self._is_batching = False

@@ -11,7 +11,10 @@
 
 ``client_memory_limit`` and ``fair_scheduling`` keep greedy clients from delaying others;
 ``client_registry`` lists, pauses and closes connections. ``change_stream`` serves changes, and
-``xread_execution`` holds the XREADs that wait for one. ``scripts`` runs EVAL in a worker process,
-``impl.scripting``. ``tracker`` invalidates the client-side caches in the ``tracking_table``, by the
-options in ``tracking``. These parts see a connection through ``client_interfaces``.
+``xread_execution`` holds the XREADs that wait for one. ``tracker`` invalidates the client-side
+caches in the ``tracking_table``, by the options in ``tracking``. These parts see a connection
+through ``client_interfaces``.
+
+``scripts`` decides where an EVAL runs, and ``script_workers`` has the processes for it. Most go to
+the leader in ``prepared_batches``, where ``entry_preparation`` replaces them by their effects.
 """

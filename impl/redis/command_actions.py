@@ -4,13 +4,14 @@
 its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.redis.scripts``, and
 ``Admin`` for the node itself.
 
-A connection executes several actions of one kind at once. It takes the ``command`` or ``query`` of
-an action only when all earlier actions of another kind have been answered.
+A connection executes several actions at once; see ``impl.redis.pipeline_batches``. It takes the
+``command`` or ``query`` of an action only when all earlier batches have been answered.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from enum import Enum, auto
 from typing import TypeAlias, cast
 
 import msgspec
@@ -19,7 +20,8 @@ from impl.machine import Result
 from impl.redis.change_stream import Xread, found
 from impl.redis.commands.data import Operation, unchanged
 from impl.redis.replies import NO_ARRAY, OK, encode
-from impl.store.operations import OPERATIONS
+from impl.store.dry_run import parts_of
+from impl.store.operations import FIRST, OPERATIONS
 from impl.store.preconditions import conditional
 
 pack = msgspec.msgpack.Encoder().encode
@@ -62,6 +64,13 @@ class _Request(_Cacheable):
         return encode(result, self.protocol)
 
 
+class Place(Enum):
+    """Where a script must run, after an attempt at the other place."""
+
+    HERE = auto()
+    LEADER = auto()
+
+
 class Script(_Request):
     """EVAL or a related command, which ``impl.redis.scripts`` runs."""
 
@@ -74,7 +83,13 @@ class Script(_Request):
     is_cached: bool = False
     """Whether running it fills ``cached_keys``."""
     revisions: tuple[int, int] = (0, 0)
-    """The store's revision before and after it, once it has run."""
+    """The store's revision before and after it, once it has run at this node."""
+    place: Place | None = None
+
+    @property
+    def is_management(self) -> bool:
+        """Whether it is SCRIPT, which concerns this node's script cache."""
+        return self.args[0].upper() == b"SCRIPT"
 
 
 class Queued(Script):
@@ -120,11 +135,17 @@ class Read(_Request):
 
     @property
     def is_cheap(self) -> bool:
-        """Whether the read touches one key and copies no value, so that it may go in the log."""
+        """Whether the read touches one key and copies no value, so it needs no preparation."""
         match self.query:
             case ("in", _, (name, _)) | (name, _):
                 return name in CHEAP
         return False
+
+    @property
+    def is_in_all_versions(self) -> bool:
+        """Whether every member can apply the read, if it goes in the log."""
+        names = OPERATIONS.keys() & parts_of(self.query, str)
+        return all(OPERATIONS[name].since == FIRST for name in names)
 
 
 class DerivedRead(Read):
@@ -138,7 +159,7 @@ class DerivedRead(Read):
 
 
 class LoggedRead(Write):
-    """A read between writes. It joins their log entry, which saves a ReadIndex round."""
+    """A read after a write. It joins that log entry, which saves a ReadIndex round."""
 
     read: Read
 

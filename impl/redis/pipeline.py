@@ -1,12 +1,11 @@
 """Executes the commands of one connection in their order, and renders their replies.
 
-Consecutive commands of one kind are executed together, and what follows waits for their replies. So
-a client reads its own writes, and its commands enter the log in their order.
+Commands are executed in batches, and what follows a batch waits for its replies. So a client reads
+its own writes, and its commands enter the log in their order.
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
@@ -22,6 +21,7 @@ from impl.redis.command_actions import (
     Admin,
     Local,
     LoggedRead,
+    Place,
     Read,
     ReadChanges,
     Script,
@@ -32,8 +32,18 @@ from impl.redis.fair_scheduling import (
     COMMAND_COST,
     LARGE,
 )
-from impl.redis.pipeline_batches import COPYING, Backlog, extend_batch, limit_copying
+from impl.redis.pipeline_batches import (
+    COPYING,
+    Backlog,
+    extend_logged,
+    extend_unlogged,
+    limit_copying,
+    put_back,
+    put_back_last_reads,
+)
+from impl.redis.prepared_batches import PreparedBatch
 from impl.redis.replies import encode, failure_of
+from impl.redis.scripts import CONFLICT
 from impl.redis.services import ClientServices
 from impl.redis.session import Session
 from impl.redis.tracker import Tracker
@@ -57,10 +67,10 @@ class Pipeline:
         self._session = session
         self._proceed: Callable[[], None] = _do_nothing
         """Set only while commands run, since a reference cycle would outlive the connection."""
-        self.backlog: Backlog = deque()
+        self.backlog = Backlog()
         """The commands that have not begun."""
         self.running: Sequence[Action] = ()
-        """The commands in flight, all of one kind, until their replies are written."""
+        """The commands in flight, until their replies are written."""
         self.replies: Iterator[bytes] | None = None
         """Builds each reply, and evaluates each read, only when there is room for it."""
         self.answered_at = -float("inf")
@@ -78,18 +88,60 @@ class Pipeline:
         first = self.backlog.popleft()
         action = self._now(first) if isinstance(first, Unparsed) else first
         self.running = running = [action]
-        if self.backlog and not isinstance(action, Admin | Script | ReadChanges):
-            extend_batch(running, self.backlog, services.limits.commands_at_once)
         if self._session.tracking is not None and self.tracker is None:
             self.tracker = Tracker(services, client, self)
         if self.tracker is not None:
             self.tracker.update()
         if isinstance(action, Write):  # the frequent kinds avoid the cost of class patterns
-            self._write(running)
-        elif isinstance(action, Read):
+            self._write(running, bool(self.backlog) and self._extend_logged(running))
+            return
+        if self.backlog and not isinstance(action, Admin | Script | ReadChanges):
+            extend_unlogged(running, self.backlog, services.limits.commands_at_once)
+        if isinstance(action, Read):
             self._read(action, client, is_gone)
+        elif isinstance(action, Script):
+            self._script(action, running)
         else:
             self._run(action, client)
+
+    def _extend_logged(self, running: list[Action]) -> bool:
+        """Add the commands that can share a log entry; return whether they must be prepared."""
+        limit, scripts = self._services.limits.commands_at_once, self._services.scripts
+        is_prepared = extend_logged(running, self.backlog, limit, scripts)
+        if self.tracker is not None:  # the batch's own invalidations would evict what they read
+            put_back_last_reads(running, self.backlog)
+        return is_prepared
+
+    def _script(self, action: Script, running: list[Action]) -> None:
+        """Send a script to the leader if it writes or begins a pipeline, or else run it here."""
+        services, scripts = self._services, self._services.scripts
+        if scripts.may_run_at_leader(action):
+            if action.place is None:
+                self._extend_logged(running)
+            is_pipeline = any(isinstance(later, Write | Script) for later in running[1:])
+            if is_pipeline or scripts.needs_log(action):
+                self._write(running, is_prepared=True)
+                return
+            put_back(running, self.backlog, 1)
+        if services.refusal is not None:
+            self.replies = self._failures(services.refusal)
+            return
+        if self.tracker is not None:
+            self.tracker.hold(running)
+        services.in_background(scripts.run(action), partial(self._end_script, action, running))
+
+    def _end_script(self, action: Script, running: list[Action], outcome: Outcome) -> None:
+        """Reply to a script that has run at this node, or queue it for the leader."""
+        if outcome == CONFLICT and self._services.scripts.leader_prepares():
+            action.place = Place.LEADER
+            put_back(running, self.backlog, 0)
+            self.answer(())
+            return
+        self._services.commands["write"] += 1
+        if self.tracker is None:
+            self.end(outcome)
+        else:
+            self.tracker.end_script(action, self.end, outcome)
 
     def _read(self, action: Read, client: Connection, is_gone: bool) -> None:
         services = self._services
@@ -107,7 +159,7 @@ class Pipeline:
             self._stream_read = StreamRead(services, action, self.reply, self.fail)
             services.stream_queue.add(partial(services.reads.add, self._stream_read, idle_s=inf))
 
-    def _run(self, action: Local | Admin | Script, client: Connection) -> None:
+    def _run(self, action: Local | Admin, client: Connection) -> None:
         services = self._services
         match action:
             case Local():
@@ -117,15 +169,6 @@ class Pipeline:
             case Admin():
                 services.commands["admin"] += 1
                 services.in_background(services.admin(action.args), self.reply)
-            case Script() if services.refusal is not None:
-                self.replies = self._failures(services.refusal)
-            case Script():
-                services.commands["write"] += 1
-                end: Callable[[Outcome], None] = self.end
-                if self.tracker is not None:
-                    self.tracker.hold(self.running)
-                    end = partial(self.tracker.end_script, action, self.end)
-                services.in_background(services.scripts.run(action), end)
             case _:
                 assert_never(action)
 
@@ -136,31 +179,40 @@ class Pipeline:
             self.backlog.clear()
         return action
 
-    def _write(self, running: list[Action]) -> None:
+    def _write(self, running: list[Action], is_prepared: bool) -> None:
         services = self._services
         if (refusal := services.refusal or services.node.refusal) is not None:
             self.replies = self._failures(refusal)
             return
-        commands = []
         cost = 0
         if not COPYING.isdisjoint(map(type, running)):
             cost = limit_copying(running, self.backlog, services.watchers.store)
-        for action in running:
-            if isinstance(action, Write):
-                commands.append(action.packed if type(action) is Write else action.command)
-                cost += len(commands[-1]) + COMMAND_COST
-                services.commands["read" if type(action) is LoggedRead else "write"] += 1
-        if services.node.time.is_ahead:
-            commands = [*map(refuse_unix_time, commands)]
-        requester: Requester = self
+        requester: Requester = self if self.tracker is None else self.tracker
+        if is_prepared:
+            requester = batch = PreparedBatch(services, running, self.backlog, requester)
+            commands = batch.commands()
+            cost += sum(map(len, commands)) + COMMAND_COST * len(commands)
+        else:
+            commands = []
+            for action in running:
+                if isinstance(action, Write):
+                    commands.append(action.packed if type(action) is Write else action.command)
+                    cost += len(commands[-1]) + COMMAND_COST
+                    services.commands["read" if type(action) is LoggedRead else "write"] += 1
+            if services.node.time.is_ahead:
+                commands = [*map(refuse_unix_time, commands)]
         if self.tracker is not None:
             self.tracker.hold(running)
-            requester, commands = self.tracker, self.tracker.enclose(commands)
+            commands = self.tracker.enclose(commands)
         if cost <= LARGE:
             idle_s = services.now() - self.answered_at
             services.writes.add(requester, commands, cost=cost, idle_s=idle_s)
-            return
-        queue = services.large_writes  # a large request queues behind those of other clients
+        else:
+            self._write_large(requester, commands, cost)
+
+    def _write_large(self, requester: Requester, commands: list[bytes], cost: int) -> None:
+        """Queue a large request behind those of other clients."""
+        queue = self._services.large_writes
 
         def answer(outcome: Outcome) -> None:
             self._large_write = None
@@ -170,7 +222,7 @@ class Pipeline:
             else:
                 requester.fail(outcome)
 
-        self._large_write = partial(services.node.write, commands, answer)
+        self._large_write = partial(self._services.node.write, commands, answer)
         queue.take(cost, self._large_write)
 
     # --- Replies --------------------------------------------------------------------------------

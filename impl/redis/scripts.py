@@ -1,230 +1,83 @@
 """EVAL and related commands: Lua scripts whose effects are one log entry.
 
-The node that receives a script reads its keys and runs it in a worker process
-(``impl.scripting.lua``). The script's changes become one command, like a transaction, which takes
-effect if the keys have not changed meanwhile; otherwise the script runs again. So no replica runs
-scripts, and a script whose process ends early has changed nothing.
+A script runs once, in a worker process (``impl.redis.script_workers``), and its changes become one
+command, like a transaction. So no replica runs scripts, and a script whose process ends early has
+changed nothing.
 
-A script may use undeclared keys: the worker then queries the node, and waits.
+A script that writes normally runs at the leader (``impl.redis.prepared_batches``). This module runs
+the others at the node that received them: those that only read, slow ones, and all while the leader
+has an earlier version. Here a script is optimistic: its changes take effect only if its keys have
+not changed meanwhile. After such a conflict it goes to the leader, or else runs again.
 """
 
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import logging
-import os
-import signal
-import socket
-import subprocess
-import sys
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any, TypeAlias, cast
 from weakref import WeakValueDictionary
 
 import msgspec
 
-from impl.clock.local import monotonic
 from impl.machine import Failure, Result, decode_result
-from impl.node.requests import Answer, Done, NotDone, Outcome, Unknown, outcome_of
-from impl.redis.command_actions import REVISION, Script
-from impl.redis.commands.data import Operation, Refused, number, shown, within, wrong_number
+from impl.node.requests import Answer, Done, NotDone, Outcome, outcome_of
+from impl.redis.command_actions import REVISION, Place, Script, pack
+from impl.redis.commands.data import (
+    COMMANDS,
+    Operation,
+    Refused,
+    number,
+    shown,
+    wrong_number,
+)
 from impl.redis.replies import Rendered
+from impl.redis.script_workers import Ask, Job, ScriptResult, WorkerPool, digest, key_query
+from impl.store.database import MAX_RESULT_BYTES, TOO_MUCH
 from impl.store.preconditions import CLOCK_AHEAD, conditional
 from spec.state import Index
 
+__all__ = ["Scripts", "WorkerPool"]
+
 log = logging.getLogger(__name__)
 
-MAX_SECONDS = 2.0
-"""How long a script may run."""
 ATTEMPTS = 100
 """The maximum number of runs of a script whose keys other clients keep changing."""
-LONG_S = 0.05
-"""A script that takes longer runs in a separate worker the next time."""
 WAIT_FOR_KEY_S = 5.0
 """How long a script waits for others that use the same key."""
 LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
 """The levels of ``redis.log``."""
 FLAGS = {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
 """The flags that a script may declare in its first line."""
-STOPPED = Failure("TRYAGAIN", "SHUTDOWN this node is shutting down")
 MAX_KNOWN = 1000
 MAX_KNOWN_BYTES = 16 << 20
 """The limits of the script cache, which evicts the least recently used."""
+MAX_EFFECTS_BYTES = 24 << 20
+"""The limit on the changes of a script and its reply together, which share a log entry."""
+CONFLICT = NotDone("other clients kept changing the keys of the script", "TRYAGAIN")
 
-
-Ask: TypeAlias = Callable[[Operation], Result]
-"""Queries the node's store while a script runs, or asks for the reply to a local command."""
-
-
-class Job(msgspec.Struct, array_like=True):
-    """A script to be run."""
-
-    source: bytes
-    keys: list[bytes]
-    arguments: list[bytes]
-    may_write: bool
-    max_value: int
-    name: bytes = b""
-    """Its SHA-1 digest."""
-    database: int = 0
-    protocol: int = 2
-    """The client's version of RESP."""
-    found: list[tuple[int, list[bytes], Any]] = []
-    """The results of ``key_query``: database, keys, result."""
-    time_us: int = 0
-    """The cluster time, in microseconds."""
-    quota: int = 0
-    used_bytes: int = 0
-    """The node's ``maxmemory`` and its usage, which bound the worker's copy of the keys."""
-
-
-class ScriptResult(msgspec.Struct, array_like=True):
-    """The outcome of a script."""
-
-    reply: bytes
-    """The output of ``encode_result``. For a RESP3 client it wraps the encoded reply."""
-    changes: list[msgspec.Raw]
-    """Operations of ``KeyValueStore``, in order."""
-    condition: list[Any]
-    """The keys that the script read, each in the form of ``unchanged``."""
-    notes: list[tuple[int, bytes]]
-    """The levels and messages of the script's calls to ``redis.log``."""
-    question: tuple[Any, ...] | None = None
-    """If set, the script is waiting for the result of this query, and the other fields are unused.
-    """
-    read_keys: list[bytes] = []
-    """The keys of the read-only commands that the script called."""
-    has_unix_time: bool = False
-    """Whether it gave an absolute deadline, even one that changed nothing."""
-
-
-_encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(ScriptResult).decode
-
-
-def digest(source: bytes) -> bytes:
-    """Return the SHA-1 digest by which a script is known."""
-    return hashlib.sha1(source, usedforsecurity=False).hexdigest().encode()
-
-
-class Process:
-    """A worker process that runs one script at a time. It is started on first use."""
-
-    def __init__(self) -> None:
-        self._process: subprocess.Popen[bytes] | None = None
-        self._reader: asyncio.StreamReader
-        self._writer: asyncio.StreamWriter
-        self._turn = asyncio.Lock()
-        self._is_stopped = False
-        self.took_s = 0.0
-        """The duration of the last script."""
-
-    async def _start(self) -> None:
-        path = filter(None, (str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")))
-        ours, theirs = socket.socketpair()
-        with theirs:
-            # The event loop's subprocess API forks, which is slow if the node uses much memory.
-            self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "impl.scripting.lua"],  # -P: not the working directory
-                stdin=theirs.fileno(),
-                stdout=theirs.fileno(),
-                env=os.environ | {"PYTHONPATH": os.pathsep.join(path)},
-            )
-        self._reader, self._writer = await asyncio.open_connection(sock=ours)
-
-    async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:
-        """Run a script; return a failure if the worker ends first."""
-        async with self._turn:
-            if self._is_stopped:
-                return STOPPED
-            try:
-                if self._process is None:
-                    await self._start()
-                began_at = monotonic()
-                try:
-                    computed = await self._round_trip(job)
-                    while computed.question is not None:
-                        computed = await self._round_trip(ask(computed.question))
-                finally:
-                    self.took_s = monotonic() - began_at
-                return computed
-            except (EOFError, OSError) as error:
-                code, cause = self._kill(), error
-            except BaseException:
-                self._kill()  # the worker still awaits a reply, so it cannot be reused
-                raise
-        if code is None and isinstance(cause, EOFError | ConnectionError):  # ``close`` ended it
-            return STOPPED
-        if code == -signal.SIGPROF:
-            text = f"the script was stopped after {MAX_SECONDS:g} s of CPU time"
-            return Failure("ERR", f"{text}: it has changed nothing")
-        return Failure(
-            "ERR", f"the script was not executed: its worker process exited ({code}, {cause})"
-        )
-
-    async def _round_trip(self, message: Job | Result) -> ScriptResult:
-        data = _encode(message)
-        self._writer.write(len(data).to_bytes(4) + data)
-        size = int.from_bytes(await self._reader.readexactly(4))
-        return _decode(await self._reader.readexactly(size))
-
-    def close(self) -> None:
-        """End the worker for good. Clients may send its unfinished scripts to another node."""
-        self._is_stopped = True
-        self._kill()
-
-    def _kill(self) -> int | None:
-        """Kill the worker, if there is one, and return its exit code."""
-        if self._process is None:
-            return None
-        self._writer.close()
-        self._process.kill()
-        code, self._process = self._process.wait(), None
-        return code
-
-
-class WorkerPool:
-    """Two workers, one of them for scripts that were slow the last time.
-
-    So a short script, such as the release of a lock, does not wait behind a long one.
-    """
-
-    def __init__(self, quick: Process | None = None, slow: Process | None = None) -> None:
-        self._quick = quick or Process()
-        self._slow = slow or Process()
-        self._long: set[bytes] = set()
-
-    async def compute(self, job: Job, ask: Ask) -> ScriptResult | Failure:
-        """Run a script in the worker that suits it."""
-        name = digest(job.source)
-        process = self._slow if name in self._long else self._quick
-        computed = await process.compute(job, ask)
-        self._long.discard(name)
-        if process.took_s > LONG_S:
-            if len(self._long) == MAX_KNOWN:
-                self._long.pop()
-            self._long.add(name)
-        return computed
-
-    def close(self) -> None:
-        """Kill both workers."""
-        self._quick.close()
-        self._slow.close()
-
+_WRITES = {name.encode() for name, command in COMMANDS.items() if command.writes}
+_QUOTED_WORD = re.compile(rb"""['"](\w+)['"]""")
 
 Request: TypeAlias = Callable[[Sequence[Any], Answer], None]
 """The signature of ``Node.read`` and ``Node.write``."""
+
+
+@dataclass(slots=True)
+class _Cached:
+    source: bytes
+    writes: bool
+    """A guess: whether it names a command that writes, or has written before."""
 
 
 @dataclass(eq=False)
 class Scripts:
     """Caches and runs the scripts of one node."""
 
-    process: Process | WorkerPool
+    workers: WorkerPool
     read: Request
     query: Callable[[object], Result]
     write: Request
@@ -232,30 +85,59 @@ class Scripts:
     memory: Callable[[], tuple[int, int]] = lambda: (0, 0)
     """Returns the quota and its usage."""
     is_clock_ahead: Callable[[], bool] = lambda: False
+    leader_prepares: Callable[[], bool] = lambda: False
+    """Returns whether the leader's version runs scripts."""
 
     def __post_init__(self) -> None:
-        self._known: dict[bytes, bytes] = {}
+        self._known: dict[bytes, _Cached] = {}
         self._turns: WeakValueDictionary[bytes, asyncio.Lock] = WeakValueDictionary()
         """Serialises scripts with the same first argument, which would make each other retry."""
 
-    async def run(self, action: Script) -> Outcome:
-        """Handle SCRIPT, EVAL or a related command."""
-        args, call = action.args, action.call
+    # --- Where a script runs --------------------------------------------------------------------
+
+    def may_run_at_leader(self, action: Script) -> bool:
+        """Return whether a script may be part of a prepared batch."""
+        if action.place is Place.HERE or action.is_management or not self.leader_prepares():
+            return False
         try:
-            if args[0].upper() == b"SCRIPT":
-                return _done(await self._manage(args))
-            job = self._job(args)
-            # A SESSION CALL may be retried on any node, including one that cannot handle
-            # pre-rendered replies, so it always uses RESP2.
-            job.database, job.protocol = action.database, 2 if call else action.protocol
+            return action.place is Place.LEADER or not self.workers.is_slow(self.job(action))
+        except Refused:
+            return True  # the error becomes its result
+
+    def needs_log(self, action: Script) -> bool:
+        """Guess whether a script needs a log entry. A wrong guess only costs time."""
+        try:
+            job = self.job(action)
+        except Refused:
+            return False
+        cached = self._known.get(job.name)
+        writes = job.may_write and cached is not None and cached.writes
+        return writes or action.call is not None or action.place is Place.LEADER
+
+    def size_of(self, action: Script) -> int:
+        """Return the bytes of a script's text and arguments."""
+        cached = self._known.get(b"".join(action.args[1:2]).lower())
+        return sum(map(len, action.args)) + (len(cached.source) if cached else 0)
+
+    # --- Running a script at this node ----------------------------------------------------------
+
+    async def run(self, action: Script) -> Outcome:
+        """Handle SCRIPT, EVAL or a related command. After ``CONFLICT``, the leader may run it."""
+        try:
+            if action.is_management:
+                return _done(await self._manage(action.args))
+            job = self.job(action)
         except Refused as refused:
             return _done(refused.failure)
-        turn = self._turns.setdefault(b"".join(args[3:4]), asyncio.Lock())
+        is_conflict_cheap = self.leader_prepares() and not self.workers.is_slow(job)
+        if is_conflict_cheap or not self.needs_log(action):
+            return await self._evaluate(job, action)
+        turn = self._turns.setdefault(b"".join(action.args[3:4]), asyncio.Lock())
         try:
             async with asyncio.timeout(WAIT_FOR_KEY_S):
                 await turn.acquire()
         except TimeoutError:
-            return NotDone("too many scripts wait for the same key", "TRYAGAIN")
+            return CONFLICT
         try:
             return await self._evaluate(job, action)
         finally:
@@ -263,72 +145,68 @@ class Scripts:
 
     async def _evaluate(self, job: Job, action: Script) -> Outcome:
         """Run a script optimistically: retry if a key it read changes before its writes apply."""
-        call = action.call
-
-        def ask(question: Operation) -> Result:
-            match question:
-                case ["answer", args]:
-                    return action.answer(cast(list[bytes], args))
-            return self.query(question)
-
         known = {job.database: job.keys}
         for _ in range(ATTEMPTS):
-            queries = [key_query(number, keys) for number, keys in known.items()]
-            outcome = await outcome_of(partial(self.read, [("revision",), *queries]))
-            if not isinstance(outcome, Done):
-                return outcome
-            revision, *found = cast(list[Any], outcome.results)
-            action.revisions = revision, revision
-            job.found = [(*item, x) for item, x in zip(known.items(), found, strict=True)]
-            seconds, rest_us = cast(list[Any], self.query(("time",)))
-            job.time_us = 1_000_000 * int(seconds) + int(rest_us)
-            was_clock_ahead = self.is_clock_ahead()
-            job.quota, job.used_bytes = self.memory()
-            computed = await self.process.compute(job, ask)
-            if isinstance(computed, Failure):
-                return _done(computed)
-            if computed.has_unix_time and was_clock_ahead:
-                return NotDone(CLOCK_AHEAD, "TRYAGAIN")
-            for level, text in computed.notes:
-                log.log(LEVELS[level], "script: %s", shown(text))
-            if action.is_cached and computed.read_keys:  # Redis tracks the declared keys
-                action.cached_keys = [*job.keys, *computed.read_keys]
+            computed = await self._compute(job, action, known)
+            if not isinstance(computed, ScriptResult):
+                return computed
             condition = computed.condition
-            if not computed.changes and call is None:
+            if not computed.changes and action.call is None:
                 was_read_atomically = len(condition) == sum(map(len, known.values()))
                 if was_read_atomically or self.query(("exec", condition, [])) is not None:
-                    return _reply(job, computed.reply)
-            else:
-                written = await self._commit(action, computed)
-                match written:
-                    case Done(results=[[[bytes(reply), *_]]]):
-                        return _reply(job, reply)
-                    case Done(results=[[failure]] | [Failure() as failure]):
-                        return _done(failure)
-                    case NotDone() | Unknown():
-                        return written
+                    return _done(_reply(job, computed.reply))
+            elif (written := await self._commit(job, action, computed)) != CONFLICT:
+                return written
+            if self.leader_prepares():
+                break
             known = {}
             for key, _, *other in condition:
                 known.setdefault(other[0] if other else 0, []).append(key)
-        return NotDone("other clients kept changing the keys of the script", "TRYAGAIN")
+        return CONFLICT
 
-    async def _commit(self, action: Script, computed: ScriptResult) -> Outcome:
-        """Write a script's changes, with its reply so that a retried request gets the same one."""
-        change: Operation = ("exec", [], [("echo", computed.reply), *computed.changes])
-        if action.call is not None:
-            change = ("session_call", *action.call, change)
-        changes = [*map(msgspec.msgpack.decode, computed.changes)]
-        command = _encode(("exec", computed.condition, [change]))
-        commands = [REVISION, conditional(command, changes, self.max_value), REVISION]
+    async def _compute(
+        self, job: Job, action: Script, known: dict[int, list[bytes]]
+    ) -> ScriptResult | Outcome:
+        """Read the known keys and run a script on them; return an outcome if either fails."""
+        queries = [key_query(number, keys) for number, keys in known.items()]
+        outcome = await outcome_of(partial(self.read, [("revision",), *queries]))
+        if not isinstance(outcome, Done):
+            return outcome
+        revision, *found = cast(list[Any], outcome.results)
+        action.revisions = revision, revision
+        job.found = [(*item, x) for item, x in zip(known.items(), found, strict=True)]
+        job.time_us = time_us(self.query)
+        was_clock_ahead = self.is_clock_ahead()
+        job.quota, job.used_bytes = self.memory()
+        computed = await self.workers.compute(job, asking(self.query, action.answer))
+        if isinstance(computed, Failure):
+            return _done(computed)
+        if computed.has_unix_time and was_clock_ahead:
+            return NotDone(CLOCK_AHEAD, "TRYAGAIN")
+        log_notes(computed)
+        _note_reads(action, job, computed.read_keys)
+        if computed.changes and job.name in self._known:
+            self._known[job.name].writes = True
+        return computed
+
+    async def _commit(self, job: Job, action: Script, computed: ScriptResult) -> Outcome:
+        """Write a script's changes, unless one of its keys has changed."""
+        guarded: Operation = ("exec", computed.condition, [effects_of(computed, action.call)])
+        commands = [REVISION, with_limits(guarded, computed, job), REVISION]
         written = await outcome_of(partial(self.write, commands))
         if not isinstance(written, Done):
             return written
         before, result, after = written.results
         action.revisions = cast(int, before), cast(int, after)
-        return _done(result)
+        if result is None:
+            return CONFLICT
+        return _done(logged_reply(action, job, result[0]) if isinstance(result, list) else result)
 
-    def _job(self, args: list[bytes]) -> Job:
-        """Parse EVAL or a related command."""
+    # --- The cache ------------------------------------------------------------------------------
+
+    def job(self, action: Script) -> Job:
+        """Parse EVAL or a related command, and cache its script. Raise ``Refused``."""
+        args = action.args
         name = args[0].lower()
         if len(args) < 3:
             raise Refused(wrong_number(name.decode()))
@@ -338,24 +216,32 @@ class Scripts:
         if count < 0:
             raise _refused("Number of keys can't be negative")
         if name.startswith(b"evalsha"):
-            source = self._known.get(args[1].lower())
-            if source is None:
+            if (cached := self._known.get(args[1].lower())) is None:
                 raise Refused(Failure("NOSCRIPT", "No matching script. Please use EVAL."))
+            source = cached.source
         else:
             source = args[1]
         name = self._cache(source)
         source, only_reads = without_shebang(source)
         keys, arguments = args[3 : 3 + count], args[3 + count :]
         may_write = not (only_reads or args[0].lower().endswith(b"_ro"))
-        return Job(source, keys, arguments, may_write, self.max_value, name)
+        job = Job(source, keys, arguments, may_write, self.max_value, name, action.database)
+        # A SESSION CALL may be retried on any node, including one that cannot handle
+        # pre-rendered replies, so it always uses RESP2.
+        job.protocol = 2 if action.call else action.protocol
+        job.quota, job.used_bytes = self.memory()
+        return job
 
     def _cache(self, source: bytes) -> bytes:
         """Cache a script as the most recently used, and return its digest."""
         name, known = digest(source), self._known
-        known.pop(name, None)
-        known[name] = source
-        while len(known) > MAX_KNOWN or sum(map(len, known.values())) > MAX_KNOWN_BYTES:
-            del known[next(iter(known))]
+        if name in known:
+            known[name] = known.pop(name)
+            return name
+        known[name] = _Cached(source, not _WRITES.isdisjoint(_QUOTED_WORD.findall(source.lower())))
+        size = sum(len(cached.source) for cached in known.values())
+        while len(known) > MAX_KNOWN or size > MAX_KNOWN_BYTES:
+            size -= len(known.pop(next(iter(known))).source)
         return name
 
     async def _manage(self, args: list[bytes]) -> Result:
@@ -364,7 +250,7 @@ class Scripts:
             case b"LOAD":
                 source = args[2]
                 check = b"do return end " + without_shebang(source)[0]  # compiled but not executed
-                computed = await self.process.compute(Job(check, [], [], False, 0), self.query)
+                computed = await self.workers.compute(Job(check, [], [], False, 0), self.query)
                 if isinstance(computed, Failure):
                     return computed
                 return decode_result(computed.reply) or self._cache(source)
@@ -394,17 +280,66 @@ def without_shebang(source: bytes) -> tuple[bytes, bool]:
     return end + rest, b"no-writes" in flags  # keep the newline, to preserve line numbers
 
 
-def key_query(database: int, keys: Sequence[bytes]) -> Operation:
-    """Return the query for the revisions, TTLs and values of these keys."""
-    left: Operation = ("exec", [], [within(database, ("pttl", key)) for key in keys])
-    revisions, values = (within(database, (name, *keys)) for name in ("revisions", "mget"))
-    return ("exec", [], [revisions, left, values])
+def asking(query: Callable[[object], Result], answer: Callable[[list[bytes]], bytes]) -> Ask:
+    """Return a function that answers a worker's questions, about data and about the node."""
+
+    def ask(question: Operation) -> Result:
+        match question:
+            case ["answer", args]:
+                return answer(cast(list[bytes], args))
+        return query(question)
+
+    return ask
 
 
-def _reply(job: Job, reply: bytes) -> Done:
-    """Decode the reply of a Lua script, and wrap it as the outcome of a successful request."""
-    result: Any = decode_result(reply)
-    return _done(Rendered(result) if job.protocol == 3 else result)
+def time_us(query: Callable[[object], Result]) -> int:
+    """Return the time that a script sees, in microseconds."""
+    seconds, rest_us = cast(list[bytes], query(("time",)))
+    return 1_000_000 * int(seconds) + int(rest_us)
+
+
+def log_notes(computed: ScriptResult) -> None:
+    """Write what a script has passed to ``redis.log`` to this node's log."""
+    for level, text in computed.notes:
+        log.log(LEVELS[level], "script: %s", shown(text))
+
+
+def effects_of(
+    computed: ScriptResult, call: tuple[int, int, int] | None, *, is_cached: bool = False
+) -> Operation:
+    """Return a script's changes, with its reply so that a retried request gets the same one."""
+    read_keys = [("echo", computed.read_keys)] if is_cached else []
+    effects: Operation = ("exec", [], [("echo", computed.reply), *read_keys, *computed.changes])
+    returned = len(computed.reply) + (sum(map(len, computed.read_keys)) if is_cached else 0)
+    if returned > min(MAX_RESULT_BYTES, MAX_EFFECTS_BYTES - sum(map(len, computed.changes))):
+        effects = ("fail", TOO_MUCH.code, TOO_MUCH.text)
+    return effects if call is None else ("session_call", *call, effects)
+
+
+def with_limits(operation: Operation, computed: ScriptResult, job: Job) -> bytes:
+    """Encode an operation that has a script's changes, with the preconditions of these."""
+    changes = [*map(msgspec.msgpack.decode, computed.changes)]
+    return conditional(pack(operation), changes, job.max_value)
+
+
+def logged_reply(action: Script, job: Job, result: Result) -> Result:
+    """Return a script's reply, given the result of ``effects_of``; note the keys that it read."""
+    if not isinstance(result, list) or not isinstance(result[0], bytes):
+        return result
+    if len(result) > 1 and isinstance(result[1], list):  # no change has a list as its result
+        _note_reads(action, job, cast(list[bytes], result[1]))
+    return _reply(job, result[0])
+
+
+def _note_reads(action: Script, job: Job, read_keys: Sequence[bytes]) -> None:
+    if action.is_cached and read_keys:  # Redis tracks the declared keys
+        action.cached_keys = [*job.keys, *read_keys]
+
+
+def _reply(job: Job, reply: bytes) -> Result:
+    """Decode the reply of a Lua script."""
+    result = decode_result(reply)
+    return cast(Result, Rendered(cast(bytes, result))) if job.protocol == 3 else result
 
 
 def _done(result: Any) -> Done:

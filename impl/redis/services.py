@@ -20,10 +20,12 @@ from impl.redis.config_command import RedisConfig
 from impl.redis.fair_scheduling import LargeWriteQueue, LoopQueue
 from impl.redis.leader_announcements import LeaderAnnouncer
 from impl.redis.replies import CODES
-from impl.redis.scripts import Scripts, WorkerPool
+from impl.redis.script_workers import WorkerPool
+from impl.redis.scripts import Scripts
 from impl.redis.sentinel import Sentinel
 from impl.redis.session import InfoSections
 from impl.redis.tracking_table import TrackingTable
+from impl.store.batch_header import PREPARED_SINCE
 from impl.store.database import MAX_VALUE_BYTES
 
 K = TypeVar("K")
@@ -96,7 +98,9 @@ class ClientServices:
             self.limits.value,
             lambda: (store.quota, store.used_bytes),
             lambda: self.node.time.is_ahead,
+            lambda: self.node.leader_version >= PREPARED_SINCE,
         )
+        self.interpreter.max_copied_bytes = self.limits.memory
         self.clients: set[Connection] = set()
         self.tracking = TrackingTable(self.limits.memory // TRACKING_SHARE)
         self.registry = ClientRegistry(self.clients, self.now)

@@ -1,11 +1,11 @@
 """Runs a Lua script as a function from the values of its keys to a reply and a list of changes.
 
-This module knows nothing of Raft or clients. ``impl/redis/scripts.py`` runs it as a separate
+This module knows nothing of Raft or clients. ``impl.redis.script_workers`` runs it as a separate
 process, so scripts do not block the node, and the operating system kills one that runs too long.
 
 A script calls the commands of ``impl/redis/commands/data.py`` on a scratch store that holds only
 its keys. The commands that modify this store are recorded as the script's changes. Other keys are
-fetched from the node on demand.
+fetched from the node on demand. When the copy grows large, unchanged keys are dropped.
 
 ``sandbox.lua`` sets up a script's environment; ``libraries.lua`` has cjson and the other libraries.
 """
@@ -24,6 +24,7 @@ from itertools import count, takewhile
 from math import inf
 from pathlib import Path
 from random import getrandbits
+from time import process_time
 from typing import Any, cast
 
 import hiredis
@@ -43,10 +44,17 @@ from impl.redis.commands.data import (
 )
 from impl.redis.commands.server import KNOWN
 from impl.redis.replies import Rendered, encode
-from impl.redis.scripts import MAX_SECONDS, Ask, Job, ScriptResult, digest, key_query
+from impl.redis.script_workers import Ask, Job, ScriptResult, digest, key_query
 from impl.scripting.lua_code import CompileError, compiled
 from impl.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
-from impl.store.database import MAX_SCAN, NOT_AN_INTEGER, TOO_MUCH, integer
+from impl.store.database import (
+    MAX_RESULT_BYTES,
+    MAX_SCAN,
+    NOT_AN_INTEGER,
+    TOO_MUCH,
+    Database,
+    integer,
+)
 from impl.store.dry_run import OUT_OF_MEMORY, SCRATCH, Meter, QuotaExceeded, ValueTooLong, too_long
 from impl.store.operations import keys_read
 from impl.store.preconditions import has_unix_time
@@ -56,6 +64,8 @@ MAX_BYTES = 64 << 20
 """How much memory a script's own data may take."""
 MAX_PROCESS_BYTES = 1 << 30
 """The limit on the whole worker, including the values of the keys."""
+FETCH_BYTES = 300
+"""The memory that a fetched key takes until the script ends, besides its name."""
 MAX_CHANGES = 10_000
 MAX_CHANGED_BYTES = 16 << 20
 """The limits on a script's changes; the byte limit is that of a transaction."""
@@ -89,8 +99,8 @@ class Interpreter:
         reply = _run(job, calls) if is_known else encode_result(TOO_MUCH)
         for number, keys in calls.known.items():
             self._store.apply(time_ms, [_encode(within(number, ("del", *keys)))])
-        if calls.is_out_of_memory:  # also if the script has caught the error
-            reply = _for_client(job, Failure(*OUT_OF_MEMORY[1:]))
+        if calls.out_of_memory is not None:  # also if the script has caught the error
+            reply = _for_client(job, calls.out_of_memory)
             calls.changes.clear()
         return ScriptResult(
             reply,
@@ -112,7 +122,10 @@ class _Calls:
         """The databases that the script has flushed."""
         self._remaining_bytes = MAX_CHANGED_BYTES
         self._meter = Meter(job.max_value, job.quota - job.used_bytes if job.quota else inf)
-        self.is_out_of_memory = False
+        self.out_of_memory: Failure | None = None
+        self._unchanged: set[tuple[int, bytes]] = set()
+        """The loaded keys that have a value, and that the script has not changed."""
+        self._fetched_bytes = 0
         self.protocol = 2
         """The version of RESP in which the script sees replies."""
         self.known: defaultdict[int, dict[bytes, bool]] = defaultdict(dict)
@@ -134,7 +147,9 @@ class _Calls:
         self.known[number] |= {k: v is not None for k, v in zip(keys, values, strict=True)}
         self.condition += [unchanged(number, *item) for item in zip(keys, revisions, strict=True)]
         for key, value, left in zip(keys, values, left_ms, strict=True):
+            self._fetched_bytes += len(key) + FETCH_BYTES
             if value is not None:
+                self._unchanged.add((number, key))
                 # A key exists until the Raft log records its expiry, so keep its TTL positive.
                 expiry = ("in", max(1, left)) if left >= 0 else ("none", 0)
                 operation = "set_with", key, value, "", False, expiry
@@ -163,6 +178,7 @@ class _Calls:
             return refused.failure
 
     def _execute(self, command: Command[Convert], args: list[bytes]) -> Result:
+        self._make_room()
         first, last, step = command.keys
         if not first:
             reply: Result = self._on_all_keys(command, args)
@@ -177,6 +193,25 @@ class _Calls:
         self.has_unix_time |= has_unix_time(operation)
         self.read_keys.update(keys_read(operation))
         return self._apply(operation)
+
+    def _make_room(self) -> None:
+        """Drop unchanged keys if the copy is large. Raise ``Refused`` if it stays too large."""
+        limit = self._job.max_copied_bytes
+        room = limit - self._fetched_bytes
+        if self._store.used_bytes <= min(room, MAX_RESULT_BYTES):
+            return
+        while self._unchanged:
+            number, key = self._unchanged.pop()
+            self._store.database(number).load(key, None)
+            del self.known[number][key]
+        if self._store.used_bytes > room:
+            text = f"the script's keys take more than {limit} bytes: raise max-client-memory"
+            self.out_of_memory = self.out_of_memory or Failure("OOM", text)
+            raise Refused(self.out_of_memory)
+
+    def _before_change(self, database: Database, key: bytes, value: bytes | None) -> None:
+        self._meter.count(database, key, value)
+        self._unchanged.discard((database.number, key))
 
     def _fetch(self, keys: list[bytes]) -> bool:
         """Fetch keys that the script has not loaded yet; return ``False`` if they are too large."""
@@ -210,7 +245,9 @@ class _Calls:
                 return [key for key in remote if key not in known] + local
             case ["scan", _, pattern, _]:
                 last = self._query(("scan", 0, pattern, MAX_SCAN))[1] if remote[0] == b"0" else []
-                return [remote[0], [key for key in remote[1] if key not in known] + last]
+                # An unchanged key may be dropped before the last page, so the node reports it.
+                kept = [k for k in remote[1] if k not in known or (number, k) in self._unchanged]
+                return [remote[0], kept + [k for k in last if (number, k) not in self._unchanged]]
             case ["randomkey", _]:
                 candidates = map(query_node, range(RANDOMKEY_ATTEMPTS))
                 return next((k for k in candidates if k is not None and k not in known), local)
@@ -265,14 +302,14 @@ class _Calls:
         before = self._store.timeline.revision
         self._meter.begin(operation[0])
         database = self._store.database(self._database)
-        database.before_change = self._meter.count
+        database.before_change = self._before_change
         try:
             (result,) = self._store.apply(self._time_ms, [packed])
         except ValueTooLong as error:
             return _error(str(error))
         except QuotaExceeded:
-            self.is_out_of_memory = True
-            return Failure(*OUT_OF_MEMORY[1:])
+            self.out_of_memory = Failure(*OUT_OF_MEMORY[1:])
+            return self.out_of_memory
         finally:
             database.before_change = None
         if always or self._store.timeline.revision != before:
@@ -443,9 +480,11 @@ def main() -> None:
 
     while question := receive():
         job = _decode(question)
-        signal.setitimer(signal.ITIMER_PROF, MAX_SECONDS)
+        signal.setitimer(signal.ITIMER_PROF, job.max_seconds)
+        began_at = process_time()
         computed = interpreter.run(job, job.time_us // 1000, ask)
         signal.setitimer(signal.ITIMER_PROF, 0)
+        computed.cpu_s = process_time() - began_at
         send(computed)
 
 

@@ -6,4 +6,7 @@ copy-on-write map for snapshots; ``glob`` and ``floats`` behave as in Redis. The
 ``preconditions`` before a command enters the log, with the help of a ``dry_run``. Both see the
 store through its ``interface``. ``limits`` bounds the store's memory. ``operations`` has the
 decorators that declare an operation, and ``cost`` estimates the work of a batch.
+
+``speculation`` is the state at the end of the leader's log, on which it executes the commands
+behind a ``batch_header`` in advance.
 """

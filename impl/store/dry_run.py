@@ -119,7 +119,7 @@ class _Attempt:
             database.load(key, record)
 
 
-class _SessionsCopy(Sessions):
+class SessionsCopy(Sessions):
     """A copy of a session table, which shares each session with the original until it is used."""
 
     def __init__(self, original: Sessions) -> None:
@@ -164,7 +164,7 @@ class DryRun:
 
     @cached_property
     def _sessions(self) -> Sessions:
-        return _SessionsCopy(self._real.sessions)
+        return SessionsCopy(self._real.sessions)
 
     def close(self) -> None:
         """Free the values now: a store has reference cycles, and full collections are rare."""

@@ -1,8 +1,9 @@
 """Preconditions that the leader checks before a command enters the log.
 
-The leader has applied all entries before the new one. It appends the command, or a substitute if a
-precondition fails. If the entry commits, all logs have the same entries before it (Log Matching),
-so the decision holds on every node.
+The leader has applied all entries before the new one, to the store or to a copy of it
+(``impl.store.speculation``). It appends the command, or a substitute if a precondition fails. If
+the entry commits, all logs have the same entries before it (Log Matching), so the decision holds on
+every node.
 
 **Versions.** A member that does not know an operation would diverge from the others. So a newer
 operation enters the log only if all members are known to support it, or if such an operation was
@@ -24,6 +25,7 @@ from collections.abc import Sequence
 import msgspec
 
 from impl.machine import CONDITIONAL
+from impl.store.batch_header import HEADER, PREPARED_SINCE, postpone_batches
 from impl.store.database import MAX_VALUE_BYTES
 from impl.store.dry_run import DryRun, parts_of
 from impl.store.interface import Store
@@ -78,6 +80,15 @@ def conditional(
     return CONDITIONAL + _encode(_Conditional([*missing], command, otherwise, longest, since))
 
 
+def with_quota(command: bytes, quota: int) -> bytes:
+    """Attach to a command the ``maxmemory`` of the node that received it."""
+    given = _Conditional([], command, b"")
+    if command.startswith(CONDITIONAL):
+        given = _decode(command.removeprefix(CONDITIONAL))
+    given.quota = quota
+    return CONDITIONAL + _encode(given)
+
+
 def has_unix_time(operation: object) -> bool:
     """Return whether an operation has an absolute deadline."""
     return "at" in parts_of(operation, str)
@@ -108,7 +119,10 @@ def for_leader(store: Store, commands: Sequence[bytes], version: int, leader: in
     """Return the commands to forward, with the preconditions that the leader's version supports."""
     is_near_quota = sum(map(len, commands)) > store.room
     forwarded = []
-    for command in commands:
+    for command in commands if version >= PREPARED_SINCE else postpone_batches(commands):
+        if command.startswith(HEADER):
+            forwarded.append(command)
+            continue
         given = _parsed(command, version, leader)
         if is_near_quota or given.longest:
             given.quota = store.quota

@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import re
 import shutil
+import tracemalloc
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -21,7 +22,9 @@ from impl.node.requests import Answer, Done
 from impl.redis import scripts
 from impl.redis.command_actions import Script
 from impl.redis.commands.server import KNOWN
-from impl.redis.scripts import ATTEMPTS, Ask, Job, Process, ScriptResult, WorkerPool
+from impl.redis.script_workers import Ask, Job, Process, ScriptResult, WorkerPool
+from impl.redis.scripts import ATTEMPTS
+from impl.store.database import Record
 from tests.support.redis_commands import (
     DATA_COMMANDS,
     Connection,
@@ -375,3 +378,34 @@ def test_the_worker_imports_nothing_from_the_working_directory(tmp_path, monkeyp
             return await worker.compute(Job(b"return 7", [], [], False, 0), print)
 
     assert decode_result(asyncio.run(run()).reply) == 7
+
+
+@pytest.mark.slow
+def test_a_workers_copy_of_undeclared_keys_is_bounded(server: Server, client: Connection) -> None:
+    value = bytes(1 << 20)
+    for number in range(100):
+        server.store.database(0).load(b"%d" % number, Record(value, 1, 0))
+    each_key = """
+      local sum, cursor = 0, '0'
+      redis.call('STRLEN', '0')
+      repeat
+        local page = redis.call('SCAN', cursor)
+        cursor = page[1]
+        for _, key in ipairs(page[2]) do sum = sum + redis.call(ARGV[1], key, unpack(ARGV, 2)) end
+      until cursor == '0'
+      return sum"""
+    tracemalloc.start()
+    try:
+        assert client.call("EVAL", each_key, "0", "STRLEN") == 100 << 20
+        assert str(client.call("EVAL", each_key, "0", "EXPIRE", "9")).startswith("OOM the script")
+        assert tracemalloc.get_traced_memory()[1] < 48 << 20
+    finally:
+        tracemalloc.stop()
+    assert server.store.key_counts == {0: (100, 0)}
+
+
+def test_a_script_whose_reply_is_too_large_for_the_log_changes_nothing(client: Connection) -> None:
+    script = "redis.call('INCR', 'n') local s = ('x'):rep(2^10):rep(2^10) local t = {} "
+    script += "for i = 1, 17 do t[i] = s end return t"
+    assert "ask for less" in str(client.call("EVAL", script, "0"))
+    assert client.call("GET", "n") is None

@@ -411,6 +411,7 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
         CURRENT_MACHINE.set(Machine("n1", loop, Disk(Random(1))))
         clock = SimpleNamespace(now=loop.time)
         idle = SimpleNamespace(queued_bytes=0, read=None, write=None, clock=clock)
+        idle.prepare_with = lambda preparer: None
         listener = ClientListener(
             node=cast(Node, idle),
             limits=ClientLimits(introduction_s=5),

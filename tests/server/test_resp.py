@@ -25,7 +25,7 @@ from impl.redis.commands.server import KNOWN
 from impl.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.redis.parser import ExactParser, Parser, ProtocolError
 from impl.redis.replies import encode
-from impl.redis.scripts import Job
+from impl.redis.script_workers import Job
 from impl.redis.session import Session
 from impl.scripting.lua import Interpreter
 from impl.store import revisions

@@ -47,11 +47,14 @@ def test_concurrent_pipelines_exceed_the_quota_by_one_command(run_scenario, plac
 def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scenario) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[1]
-        await pipeline(node, *(f"SET k{n} {VALUE}" for n in range(8)), "GET k0")
+        await pipeline(node, *(f"SET k{n} {VALUE}" for n in range(8)))
+        await node.ask("GET", "k0")  # so that the follower has applied the writes
         assert "memory" not in node.problems()
-        await pipeline(node, f"SET k8 {VALUE}", "GET k0")
+        await pipeline(node, f"SET k8 {VALUE}")
+        await node.ask("GET", "k0")  # so that the follower has applied the writes
         assert "will soon be refused" in node.problems()["memory"].text
-        await pipeline(node, f"SET k9 {VALUE}", f"SET k10 {VALUE}", "GET k0")
+        await pipeline(node, f"SET k9 {VALUE}", f"SET k10 {VALUE}")
+        await node.ask("GET", "k0")  # so that the follower has applied the writes
         assert "are refused" in node.problems()["memory"].text
         assert node.is_ready
 
@@ -74,7 +77,7 @@ def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scena
             1,
             0,
         ]
-        assert used(node) == 0
+        assert await node.ask("DBSIZE") == used(node) == 0
         assert "memory" not in node.problems()
 
     run_scenario(scenario, maxmemory="1M")

@@ -1,12 +1,52 @@
-"""A client that pipelines writes, which must take effect in order."""
+"""A client that pipelines writes, transactions, scripts and reads, and checks their order."""
 
 from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from itertools import islice
+from typing import cast
 
 from impl.client_connection import Connection, encode
-from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, result_of
+from impl.redis.fair_scheduling import LARGE
+from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
+from impl.testing.workloads.scripts import evaluation
+
+PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
+"""Its reply is too long for the log, so the leader postpones it and all that follows it."""
+
+
+def _append(key: bytes, number: int) -> list[Words]:
+    """Return commands that append a number. The last reply has the new length."""
+    append = b"APPEND", key, b"%d," % number
+    match number % 5:
+        case 2:
+            return [evaluation(append, number)]
+        case 4:
+            return [(b"MULTI",), append, (b"EXEC",)]
+    return [append]
+
+
+def _read(key: bytes, number: int) -> list[Words]:
+    """Return the read that follows the append of a number, if one does."""
+    reads: dict[int, Words] = {
+        2: (b"GET", key),
+        3: (b"MGET", key),
+        5: evaluation((b"GET", key), number),
+        6: (b"EVAL_RO", PADDED_READ, b"1", key),
+        9: (b"GETRANGE", key, b"0", b"-1"),
+    }
+    return [reads[number % 13]] if number % 13 in reads else []
+
+
+def _first_result(reply: object) -> object:
+    if isinstance(reply, ConnectionError):
+        raise UnknownOutcome
+    return result_of(reply[0] if isinstance(reply, list) else reply)
+
+
+def _numbers_in(value: bytes) -> list[int]:
+    return [int(number) for number in value.split(b",")[:-1]]
 
 
 class Pipeline:
@@ -16,6 +56,9 @@ class Pipeline:
         self.key = key
         self.acknowledged: set[int] = set()
         self.refused: set[int] = set()
+        self._lengths: dict[int, int] = {}
+        self._reads: dict[int, bytes] = {}
+        """For a number, what its append and the read behind that have returned."""
         self._port = port
         self._connection: Connection | None = None
         self._connecting = asyncio.Lock()
@@ -27,23 +70,30 @@ class Pipeline:
         return self._connection is None or self._connection.is_open
 
     async def send(self, count: int = 1) -> None:
-        """Send so many more commands in one write, and record the replies that come."""
+        """Send so many more appends and some reads in one write, and record the replies."""
         with suppress(OSError):
             async with asyncio.timeout(2 * REPLY_S):
                 async with self._connecting:
                     if self._connection is None:
                         self._connection = await Connection.open(f"127.0.0.1:{self._port}")
                 numbers, self.sent = range(self.sent + 1, self.sent + count + 1), self.sent + count
-                data = b"".join(encode(("APPEND", self.key, f"{n},")) for n in numbers)
-                replies = self._connection.request(data, count)
-                outcomes = await asyncio.gather(*replies, return_exceptions=True)
-                for number, reply in zip(numbers, outcomes, strict=True):
-                    if not isinstance(reply, ConnectionError):
-                        self._record(number, reply)
+                await self._exchange(self._connection, numbers)
+
+    async def _exchange(self, connection: Connection, numbers: range) -> None:
+        groups = [(n, _append(self.key, n), _read(self.key, n)) for n in numbers]
+        commands = [words for _, append, read in groups for words in (*append, *read)]
+        pending = connection.request(b"".join(map(encode, commands)), len(commands))
+        replies = iter(await asyncio.gather(*pending, return_exceptions=True))
+        for number, append, read in groups:
+            *_, reply = islice(replies, len(append))
+            self._record(number, reply)
+            if read:
+                with suppress(NotExecuted, UnknownOutcome):
+                    self._reads[number] = cast(bytes, _first_result(next(replies)) or b"")
 
     def _record(self, number: int, reply: object) -> None:
         try:
-            result_of(reply)
+            self._lengths[number] = cast(int, _first_result(reply))
             self.acknowledged.add(number)
         except NotExecuted:
             self.refused.add(number)
@@ -56,8 +106,16 @@ class Pipeline:
 
     def check(self, value: bytes) -> None:
         """Check that each command took effect at most once, in order, and as its reply says."""
-        numbers = [int(number) for number in value.split(b",")[:-1]]
+        numbers = _numbers_in(value)
         assert numbers == sorted(set(numbers)), f"pipelined writes are out of order: {numbers}"
         lost, executed = self.acknowledged - set(numbers), self.refused & set(numbers)
         assert not lost, f"acknowledged pipelined writes are lost: {lost} of {self.key!r}"
         assert not executed, f"refused pipelined writes took effect: {executed} of {self.key!r}"
+        for number, length in self._lengths.items():
+            is_at_end = _numbers_in(value[:length])[-1:] == [number]
+            assert is_at_end, f"pipelined write {number} returned the length {length} of {value!r}"
+        for number, read in self._reads.items():
+            seen = set(_numbers_in(read))
+            missed = {n for n in self.acknowledged if n <= number} - seen
+            is_right = value.startswith(read) and not missed and max(seen, default=0) <= number
+            assert is_right, f"the read behind pipelined write {number} got {read!r} of {value!r}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import count
 from random import Random
 
 from impl.testing.clients import PlainClient, Words, steps
@@ -23,6 +24,20 @@ SCRIPTS = {
         return redis.call('DEL', KEYS[1])""",
 }
 """Each script does what its command does, provided that scripts are atomic."""
+NO_CHANGE = b"DEL", b"never set"
+"""A write that makes the reads behind it in a pipeline go through the log."""
+
+
+def evaluation(words: Words, number: int) -> Words:
+    """Return an EVAL that does what a command does. Successive numbers take different paths."""
+    name, key, *arguments = words
+    source = SCRIPTS[name]
+    if number % 3 == 2:  # a new script that seems only to read runs at the node that receives it
+        source = source.replace(b"'SET'", b"'S' .. 'ET'").replace(b"'DEL'", b"'D' .. 'EL'")
+        source += b" -- %d" % number
+    if number % 2:  # the key is undeclared
+        return b"EVAL", source.replace(b"KEYS[1]", b"ARGV[#ARGV]"), b"0", *arguments, key
+    return b"EVAL", source, b"1", key, *arguments
 
 
 class ScriptClient(PlainClient):
@@ -31,12 +46,15 @@ class ScriptClient(PlainClient):
     def __init__(self, ports: Sequence[int], random: Random, situations: Situations) -> None:
         super().__init__(ports, random)
         self._situations = situations
+        self._numbers = count()
 
     async def ask(self, words: Words) -> object:
-        name, *arguments = words
+        name = words[0]
         if name not in SCRIPTS or steps(words) != [words]:
             return await super().ask(words)
-        result = await self.send([(b"EVAL", SCRIPTS[name], b"1", *arguments)])
+        number = next(self._numbers)
+        before = [NO_CHANGE] if name == b"GET" and number % 5 < 2 else []
+        result = await self.send([*before, evaluation(words, number)])
         if name != b"GET" and result:
             self._situations.reach(Situation.SCRIPT)
         return result

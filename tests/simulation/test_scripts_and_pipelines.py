@@ -1,0 +1,241 @@
+"""Scripts and pipelines on whole servers: their rounds, their order, and contention.
+
+Members are 20 ms apart, and times are virtual.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from random import Random
+
+import pytest
+
+from impl.client_connection import Connection
+from impl.redis import entry_preparation
+from impl.redis.prepared_batches import PreparedBatch
+from impl.redis.script_workers import QUICK_S, TIMED_OUT
+from impl.store.batch_header import PREPARED_SINCE
+from impl.testing import network
+from impl.testing.nodes import InProcess
+from spec.log import last_index
+from tests.support.redis_commands import Server
+
+ROUND_TRIP_S = 0.02
+COUNT = "local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n) return n"
+INCR, SCRIPT = ("INCR", "n"), ("EVAL", COUNT, "1", "n")
+READER = ("EVAL", "return redis.call('GET', 'n')", "0")
+GROUPS = [
+    [INCR],
+    [SCRIPT],
+    [READER],
+    [("GET", "n")],
+    [("MGET", "n", "text")],
+    [("APPEND", "text", "x")],
+    [("GETRANGE", "text", "1", "-1")],
+    [("KEYS", "t*")],
+    [("DEL", "text")],
+    [("EVAL_RO", "return redis.call('DBSIZE')", "0")],
+    [("EVAL", "return redis.call('ACL', 'WHOAMI')", "0")],
+    [("EVALSHA", "unknown", "0")],
+    [("MULTI",), INCR, ("STRLEN", "text"), ("EXEC",)],
+    [("PING",)],
+]
+
+
+@pytest.fixture
+def run_apart(run_scenario, monkeypatch):
+    """Return a function that calls ``scenario(operator, leader, *followers)``."""
+    monkeypatch.setattr(network, "LATENCY_S", (1e-6, 1e-6))
+
+    def run(scenario, **settings):
+        async def apart(operator, *nodes):
+            for node in nodes:
+                node.disk.takes_s = 0.001, 0.001
+                for other in operator.others(node):
+                    asyncio.get_running_loop().slow_s[str(node), str(other)] = ROUND_TRIP_S / 2
+            await asyncio.sleep(0.3)
+            await scenario(operator, *operator.by_role())
+
+        run_scenario(apart, **settings)
+
+    return run
+
+
+@pytest.fixture
+def worker_takes_time(monkeypatch):
+    """Make a script take as many seconds as its first argument says."""
+    compute = InProcess.compute
+
+    async def slowly(self, job, ask):
+        needed_s = float(job.arguments[0]) if job.arguments else 0
+        await asyncio.sleep(min(needed_s, job.max_seconds))
+        self.took_s = needed_s
+        return TIMED_OUT if needed_s > job.max_seconds else await compute(self, job, ask)
+
+    monkeypatch.setattr(InProcess, "compute", slowly)
+
+
+async def send(node, commands, times=1):
+    """Send a pipeline repeatedly; return all replies, and the mean number of round trips."""
+    now, replies = asyncio.get_running_loop().time, []
+    with closing(await Connection.open(f"127.0.0.1:{node.clients}")) as connection:
+        began = now()
+        for _ in range(times):
+            replies += await connection.ask_all(commands)
+        return replies, (now() - began) / ROUND_TRIP_S / times
+
+
+async def count_together(*clients):
+    """Check that the clients' increments were atomic; return the slowest one's round trips."""
+    results = await asyncio.gather(*clients)
+    numbers = sorted(number for replies, _ in results for number in replies)
+    assert numbers == [*range(numbers[0], numbers[0] + len(numbers))]
+    return max(rounds for _, rounds in results)
+
+
+async def check_mixed_pipeline(node, seed):
+    """Compare a random pipeline with sequential execution, and return its round trips."""
+    groups = [[("GET", "n")], *Random(seed).sample(2 * GROUPS, 2 * len(GROUPS))]
+    commands, alone = [command for group in groups for command in group], Server().connect()
+    await node.ask("FLUSHALL")
+    replies, rounds = await send(node, commands)
+    with ThreadPoolExecutor(1) as thread:  # the reference runs an event loop of its own
+        expected = [*thread.map(lambda command: alone.call(*command), commands)]
+    assert [*map(str, replies)] == [*map(str, expected)]
+    return rounds
+
+
+def test_a_script_takes_the_rounds_of_a_command_and_only_its_effects_are_logged(run_apart):
+    async def scenario(operator, leader, follower, _):
+        assert (await send(leader, [SCRIPT]))[1] < 1.3
+        assert (await send(follower, [SCRIPT]))[1] < 2.3
+        log = leader.raft.server.log
+        assert "redis.call" not in str([*log.entries])
+        assert await send(leader, [READER]) == ([b"2"], pytest.approx(1, abs=0.3))
+        assert last_index(leader.raft.server.log) == last_index(log)
+
+    run_apart(scenario)
+
+
+def test_contended_scripts_are_about_as_fast_as_incr(run_apart):
+    async def scenario(operator, *nodes):
+        plain = await count_together(*(send(node, [INCR], 4) for node in 3 * nodes))
+        mixed = (send(node, [words], 4) for node in nodes for words in (SCRIPT, INCR, SCRIPT))
+        assert await count_together(*mixed) < 1.3 * plain
+
+    run_apart(scenario)
+
+
+def test_any_pipeline_takes_two_rounds(run_apart):
+    async def scenario(operator, leader, follower, _):
+        assert await check_mixed_pipeline(leader, 1) < 2.9
+        assert await check_mixed_pipeline(follower, 2) < 4.9
+
+    run_apart(scenario)
+
+
+@pytest.mark.slow
+def test_postponed_commands_keep_their_order_and_do_not_starve(run_apart, monkeypatch):
+    monkeypatch.setattr(entry_preparation, "BUDGET_BYTES", 0)
+
+    async def scenario(operator, leader, follower, _):
+        assert await check_mixed_pipeline(follower, 3) > 10
+        greedy, modest = await asyncio.gather(send(leader, 30 * [SCRIPT]), send(leader, [SCRIPT]))
+        assert greedy[0] == sorted(set(greedy[0]))
+        assert modest[1] < 6
+
+    run_apart(scenario)
+
+
+@pytest.mark.slow
+def test_a_slow_script_delays_writers_only_if_they_change_its_keys(run_apart, worker_takes_time):
+    slow = (*SCRIPT, "0.4")
+
+    async def scenario(operator, leader, follower, _):
+        for delay_s in (QUICK_S, 0):  # the first run shows that it is slow
+            script, (_, rounds) = await asyncio.gather(
+                send(follower, [slow]), send(leader, [("INCR", "other")], 10)
+            )
+            assert isinstance(script[0][0], int)
+            assert rounds < 1.3 + delay_s / ROUND_TRIP_S / 10
+        writer = asyncio.create_task(send(leader, [INCR], 60))
+        script = asyncio.create_task(send(follower, [slow]))
+        await count_together(script, writer)
+        assert script.result()[0][0] < writer.result()[0][-1], "it did not outwait the writer"
+
+    run_apart(scenario, request_timeout="5s")
+
+
+@pytest.mark.slow
+def test_effects_are_discarded_if_the_leader_changes_while_a_script_runs(
+    run_apart, worker_takes_time
+):
+    async def scenario(operator, leader, follower, _):
+        async def interfere():
+            await asyncio.sleep(0.01)
+            await operator.transfer(follower)
+            counted = await send(follower, [INCR], 2)
+            await operator.transfer(leader)
+            return counted
+
+        await count_together(send(leader, [(*SCRIPT, "0.04")], 12), interfere())
+
+    run_apart(scenario, request_timeout="5s")
+
+
+@pytest.mark.slow
+def test_a_script_that_is_retried_before_it_commits_counts_once(run_apart):
+    async def scenario(operator, leader, *_):
+        call = ("SESSION", "CALL", await leader.ask("SESSION", "OPEN"), 1, 1, *SCRIPT)
+        first = asyncio.create_task(leader.ask(*call))
+        await asyncio.sleep(ROUND_TRIP_S / 4)
+        assert (await send(leader, [call, SCRIPT]))[0] == [await first, 2] == [1, 2]
+
+    run_apart(scenario)
+
+
+@pytest.mark.slow
+def test_conditional_commands_do_not_slow_other_writers(run_apart):
+    async def scenario(operator, leader, *_):
+        async def write(phase):
+            await asyncio.sleep(phase * ROUND_TRIP_S)
+            return (await send(leader, [INCR]))[1]
+
+        async def rounds_beside(first):
+            other = send(leader, [(first, "missing"), ("MULTI",), ("SET", "a", "1"), ("EXEC",)], 7)
+            _, *rounds = await asyncio.gather(other, *(write(0.7 * turn) for turn in range(20)))
+            return sum(rounds)
+
+        assert await rounds_beside("WATCH") < 1.05 * await rounds_beside("GET")
+
+    run_apart(scenario)
+
+
+@pytest.mark.slow
+def test_a_leader_of_an_earlier_version_is_sent_no_script(run_apart, monkeypatch):
+    async def scenario(operator, leader, follower, _):
+        def downgrade(*_):
+            follower.server.peers.spoken[leader.raft.server.server_id] = PREPARED_SINCE - 1
+            return commands(*_)
+
+        commands = PreparedBatch.commands  # the version turns out only when a batch is on its way
+        monkeypatch.setattr(PreparedBatch, "commands", downgrade)
+        leader.raft.prepare_with(None)
+        await check_mixed_pipeline(follower, 4)
+
+    run_apart(scenario)
+
+
+@pytest.mark.slow
+def test_a_script_must_fit_the_quota_of_the_node_that_received_it(run_apart):
+    grow = ("EVAL", "return redis.call('SET', 'more', 'x')", "0")
+
+    async def scenario(operator, leader, follower, _):
+        await follower.ask("CONFIG", "SET", "maxmemory", "1mb")
+        await leader.ask("SETRANGE", "large", 1 << 20, "x")
+        assert str(await follower.ask(*grow)).startswith("OOM")
+        assert await leader.ask(*grow) == b"OK"
+
+    run_apart(scenario)
