@@ -53,12 +53,15 @@ class Hardware:
     round_trip_ms: float
     fsync_ms: float
 
-    def install(self, cluster: Cluster[Any]) -> None:
-        """Give a cluster this network and these disks."""
+    @property
+    def one_way_s(self) -> float:
+        """How long one message takes."""
+        return self.round_trip_ms / 2000
+
+    def set_disks(self, cluster: Cluster[Any]) -> None:
+        """Give a cluster these disks."""
         for node in cluster.nodes:
             node.disk.takes_s = self.fsync_ms / 1000, self.fsync_ms / 1000
-        for one, other in permutations(cluster.nodes, 2):
-            cluster.loop.slow_s[str(one), str(other)] = self.round_trip_ms / 2000
 
 
 HARDWARE = (Hardware(1, 1), Hardware(10, 2), Hardware(50, 5))
@@ -193,8 +196,10 @@ def store_on(hardware: Hardware) -> Iterator[Callable[[Kind, bool, int], Cell]]:
         return Cell(1000 * mean(simulation.run(kind.workload(load))), limit_ms)
 
     with patch.object(network, "LATENCY_S", NO_LATENCY_S), simulate(seed=1) as simulation:
-        cluster = Operator(*simulation, 3, **DEFAULTS)
-        hardware.install(cluster)
+        cluster = Operator(simulation.loop, simulation.disks, 3, **DEFAULTS)
+        hardware.set_disks(cluster)
+        for one, other in permutations(cluster.nodes, 2):
+            cluster.loop.slow_s[str(one), str(other)] = hardware.one_way_s
         simulation.run(cluster.start())
         simulation.run(asyncio.sleep(SETTLE_S))
         yield measure
@@ -240,13 +245,13 @@ def lock_hand_over(hardware: Hardware, at_leader: bool, locks: int) -> Cell:
         return acquired - released
 
     async def run() -> list[float]:
-        await asyncio.sleep(3 * SETTLE_S)  # the members have started on another network
+        await asyncio.sleep(SETTLE_S)
         await hand_over("warm-up")
         return await asyncio.gather(*(hand_over(f"lock{number}") for number in range(locks)))
 
     members = Simulation(Counter, strict=False, heartbeat=0.040, snapshot_entries=100_000)
-    with patch.object(network, "LATENCY_S", NO_LATENCY_S), members:
-        hardware.install(members._cluster)
+    with patch.object(network, "LATENCY_S", (hardware.one_way_s,) * 2), members:
+        hardware.set_disks(members._cluster)
         leader, follower, _ = members._cluster.by_role()
         waiter = leader if at_leader else follower
         return Cell(1000 * mean(members._simulation.run(run())), limit_ms)

@@ -12,6 +12,9 @@ Start with ``node``, the main loop. Each other module does one part of its work:
 - ``ticks``        empty entries that let keys expire
 - ``forwarding``   writes that a follower forwards to the leader
 - ``reads``        linearizable reads (ReadIndex)
+- ``pacing``       when a batch of writes or reads is sent
+- ``round_trips``  the measured distance to the other members
+- ``commit_notices``  when followers are sent a new commit index
 - ``flow_control`` what is sent to each follower, and when
 - ``persistence``  durable writes, and the messages that wait for them
 - ``succession``   when to transfer leadership, and to which member

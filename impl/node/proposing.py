@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from itertools import repeat
 
 from impl.clock.cluster import ClusterClock
-from impl.clock.local import LoopClock
 from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
 from impl.node.applying import Applier
 from impl.node.compaction import Compaction
@@ -19,20 +18,12 @@ from impl.node.preparation import Draft, Preparation, unapplied_entries
 from impl.node.reads import Reads
 from impl.node.requests import PendingWrite
 from impl.node.writes import Writes, command_of
-from impl.transport.wire import (
-    NEWEST,
-    VERSION,
-)
-from spec.events import (
-    ClientRequest,
-    ClientRequestAccepted,
-)
+from impl.transport.wire import NEWEST, VERSION
+from spec.events import ClientRequest, ClientRequestAccepted
 from spec.identity import member_of
 from spec.log import last_index
 from spec.membership import peers
-from spec.state import (
-    Term,
-)
+from spec.state import Term
 
 TICKS = 4
 """While the state machine has a backlog, this many ticks may follow an entry."""
@@ -47,7 +38,6 @@ class Proposer:
     core: RaftCore
     machine: StateMachine
     network: Network
-    clock: LoopClock
     time: ClusterClock
     limits: Limits
     writes: Writes
@@ -61,12 +51,9 @@ class Proposer:
         self.preparation = Preparation(self.writes, self.schedule_turn)
         self._announced = Term(0)
         """The last term that this node announced to its leader, as it must before forwarding."""
-        self._batches_until = 0.0
-        """Until this time, no new entry is proposed while another is uncommitted."""
-        self._is_batching = False
 
     def submit(self) -> None:
-        """Propose or forward the queued writes, if their time has come."""
+        """Propose or forward the queued writes."""
         if self.core.leads:
             self._propose()
         elif self.core.leader_id is not None:
@@ -80,11 +67,6 @@ class Proposer:
         server = self.core.server
         in_flight = last_index(server.log) - server.commit_index
         if in_flight >= self.limits.open_entries:
-            return
-        if in_flight and (wait_s := self._batches_until - self.clock.now()) > 0:
-            if not self._is_batching:
-                self._is_batching = True
-                self.clock.call_later(wait_s, self._end_batching)
             return
         if self.compaction.is_overdue or not self.time.can_stamp(server.configuration):
             return  # until a later turn
@@ -135,7 +117,6 @@ class Proposer:
             if isinstance(effect, ClientRequestAccepted):
                 self.writes.on_accepted(effect, writes)
                 self.preparation.discard()
-                self._batches_until = self.clock.now() + self.limits.batching_s
                 return
         self.writes.put_back(writes)
 
@@ -158,7 +139,3 @@ class Proposer:
             return commands
         version, member = self._oldest_recipient()
         return decided(self.machine, commands, version, member, self.core.leads)
-
-    def _end_batching(self) -> None:
-        self._is_batching = False
-        self.schedule_turn()

@@ -7,11 +7,13 @@ from dataclasses import dataclass
 from typing import assert_never
 
 from impl.clock.cluster import ClusterClock
+from impl.clock.local import LoopClock
 from impl.node.compaction import Compaction
 from impl.node.core import RaftCore
 from impl.node.forwarding import Forwarding
 from impl.node.persistence import Persistence
 from impl.node.requests import Outcome
+from impl.node.round_trips import RoundTrips
 from impl.node.snapshot_receiver import SnapshotFetcher
 from impl.node.ticks import Ticks
 from impl.node.writes import Writes
@@ -28,14 +30,9 @@ from impl.transport.wire import (
     TimeResponse,
     TimeUnsupported,
 )
-from spec.events import (
-    Receive,
-)
+from spec.events import Receive
 from spec.messages import AppendEntries, InstallSnapshot, Message
-from spec.state import (
-    ServerId,
-    Term,
-)
+from spec.state import ServerId, Term
 
 
 @dataclass(eq=False, kw_only=True)
@@ -43,7 +40,9 @@ class Receiver:
     """Handles the messages that arrive from peers."""
 
     core: RaftCore
+    clock: LoopClock
     time: ClusterClock
+    round_trips: RoundTrips
     ticks: Ticks
     writes: Writes
     forwarding: Forwarding
@@ -80,6 +79,7 @@ class Receiver:
                 self.time.answer(source, message)
                 self.ticks.append_if_due()
             case TimeResponse() | TimeUnsupported():
+                self.round_trips.add(source, self.clock.now() - message.sent_us / 1e6)
                 self.time.on_answer(source, message)
                 self.ticks.append_if_due()
                 self.schedule_turn()

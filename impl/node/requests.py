@@ -61,6 +61,8 @@ class PendingWrite(msgspec.Struct, eq=False):
     """Whether it must not be forwarded: a peer forwarded it here, or this leader decided on it."""
     size: int = 0
     """Bytes of its commands, once it is in the queue."""
+    sent_at: float = 0.0
+    """When its batch was sent, if it is the first of that."""
 
 
 class PendingRead(msgspec.Struct, eq=False):
@@ -70,6 +72,8 @@ class PendingRead(msgspec.Struct, eq=False):
     deadline: float
     answer: Answer
     awaits_tick: bool = True
+    sent_at: float = 0.0
+    """When its batch was sent, if it is the first of that."""
 
 
 @dataclass(slots=True, eq=False)

@@ -13,14 +13,10 @@ from impl.node.compaction import Compaction
 from impl.node.core import RaftCore
 from impl.node.io_interfaces import Network
 from impl.node.persistence import Persistence
-from spec.events import (
-    TransferLeadership,
-)
+from spec.events import TransferLeadership
 from spec.identity import member_of
 from spec.membership import peers
-from spec.state import (
-    ServerId,
-)
+from spec.state import ServerId
 from spec.transfer import successors
 
 TRANSFER_RETRY_S = 1.0

@@ -13,11 +13,7 @@ from impl.node.applying import Applier
 from impl.node.core import RaftCore
 from impl.node.flow_control import FlowControl
 from impl.node.io_interfaces import Network
-from spec.events import (
-    ElectionTimeout,
-    HeartbeatTimeout,
-    RetryTimeout,
-)
+from spec.events import ElectionTimeout, HeartbeatTimeout, RetryTimeout
 
 
 @dataclass(eq=False, kw_only=True)

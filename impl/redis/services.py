@@ -85,8 +85,8 @@ class ClientServices:
         self.stream_queue = LoopQueue()
         """For XREAD and invalidations, so that no other client queues behind thousands of them."""
         self.large_writes = LargeWriteQueue()
-        self.writes = Batcher(self.node.write, self.node.clock)
-        self.reads = Batcher(self._confirm_reads, self.node.clock)
+        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock)
+        self.reads = Batcher(self._confirm_reads, self.node.read_pacer, self.node.clock)
         self.is_log_late = False
         """See ``Node.is_log_late``."""
         store = self.watchers.store

@@ -17,6 +17,7 @@ def test_lost_entries_are_resent_when_the_driver_checks_for_losses() -> None:
     cluster.request(S1, "x")
     server, now = cluster.servers[S1], [0.0]
     flows = FlowControl(SimpleNamespace(now=lambda: now[0]), 0.1, Limits())
+    flows.announced = server.commit_index
 
     def receivers() -> list[int]:
         return [step.to for step in flows.next_steps(server, leader_role(server.role))]

@@ -410,7 +410,9 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
     async def serve() -> list[bytes]:
         CURRENT_MACHINE.set(Machine("n1", loop, Disk(Random(1))))
         clock = SimpleNamespace(now=loop.time)
-        idle = SimpleNamespace(queued_bytes=0, read=None, write=None, clock=clock)
+        idle = SimpleNamespace(
+            queued_bytes=0, read=None, write=None, read_pacer=None, write_pacer=None, clock=clock
+        )
         idle.prepare_with = lambda preparer: None
         listener = ClientListener(
             node=cast(Node, idle),

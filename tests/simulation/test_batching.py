@@ -5,8 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from impl.node.limits import Limits
+from impl.node.pacing import FULL_BATCH
 from impl.node.requests import Done, NotDone
-from impl.redis.batching import FULL_BATCH, Batcher
+from impl.redis.batching import Batcher
 from impl.redis.fair_scheduling import LARGE
 from spec.log import last_index
 from tests.simulation.scripted_cluster import ScriptedCluster, command
@@ -34,7 +35,7 @@ class BatchingLeader:
     def __init__(self):
         self.cluster = ScriptedCluster(limits=Limits())
         self.leader, self.node = next((i, n) for i, n in self.cluster.nodes.items() if n.leads)
-        self.writes = Batcher(self.node.write, self.node.clock)
+        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock)
 
     @property
     def entries(self):
@@ -48,11 +49,10 @@ class BatchingLeader:
 def test_a_batch_waits_for_clients_that_were_just_answered():
     leader = BatchingLeader()
     first, second = Client(), Client()
-    ways = leader.cluster.ways(leader.leader)
-    leader.cluster.loop.slow_s = {(f"n{a}", f"n{b}"): 0.002 for a, b in ways}
-    leader.write(Client(), b"0", idle_s=LONG_AGO)  # a client waits as long as the last request took
+    for node in leader.cluster.operator.nodes:
+        node.disk.takes_s = 0.007, 0.007  # so the network is a small part of a round
+    leader.write(Client(), b"0", idle_s=LONG_AGO)  # measures the service time
     leader.cluster.run(0.02)
-    leader.cluster.loop.slow_s.clear()
     before = leader.entries
     leader.write(first, b"1")
     leader.write(second, b"1")
@@ -85,11 +85,11 @@ def test_an_unanswered_request_delays_no_other():
     others = set(leader.cluster.nodes) - {leader.leader}
     leader.cluster.lost = {(leader.leader, other) for other in others}
     leader.write(Client(), b"1")
-    taken = leader.entries + leader.node.queued
+    taken = leader.entries
     leader.write(Client(), b"2")
-    assert leader.entries + leader.node.queued == taken
+    assert leader.entries == taken
     leader.cluster.run(0.02)
-    assert leader.entries + leader.node.queued == taken + 1, "though the first is not answered"
+    assert leader.entries == taken + 1, "though the first is not answered"
 
 
 def test_a_batch_does_not_wait_for_mostly_idle_clients():
@@ -102,7 +102,11 @@ def test_a_batch_does_not_wait_for_mostly_idle_clients():
 def test_large_request_flushes_the_batch_immediately():
     requests = []
     leader = BatchingLeader()
-    writes = Batcher(lambda commands, answer: requests.append(commands), leader.node.clock)
+    writes = Batcher(
+        lambda commands, answer: requests.append(commands),
+        leader.node.write_pacer,
+        leader.node.clock,
+    )
     writes.add(Client(), [b"a"], cost=1, idle_s=0.0)
     assert requests == []
     writes.add(Client(), [b"b"], cost=LARGE, idle_s=0.0)
@@ -112,7 +116,9 @@ def test_large_request_flushes_the_batch_immediately():
 def test_each_client_gets_its_own_results():
     requests = []
     leader = BatchingLeader()
-    writes = Batcher(lambda commands, answer: requests.append(answer), leader.node.clock)
+    writes = Batcher(
+        lambda commands, answer: requests.append(answer), leader.node.write_pacer, leader.node.clock
+    )
     clients = [Client() for _ in range(FULL_BATCH)]
     for number, client in enumerate(clients):
         writes.add(client, [b"%d" % number] * (number % 3), idle_s=0.0)
