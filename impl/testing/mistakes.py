@@ -1,7 +1,7 @@
 """An operator's mistakes that a healthy cluster must survive without losing a write.
 
 Each begins with a healed cluster, since a copy is detected only while a peer that saw its newer
-state is up.
+state is up. ``impl.testing.impostors`` has what may happen amid other faults.
 """
 
 from __future__ import annotations
@@ -23,13 +23,16 @@ CONTACT_S = 1.5
 
 def copy_directory(system: System, node: ServerNode) -> None:
     """Take a volume snapshot of a voter, in place of its earlier one."""
-    if node.task and not node.may_fail and is_voter(node.raft.server):
+    if node.task is None or node.may_fail:
+        return
+    if is_voter(node.raft.server) and node.raft.is_term_durable:  # or the copy may be the newer one
         system.note(f"the directory of {node} is copied")
-        shutil.rmtree(_copy_of(node), ignore_errors=True)
-        shutil.copytree(node.place, _copy_of(node))
+        shutil.rmtree(copy_of(node), ignore_errors=True)
+        shutil.copytree(node.place, copy_of(node))
 
 
-def _copy_of(node: ServerNode) -> Path:
+def copy_of(node: ServerNode) -> Path:
+    """Return where ``copy_directory`` keeps the copy of a node."""
     return node.place.with_suffix(f".copy-in-{node.process.settings.cluster}")
 
 
@@ -42,18 +45,18 @@ async def start_stale_copy(
     for other in operator.others(node) if was_alone else ():
         await operator.remove(other)
     await system.heal()
-    if was_alone or not _copy_of(node).exists():
+    if was_alone or not copy_of(node).exists():
         copy_directory(system, node)
     await _grow_to(system, 3)
     await system.heal()
     await asyncio.sleep(CONTACT_S)
-    if not _copy_of(node).exists():
+    if not copy_of(node).exists():
         return
 
     system.note(f"{node} restarts on its copy")
     system.may_report_data_loss = True
     node.kill()
-    node.restore(_copy_of(node))
+    node.restore(copy_of(node))
     clients = node.flags["listen_clients"]
     node.flags["listen_clients"] = f"127.0.0.1:{5000 + node.member}"  # alone, it serves old data
     links = {(str(node), str(other)) for other in operator.others(node) if is_isolated}

@@ -1,6 +1,6 @@
 """An operator does anything with copies of directories: writes may be lost, but never silently.
 
-``StoreMachine`` starts a copy only when no write can be lost, since it checks linearizability.
+``StoreMachine`` lets a copy vote only when no write can be lost, since it checks linearizability.
 For a longer run: ``python -m impl.testing --machine tests.simulation.test_copies:Copies``.
 """
 
@@ -16,7 +16,7 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, rule
 
-from impl.testing import Operator, fencing_checks, simulate
+from impl.testing import Operator, fencing_checks, impostors, simulate
 from impl.testing.runner import StateMachine
 from impl.testing.stateful import SEEDS, StoreMachine, check, replay
 
@@ -57,6 +57,11 @@ class Copies(StateMachine):
             self.run(node.ask("APPEND", "k", f"{next(self.numbers)} "))
             if compacts:
                 self.run(node.ask("RAFT", "COMPACT"))
+
+    @rule(node=NODES)
+    def lose_marks(self, node) -> None:
+        self.nodes[node].lose_power()
+        self.nodes[node].remove("store/marks")
 
     @rule(node=NODES)
     def accept_rollback(self, node) -> None:
@@ -116,3 +121,13 @@ def test_a_cluster_survives_a_mistake_of_its_operator(name, arguments, size) -> 
         state.start(size=size, seed=0)
         state.copy_directory(node=2)
         getattr(state, name)(node=2, **arguments)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", impostors.KINDS)
+def test_a_cluster_survives_an_impostor_amid_other_faults(kind) -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.start_impostor(node=2, kind=kind, wait=0.8)
+        state.process_fault(fault="power_loss", node=1, lasts=0.3, variant=0, wait=0.1)
+        state.network_fault(fault="isolate", node=3, lasts=1, variant=0, wait=0.8)
