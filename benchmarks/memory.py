@@ -1,17 +1,20 @@
-"""Measure the peak memory of a node under a heavy load within its limits. Linux only.
+"""Measure the peak memory of three nodes under a heavy load within their limits. Linux only.
 
 The arguments are flags of ``serve``: ``python -m benchmarks.memory --memory-budget 1G``.
 """
 
 from __future__ import annotations
 
+import argparse
+import resource
 import socket
 import subprocess
 import sys
 import time
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
-from itertools import count
+from itertools import count, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -20,60 +23,91 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from impl.cli.local_cluster import is_free, wait_until_listening
+from impl.config.settings import parse_size
 
-LARGEST = 8_000_000
-SCRIPT = "for n = 1, 100 do redis.call('SETRANGE', n, 8000000, 'x') end"
+HOST = "127.0.0.1"
+NODES, READERS, WRITERS = 3, 40, 16
+USUAL_BYTES = 100_000
+PATIENT = "--request-timeout=30s", "--election-timeout-min=3s", "--election-timeout-max=5s"
+SCRIPT = "for n = 1, 1000 do redis.call('SETRANGE', n, ARGV[1] - 1, 'x') end"
 
 
 def peak_mb(pid: int | str) -> int:
-    """Return the sum of the peak resident sizes of a process and its children."""
-    own = int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) >> 10
+    """Return the sum of the peak resident sizes of a process and its children.
+
+    Mapped files are left out: under a container's limit, the kernel reclaims their pages.
+    """
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    kb = {line.split(":")[0]: int(line.split()[1]) for line in lines if line.endswith(" kB")}
+    own = (kb["VmHWM"] - kb["RssFile"]) >> 10
     return own + sum(map(peak_mb, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
 
 
-def load(port: int, pid: int) -> None:
-    """Add one kind of load after the other, and print the peak after each."""
-    client = redis.Redis("127.0.0.1", port, socket_timeout=60, retry=Retry(NoBackoff(), 0))
+def connect(port: int) -> redis.Redis:
+    """Return a client that does not retry."""
+    return redis.Redis(HOST, port, socket_timeout=60, retry=Retry(NoBackoff(), 0))
+
+
+def load(port: int, largest: int) -> Iterator[str]:
+    """Add one kind of load after the other, and yield the description of each."""
+    client = connect(port)
 
     def overwrite(key: int) -> None:
         with suppress(redis.RedisError):  # the node disconnects clients beyond its limit
-            client.set(str(key), bytes(100_000 if key else LARGEST))
+            client.set(str(key), bytes(USUAL_BYTES if key else largest))
 
-    client.set("0", bytes(LARGEST))
-    with suppress(redis.OutOfMemoryError):
-        for keys in count(1):
-            client.set(str(keys), bytes(100_000))
-    print(f"filled to the quota: {peak_mb(pid)} MB")
-    with ExitStack() as stack, ThreadPoolExecutor(16) as pool:
-        list(pool.map(overwrite, range(1, keys)))
-        print(f"all keys overwritten: {peak_mb(pid)} MB")
-        for _ in range(40):
-            reader = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
-            reader.sendall(b"GET 0\r\n")
-            time.sleep(0.02)
-        print(f"40 clients that do not read their replies: {peak_mb(pid)} MB")
-        list(pool.map(overwrite, [0] * 48))
-        print(f"16 writers of the largest value: {peak_mb(pid)} MB")
-        client.connection_pool.disconnect()
+    yield "idle"
+    with ExitStack() as stack, ThreadPoolExecutor(WRITERS) as pool:
+        idle = client.info("clients")["maxclients"] - READERS - 2 * WRITERS
+        for _ in range(idle):
+            stack.enter_context(socket.create_connection((HOST, port))).sendall(b"PING\r\n")
+        client.ping()
+        yield f"{idle} idle clients"
+        client.set("0", bytes(largest))
         with suppress(redis.OutOfMemoryError):
-            client.eval(SCRIPT, 0)
-        print(f"a script that would add 800 MB: {peak_mb(pid)} MB")
+            for keys in count(1):
+                client.set(str(keys), bytes(USUAL_BYTES))
+        yield "filled to the quota"
+        list(pool.map(overwrite, range(1, keys)))
+        yield "all keys overwritten"
+        for _ in range(READERS):
+            stack.enter_context(socket.create_connection((HOST, port))).sendall(16 * b"GET 0\r\n")
+            time.sleep(0.02)
+        yield f"{READERS} clients that do not read their replies"
+        list(pool.map(overwrite, [0] * 2 * WRITERS))
+        yield f"{WRITERS} writers of the largest value"
+        client.connection_pool.disconnect()
+        for _ in range(WRITERS):
+            overwrite(0)
+        yield "one writer of the largest value"
+        with suppress(redis.OutOfMemoryError):
+            client.eval(SCRIPT, 0, largest)
+        yield "a script that would add it 1,000 times"
 
 
 def main() -> None:
-    """Start a single node, and load it."""
-    ports = filter(is_free, count(23_000))
-    port, peers = next(ports), next(ports)
-    with TemporaryDirectory() as directory:
-        command = [sys.executable, "-m", "impl", "serve", "--member", "1", "--data-dir", directory]
-        command += ["--members", f"1=127.0.0.1:{peers}", "--listen-clients", f"127.0.0.1:{port}"]
-        command += ["--log-level", "error", "--request-timeout", "30s", *sys.argv[1:]]
-        with subprocess.Popen(command) as node:
-            try:
-                wait_until_listening(node, port)
-                load(port, node.pid)
-            finally:
-                node.kill()
+    """Start the nodes, load the leader, and print each node's peak after each kind of load."""
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument("--max-value", type=parse_size, default="8M")
+    largest = parser.parse_known_args()[0].max_value
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    free = filter(is_free, count(23_000))
+    ports = list(islice(free, NODES))
+    members = ",".join(f"{n}={HOST}:{next(free)}" for n in range(1, NODES + 1))
+    serve = [sys.executable, "-m", "impl", "serve", f"--members={members}", "--log-level=error"]
+    with TemporaryDirectory() as directory, ExitStack() as stack:
+        nodes = []
+        for n, port in enumerate(ports, 1):
+            own = f"--member={n}", f"--data-dir={directory}/{n}", f"--listen-clients={HOST}:{port}"
+            node = stack.enter_context(subprocess.Popen([*serve, *own, *PATIENT, *sys.argv[1:]]))
+            stack.callback(node.kill)
+            wait_until_listening(node, port)
+            nodes.append(node)
+        connect(ports[0]).dbsize()  # it waits for the election
+        leader = connect(ports[0]).info("raft")["leader"]
+        for stage in load(ports[leader - 1], largest):
+            print(f"{stage}: {', '.join(str(peak_mb(node.pid)) for node in nodes)} MB")
 
 
 if __name__ == "__main__":

@@ -10,8 +10,12 @@ from pathlib import Path
 
 RESERVED = 128 << 20
 """The memory of the program and its script workers."""
-SMALLEST_BUDGET = 512 << 20
-"""With less, the copies of the largest commands on their way through the log may not fit."""
+SMALLEST_BUDGET = 124 << 20
+"""What a busy node needs even if all values are small."""
+VALUE_COPIES = 32
+"""The copies of the largest values in buffers, log entries, messages and snapshots at one time."""
+CONNECTION_BYTES, TLS_CONNECTION_BYTES = 8 << 10, 48 << 10
+"""The memory of an idle client's connection."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,12 +26,32 @@ class Shares:
     log: int
     history: int
     clients: int
+    """For pending commands and unread replies."""
+    connections: int
 
     @classmethod
     def of(cls, budget: int) -> Shares:
         """Divide a budget."""
         spare = max(budget - RESERVED, budget // 4)
-        return cls(keys=spare // 4, log=spare // 32, history=spare // 24, clients=spare // 12)
+        return cls(
+            keys=spare // 4,
+            log=spare // 32,
+            history=spare // 24,
+            clients=spare // 12,
+            connections=spare // 8,
+        )
+
+    def max_clients(self, *, uses_tls: bool) -> int:
+        """Return how many connections fit."""
+        return self.connections // (TLS_CONNECTION_BYTES if uses_tls else CONNECTION_BYTES)
+
+
+def needed_for(max_value: int) -> int:
+    """Return the smallest budget that a node can keep with values of this size.
+
+    ``benchmarks.memory`` measures whether it does.
+    """
+    return SMALLEST_BUDGET + VALUE_COPIES * max_value
 
 
 def available_memory(root: Path = Path("/")) -> int:

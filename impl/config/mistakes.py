@@ -4,9 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import combinations
+from math import ceil
 
 from impl.config.address import ConfigError
-from impl.config.memory_budget import SMALLEST_BUDGET, Shares, available_memory
+from impl.config.memory_budget import (
+    SMALLEST_BUDGET,
+    VALUE_COPIES,
+    Shares,
+    available_memory,
+    needed_for,
+)
 from impl.config.settings import Settings
 
 LONGEST_USUAL_HEARTBEAT_S = 10.0
@@ -21,24 +28,31 @@ def check_addresses(settings: Settings) -> None:
 
 
 def check_budget(settings: Settings) -> None:
-    """Raise ``ConfigError`` if the limits would derive from a budget that cannot be kept."""
-    if settings.budget > (available := available_memory()):
+    """Raise ``ConfigError`` if a given ``memory-budget`` cannot be kept.
+
+    A small container only gets a warning, since a light load fits into far less.
+    """
+    if settings.memory_budget is None:
+        return
+    if settings.memory_budget > (available := available_memory()):
         raise ConfigError(f"memory-budget exceeds the {available >> 20}M that there are: lower it")
-    if settings.budget < SMALLEST_BUDGET and settings.maxmemory == "auto":
-        raise ConfigError(
-            f"a node cannot stay within {settings.budget >> 20}M of memory: give it "
-            f"{SMALLEST_BUDGET >> 20}M, or set maxmemory to run it at your own risk"
-        )
+    if settings.maxmemory == "auto" and (problem := over_budget(settings)):
+        raise ConfigError(problem)
 
 
 def over_budget(settings: Settings) -> str:
-    """Return a warning if the given quota does not fit into the budget, or the empty string."""
-    if settings.budget >= SMALLEST_BUDGET and settings.quota <= Shares.of(settings.budget).keys:
-        return ""
-    return (
-        f"with maxmemory {settings.quota >> 20}M the node may need more than its "
-        f"{settings.budget >> 20}M of memory: give it more"
-    )
+    """Return a warning if the node may exceed its budget, or else the empty string."""
+    budget, needed = settings.budget, needed_for(settings.max_value)
+    risk = f"the node may need more than its {budget >> 20}M of memory"
+    if budget < needed:
+        remedy = f"give it {ceil(needed / (1 << 20))}M"
+        fitting_kb = (budget - SMALLEST_BUDGET) // VALUE_COPIES >> 10
+        if fitting_kb > 0:
+            remedy += f", or lower max-value to {fitting_kb}K"
+        return f"under a heavy load {risk}: {remedy}"
+    if settings.quota > Shares.of(budget).keys:
+        return f"with maxmemory {settings.quota >> 20}M {risk}: give it more"
+    return ""
 
 
 def probable_mistakes(settings: Settings, max_value: int) -> Iterator[str]:

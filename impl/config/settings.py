@@ -225,8 +225,8 @@ class Settings:
 
     memory_budget: Size | None = setting(
         _parse_large_size,
-        "memory for the whole node, which lowers the defaults of max-client-memory, snapshot-bytes "
-        "and history-bytes as needed (default: the container's or machine's memory)",
+        "memory for the whole node, which lowers the defaults of max-clients, max-client-memory, "
+        "snapshot-bytes and history-bytes as needed (default: the container's or machine's memory)",
         None,
     )
     maxmemory: Size | Literal["auto"] = setting(
@@ -402,7 +402,9 @@ class ResolvedSettings:
         limits = {
             "snapshot_bytes": shares.log,
             "history_bytes": shares.history,
-            "max_client_memory": shares.clients,
+            # A single client must be able to write and read the largest value.
+            "max_client_memory": max(shares.clients, 2 * self.settings.max_value),
+            "max_clients": shares.max_clients(uses_tls=self.settings.cert is not None),
         }
         lowered: dict[str, Any] = {
             name: limit

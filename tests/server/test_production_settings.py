@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from impl.__main__ import main
 from impl.config.dev_certificates import make_development_certificates
+from impl.config.memory_budget import Shares
 from tests.support.processes import PATIENCE_S, Nodes
 
 
@@ -25,7 +26,8 @@ def check(*flags: object):
         ("--max-value 64M", "warning: max-value is above 8M"),
         ("--heartbeat 100 --election-timeout-min 1000 --election-timeout-max 2000", "write ms"),
         ("--members 1=127.0.0.1:1,2=127.0.0.1:1", "members 1 and 2 are both at"),
-        ("--memory-budget 128M", "cannot stay within 128M"),
+        ("--memory-budget 128M", "its 128M of memory: give it 380M"),
+        ("--memory-budget 128M", "or lower max-value to 128K"),
         ("--memory-budget 1000000G", "memory-budget exceeds"),
     ],
 )
@@ -40,6 +42,27 @@ def test_the_budget_lowers_the_defaults_and_leaves_given_limits() -> None:
         assert f"{name} = {size << 20} " in lines
     done = check("--memory-budget", "128M", "--maxmemory", "8M")
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
+
+
+@pytest.mark.parametrize("flags", ["--memory-budget 380M", "--memory-budget 128M --max-value 128K"])
+def test_a_budget_that_follows_the_advice_is_accepted(flags: str) -> None:
+    done = check(*flags.split())
+    assert (done.exit_code, done.stderr) == (0, "")
+
+
+def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monkeypatch) -> None:
+    monkeypatch.setattr("impl.config.settings.available_memory", lambda: 128 << 20)
+    done = check()
+    assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
+    assert f"max-client-memory = {16 << 20} " in done.stdout, "the largest value must fit"
+    assert Shares.of(128 << 20).keys == 8 << 20
+
+
+def test_the_number_of_clients_follows_the_budget(tmp_path) -> None:
+    make_development_certificates(tmp_path, "raft", members=1)
+    tls = "--cert", tmp_path / "member-1.crt", "--key", tmp_path / "member-1.key"
+    assert "max-clients = 6144 " in check("--memory-budget", "512M").stdout
+    assert "max-clients = 1024 " in check("--memory-budget", "512M", *tls).stdout
 
 
 def test_a_deeply_nested_configuration_file_is_an_error_of_one_line(tmp_path) -> None:
