@@ -1,8 +1,8 @@
 """CONFIG GET and CONFIG SET, with Redis' setting names.
 
-``maxmemory`` takes effect on this node until it restarts. Settings that tune only Redis' internals
-are remembered, since libraries set them. Any other setting accepts only the value that describes
-this store, so that no program relies on an effect which it does not have.
+``maxmemory`` and ``tracking-table-max-keys`` take effect on this node until it restarts. Settings
+that tune only Redis' internals are remembered, since libraries set them. Any other setting accepts
+only the value that describes this store, so that no program relies on an effect which it lacks.
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ from collections.abc import Mapping, Sequence
 
 from impl.machine import Failure
 from impl.redis.commands.data import SYNTAX, Refused, shown
+from impl.redis.tracking_table import TrackingTable
 from impl.store.glob import matches
 from impl.store.store import DATABASES, KeyValueStore
 
 MAX_LENGTH = 1000
 """The longest value that is remembered."""
+_TRACKED_KEYS = "tracking-table-max-keys"
 _UNITS = {"": 1, "b": 1, "k": 10**3, "m": 10**6, "g": 10**9, "kb": 2**10, "mb": 2**20, "gb": 2**30}
 _REMEMBERED = {
     **dict.fromkeys(("stop-writes-on-bgsave-error", "rdbcompression", "rdbchecksum"), "yes"),
@@ -48,13 +50,23 @@ _FIXED = {
 class RedisConfig:
     """The Redis settings of one node; ``fixed`` adds read-only settings."""
 
-    def __init__(self, store: KeyValueStore, fixed: Mapping[str, int] = {}) -> None:
+    def __init__(
+        self,
+        store: KeyValueStore,
+        fixed: Mapping[str, int] = {},
+        tracking: TrackingTable | None = None,
+    ) -> None:
+        self._tracking = TrackingTable(0) if tracking is None else tracking
         self._store = store
         self._fixed = _FIXED | {name: str(value) for name, value in fixed.items()}
         self._remembered = dict(_REMEMBERED)
 
     def _all(self) -> dict[str, str]:
-        return self._fixed | self._remembered | {"maxmemory": str(self._store.quota)}
+        effective = {
+            "maxmemory": str(self._store.quota),
+            _TRACKED_KEYS: str(self._tracking.max_keys),
+        }
+        return self._fixed | self._remembered | effective
 
     def get(self, patterns: Sequence[bytes]) -> dict[bytes, bytes]:
         """Handle ``CONFIG GET pattern...``."""
@@ -79,6 +91,8 @@ class RedisConfig:
                 problem = f"can't set immutable config: it is '{self._fixed[name]}' in this store"
             if name == "maxmemory" and _bytes_in(text) is None:
                 problem = "argument must be a memory value"
+            if name == _TRACKED_KEYS and not re.fullmatch(r"[0-9]{1,18}", text):
+                problem = "argument must be an integer of at least 0"
             if problem:
                 begin = f"CONFIG SET failed (possibly related to argument '{name}')"
                 raise Refused(Failure("ERR", f"{begin} - {problem}"))
@@ -86,6 +100,8 @@ class RedisConfig:
         self._remembered |= {name: wanted[name] for name in wanted.keys() & _REMEMBERED}
         if "maxmemory" in wanted:
             self._store.quota = _bytes_in(wanted["maxmemory"]) or 0
+        if _TRACKED_KEYS in wanted:
+            self._tracking.limit_keys(int(wanted[_TRACKED_KEYS]))
         return "OK"
 
 

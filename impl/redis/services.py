@@ -107,6 +107,7 @@ class ClientServices:
         self.configuration = RedisConfig(
             store,
             {"maxclients": self.limits.connections, "maxmemory-clients": self.limits.memory},
+            self.tracking,
         )
         self.refusal: NotDone | None = None
         """The error for the commands that have not begun, once the node is stopping."""

@@ -14,6 +14,8 @@ from impl.store.revisions import Event
 
 ENTRY_BYTES, READER_BYTES = 400, 200
 """The memory that a key takes besides its name, and what each of its readers adds."""
+MAX_KEYS = 1_000_000
+"""The default of Redis' ``tracking-table-max-keys``."""
 
 Invalidation: TypeAlias = Sequence[tuple[int, bytes]]
 """The content of one message: keys, each after the revision of its change."""
@@ -36,6 +38,8 @@ class TrackingTable:
 
     def __init__(self, max_bytes: int) -> None:
         self._max_bytes = max_bytes
+        self.max_keys = MAX_KEYS
+        """The limit on the number of keys, which ``limit_keys`` changes; 0 is no limit."""
         self._bytes = 0
         self._by_key: OrderedDict[bytes, dict[Reader, None]] = OrderedDict()
         self._by_prefix: dict[bytes, dict[Reader, None]] = {}
@@ -45,6 +49,19 @@ class TrackingTable:
     def __len__(self) -> int:
         """Return the number of readers."""
         return len(self._keys_of)
+
+    def statistics(self) -> dict[str, int]:
+        """Return the table's fields of ``INFO stats``."""
+        return {
+            "tracking_total_keys": len(self._by_key),
+            "tracking_total_items": sum(map(len, self._keys_of.values())),
+            "tracking_total_prefixes": len(self._by_prefix),
+        }
+
+    def limit_keys(self, max_keys: int) -> None:
+        """Change the limit on the number of keys, and invalidate those beyond it."""
+        self.max_keys = max_keys
+        self._evict()
 
     def add(self, reader: Reader, prefixes: Sequence[bytes]) -> None:
         """Register a reader, or replace the prefixes of which it is sent every change."""
@@ -83,8 +100,11 @@ class TrackingTable:
             known.add(key)
             self._by_key[key][reader] = None
             self._bytes += READER_BYTES + len(key)
-            while self._bytes > self._max_bytes:
-                self._invalidate_key(EVICTED, next(iter(self._by_key)))
+            self._evict()
+
+    def _evict(self) -> None:
+        while self._bytes > self._max_bytes or 0 < self.max_keys < len(self._by_key):
+            self._invalidate_key(EVICTED, next(iter(self._by_key)))
 
     def invalidate(self, events: Sequence[Event] | None) -> None:
         """Notify the readers of the keys that have changed; of all keys, for ``None``."""
