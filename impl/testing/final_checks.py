@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
 
+from impl.node.compaction import CompactionLimits
+from impl.storage.snapshots import Reference
 from impl.storage.storage import WAL_BYTES
 from impl.testing.background import until
 from impl.testing.log_capture import Log
@@ -18,6 +20,8 @@ MAX_JOURNAL_BYTES = 3 * WAL_BYTES
 """For a log that is compacted often."""
 MAX_SNAPSHOTS = 3
 """The latest one, one that is being written, and one that is being received."""
+SPARE_ENTRIES = 60
+"""A log may keep these for a peer's snapshot transfer, whose end is not worth waiting for."""
 PROTOCOL_ERROR = "an impossible message"
 DATA_LOSS = "has lost entries", "older copy", "leads without"
 LOCAL_ATTRIBUTES = {
@@ -105,6 +109,27 @@ async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
 
     await until(loop, lambda: not busy(), RECOVERY_S)
     assert not busy(), f"requests stay queued without any client: at {busy()}"
+
+
+async def check_compacted(
+    loop: NetworkLoop, nodes: Sequence[ServerNode], limits: CompactionLimits
+) -> None:
+    """Check that no log stays much longer than the length at which a snapshot is due."""
+
+    def is_long(node: Node) -> bool:
+        log = node.raft.server.log
+        snapshot_bytes = Reference.of(log.snapshot.data).size if log.snapshot else 0
+        due = limits.entries * max(1, snapshot_bytes / limits.bytes)
+        return len(log.entries) > due + limits.trailing_entries + SPARE_ENTRIES
+
+    def long_logs() -> list[str]:
+        return [str(node) for node in nodes if is_long(node)]
+
+    deadline = loop.now + RECOVERY_S
+    while long_logs():
+        assert loop.now < deadline, f"a log is not compacted: at {long_logs()}"
+        await nodes[0].ask("SET", "probe", "1")  # a snapshot is used once some entries follow it
+        await asyncio.sleep(0.1)
 
 
 async def check_closed_connections(loop: NetworkLoop) -> None:

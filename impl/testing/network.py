@@ -134,6 +134,18 @@ class Endpoint(asyncio.Transport):
         """Whether a middlebox has silently dropped this connection."""
         self._is_writer_paused = self._is_paused = self._is_closing = self._has_ended = False
 
+    @property
+    def is_between_machines(self) -> bool:
+        """Whether neither end belongs to a client."""
+        return self.machine is not None and self.other.machine is not None
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether a fault, which may have ended, still delays the data to this end."""
+        usual_s = LATENCY_S[1] + self._loop.distance_s.get(self._way, 0)
+        delays_s = (max(due, self._loop.now) - sent for sent, due, _ in self._incoming)
+        return self.hangs or max(delays_s, default=0) > usual_s
+
     # --- The transport interface ---------------------------------------------------------------
 
     def write(self, data: Any) -> None:

@@ -37,6 +37,7 @@ class Situation(StrEnum):
     FORWARD_REFUSED = "forwarded write refused"
     FORWARD_UNKNOWN = "forwarded write with unknown outcome"
     FORWARD_LOCATED = "forwarded write answered by log position"
+    FAULT_MASKED = "follower failed unnoticed by other nodes' clients"
 
     SESSION_RETRY = "session retried a request"
     SESSION_EXPIRED = "session evicted"

@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 from random import Random
 from typing import Literal, TypeVar
 
-from impl.testing import fault_report_checks, final_checks, small_limits
+from impl.testing import fault_report_checks, final_checks, promptness, small_limits
 from impl.testing.background import Background, Work, until
 from impl.testing.clients import History
 from impl.testing.clusters import Operator
@@ -18,7 +18,9 @@ from impl.testing.injection import Injector
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.monitors.deadlines import watch_deadlines
 from impl.testing.monitors.detection import Detector
+from impl.testing.monitors.disk_use import DiskUse
 from impl.testing.monitors.durability import DiskModel
+from impl.testing.monitors.messages import MessageMonitor
 from impl.testing.monitors.reads import ReadMonitor
 from impl.testing.nodes import Node, ServerNode
 from impl.testing.properties import Monitor
@@ -57,8 +59,8 @@ class System:
         self.situations = Situations()
         self.situations.listeners.append(self.timeline.note_situation)
 
-        self._drawn_limits = small_limits.draw(random)
-        self.limits = small_limits.server_limits(self._drawn_limits)
+        self.drawn_limits = small_limits.draw(random)
+        self.limits = small_limits.server_limits(self.drawn_limits)
         settings = {"heartbeat": HEARTBEAT, "request_timeout": random.choice(["1s", "2s"])}
         self.operator = Operator(self.loop, self._simulation.disks, size, **settings)
         self._draw_network()
@@ -72,6 +74,8 @@ class System:
 
         self._properties = Monitor(self.loop)
         self._monitors: dict[Node, tuple[DiskModel, ReadMonitor]] = {}
+        self._disk_use: dict[Node, DiskUse] = {}
+        MessageMonitor(self.operator)
         self.committed_log = CommittedLog(self.operator, self.limits.store)
         Detector(self.operator, self.situations)
         self.operator.for_each_node(self._set_up)
@@ -96,6 +100,7 @@ class System:
         node.on_start.append(watch_deadlines)
         disk = DiskModel(self._simulation, node, self.situations)
         self._monitors[node] = disk, ReadMonitor(self.loop, node)
+        self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)
 
     def _on_step(self, node: Node, step: Step) -> None:
         self._properties.observe(node, step)
@@ -170,7 +175,7 @@ class System:
         self.note("failure")
         if type(failure) is AssertionError:
             failure.args = (self._properties.with_node_names(str(failure)),)
-        limits = ", ".join(f"{path}={value}" for path, value in self._drawn_limits.items())
+        limits = ", ".join(f"{path}={value}" for path, value in self.drawn_limits.items())
         failure.add_note("\n" + textwrap.fill(f"Limits: {limits}", 100, subsequent_indent="  "))
         failure.add_note(self.timeline.report(self.operator.nodes))
 
@@ -209,12 +214,15 @@ class System:
         self.injector.is_healthy = True
 
     async def _finish(self) -> None:
-        """Heal, and check that all that was acknowledged is on the disks."""
+        """Heal, and check that the disks have all that was acknowledged, and little else."""
         await self.heal()
+        await promptness.check_prompt(self.loop, self.voters())
+        await final_checks.check_compacted(self.loop, self.voters(), self.limits.node.compaction)
         self.note("all nodes lose power")
         for node in self.operator.nodes:
             self.injector.record("blackout", node)
             cut_power(node, self._random)
+            self._disk_use[node].check_journal()
             node.start()
         await self._check_recovered()
 

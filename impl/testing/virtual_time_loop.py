@@ -39,6 +39,8 @@ class Machine:
         """Whether it has died inside a callback, the rest of which must have no effect."""
         self.jobs: defaultdict[object, deque[Job]] = defaultdict(deque)
         """The queue of each of its threads."""
+        self.jobs_due_at = 0.0
+        """When the slowest job that has begun will end, unless the disk hangs."""
         self.slept_s = 0.0
         """The time that it has spent suspended, which delays its timers."""
         self.pauses = 0
@@ -227,7 +229,8 @@ class Loop(asyncio.BaseEventLoop):
         jobs = machine.jobs[executor]
 
         def schedule() -> None:
-            self.call_later(self.random.uniform(*machine.disk.takes_s), run)
+            timer = self.call_later(self.random.uniform(*machine.disk.takes_s), run)
+            machine.jobs_due_at = max(machine.jobs_due_at, timer.when)
 
         def run() -> None:
             if machine.disk.hangs:

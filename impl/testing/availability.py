@@ -1,0 +1,78 @@
+"""Check that the clients of the other nodes do not notice the fault of one follower."""
+
+from __future__ import annotations
+
+import asyncio
+from math import inf
+from random import Random
+
+from impl.testing import disk, promptness
+from impl.testing.background import until
+from impl.testing.final_checks import RECOVERY_S
+from impl.testing.nodes import ServerNode
+from impl.testing.promptness import READ, WRITE
+from impl.testing.situations import Situation
+from impl.testing.system_under_test import System
+
+FAULTS = [
+    *("crash", "power_loss", "restart", "reset_connections"),
+    *("pause", "isolate", "slow_link", "hung_disk", "full_disk"),
+]
+COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
+"""What each client sends as the fault begins, and again as it ends."""
+
+
+async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
+    """Inject a fault into a follower of a healed cluster. All other nodes must stay prompt."""
+    if len(system.voters()) < 3 or system.injector.wrong_clocks:
+        return
+    is_quiet = await until(system.loop, lambda: _is_quiet(system), RECOVERY_S)
+    assert is_quiet, "the members of a healed cluster do not all reach each other"
+    await promptness.check_prompt(system.loop, system.voters())
+    leader, random = system.node("leader"), Random(variant)
+    victim = random.choice([node for node in system.voters() if node is not leader])
+    others = [node for node in system.voters() if node is not victim]
+    term = leader.raft.server.current_term
+
+    system.injector.record(fault, victim)
+    clients = asyncio.create_task(_use(system, others))
+    await asyncio.sleep(random.uniform(0.005, 0.02))
+    async with system.injector.nemesis.inject(fault, victim, random) as description:
+        system.note(description)
+        problem = await clients
+        await asyncio.sleep(lasts_s)
+    system.note(f"ends: {description}")
+    problem = problem or await _use(system, others)
+    assert not problem, f"clients notice the fault of another node: {description}, and {problem}"
+    has_stayed = leader.leads and leader.raft.server.current_term == term
+    assert has_stayed, f"the fault of a follower deposes the leader: {description}"
+    system.situations.reach(Situation.FAULT_MASKED)
+
+
+def _is_quiet(system: System) -> bool:
+    """Return whether all voters are connected, and no earlier fault holds up data or disk jobs."""
+    voters = system.voters()
+    for node in voters:
+        failures = node.process.peers.failures()
+        if node.problems() or any(other.member in failures for other in voters):
+            return False
+        if node.machine.jobs_due_at > system.loop.now + disk.LATENCY_S[1]:
+            return False
+    return not any(end.is_held_up for end in system.loop.connections if end.is_between_machines)
+
+
+async def _use(system: System, nodes: list[ServerNode]) -> str:
+    """Run a client at each node, and describe a request that has failed or was late."""
+    within_s = len(nodes) * promptness.limit_s(system.loop)
+    if "node.compaction.max_bytes" in system.drawn_limits:
+        within_s = inf  # writes wait whenever the log is full
+    lagging = []
+
+    def note_lagging(situation: Situation, node: object) -> None:
+        if node in nodes and situation in (Situation.SECOND_PIECE, Situation.INSTALLATION):
+            lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
+
+    system.situations.listeners.append(note_lagging)
+    problems = await asyncio.gather(*(promptness.probe(n, COMMANDS, within_s) for n in nodes))
+    system.situations.listeners.remove(note_lagging)
+    return "" if lagging else max(problems)
