@@ -226,8 +226,8 @@ class Link:
             await connection.closed
         finally:
             connection.transport.abort()
-        was_up = self.connection is connection
-        self.connection = self.answer = None
+            was_up = self.connection is connection
+            self.connection = self.answer = None  # also if cancelled, or the two form a cycle
         self._peers.recheck_duplicates(self.peer)
         if not was_up:
             return connection.refusal or NO_HANDSHAKE[context is not None]
