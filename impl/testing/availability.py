@@ -6,9 +6,7 @@ import asyncio
 from math import inf
 from random import Random
 
-from impl.testing import disk, promptness
-from impl.testing.background import until
-from impl.testing.final_checks import RECOVERY_S
+from impl.testing import promptness
 from impl.testing.nodes import ServerNode
 from impl.testing.promptness import READ, WRITE
 from impl.testing.situations import Situation
@@ -26,8 +24,6 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
     """Inject a fault into a follower of a healed cluster. All other nodes must stay prompt."""
     if len(system.voters()) < 3 or system.injector.wrong_clocks:
         return
-    is_quiet = await until(system.loop, lambda: _is_quiet(system), RECOVERY_S)
-    assert is_quiet, "the members of a healed cluster do not all reach each other"
     await promptness.check_prompt(system.loop, system.voters())
     leader, random = system.node("leader"), Random(variant)
     victim = random.choice([node for node in system.voters() if node is not leader])
@@ -47,18 +43,6 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
     has_stayed = leader.leads and leader.raft.server.current_term == term
     assert has_stayed, f"the fault of a follower deposes the leader: {description}"
     system.situations.reach(Situation.FAULT_MASKED)
-
-
-def _is_quiet(system: System) -> bool:
-    """Return whether all voters are connected, and no earlier fault holds up data or disk jobs."""
-    voters = system.voters()
-    for node in voters:
-        failures = node.process.peers.failures()
-        if node.problems() or any(other.member in failures for other in voters):
-            return False
-        if node.machine.jobs_due_at > system.loop.now + disk.LATENCY_S[1]:
-            return False
-    return not any(end.is_held_up for end in system.loop.connections if end.is_between_machines)
 
 
 async def _use(system: System, nodes: list[ServerNode]) -> str:

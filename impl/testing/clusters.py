@@ -14,6 +14,7 @@ from impl.membership import recovery_commands
 from impl.membership.change_commands import Refusal
 from impl.testing.disks import Disks
 from impl.testing.final_checks import agree
+from impl.testing.names import DOMAIN
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import EmbeddedNode, M, Node, ReplicaNode, ServerNode
 from spec.identity import numbers_in
@@ -36,7 +37,8 @@ class Cluster(ABC, Generic[N]):
         self._disks = disks
         self._spare_addresses = (f"127.0.0.1:{port}" for port in count(8501))
         self._spare_ports = count(6001)
-        self._places = {member: f"127.0.0.1:{8000 + member}" for member in range(1, size + 1)}
+        self._has_host_names = False
+        self._places = {member: self._first_place(member) for member in range(1, size + 1)}
         """The peer address of each member."""
         self._setups: list[Callable[[N], None]] = []
         self._observers: list[Callable[[Node, Step], None]] = []
@@ -56,6 +58,18 @@ class Cluster(ABC, Generic[N]):
         for setup in self._setups:
             setup(node)
         return node
+
+    def _first_place(self, member: int) -> str:
+        host = f"n{member}{DOMAIN}" if self._has_host_names else "127.0.0.1"
+        return f"{host}:{8000 + member}"
+
+    def use_host_names(self) -> None:
+        """Let the members know each other by name. Call it before the first start."""
+        self._has_host_names = True
+        self._places = {member: self._first_place(member) for member in self._places}
+        self.for_each_node(
+            lambda node: node.flags.update(members=self.members(), insecure_peers="true")
+        )
 
     def members(self) -> str:
         """Return the ``--members`` setting for the present nodes."""
@@ -115,7 +129,7 @@ class Cluster(ABC, Generic[N]):
 
     def prepare(self, member: int, *, joins: bool = True) -> N:
         """Return a new node that is not started yet."""
-        self._places[member] = f"127.0.0.1:{8000 + member}"
+        self._places[member] = self._first_place(member)
         node = self._node(member, joins=joins)
         self.nodes.append(node)
         return node

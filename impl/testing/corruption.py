@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from impl.member import TICK_S
+from impl.member import TICK_S, open_directory
+from impl.storage.application_marker import bind_directory
+from impl.storage.files import DirectoryInUse
 from impl.storage.snapshots import Reference
 from impl.testing.background import until
 from impl.testing.final_checks import RECOVERY_S
@@ -33,6 +37,8 @@ async def corrupt_while_stopped(system: System, node: ServerNode, random: Random
         return
     system.injector.record("corruption", node)
     with nemesis.occupy(node, "process"), nemesis.occupy(node, "disk"):
+        if node.raft.refusal is None:  # otherwise it may be stopping
+            _check_second_process_is_refused(node)
         await _opens(node)  # this updates a watermark that a full disk has left behind
         intact = node.copy()
         node.may_fail = True
@@ -44,9 +50,35 @@ async def corrupt_while_stopped(system: System, node: ServerNode, random: Random
                 system.situations.reach(Situation.DAMAGE_REFUSED)
             shutil.rmtree(node.place)
             shutil.copytree(intact, node.place)
+        await _check_wrong_directory_is_refused(node, random)
+        shutil.rmtree(node.place)
+        intact.rename(node.place)
         node.settle()
         node.may_fail = False
         nemesis.restart(node)
+
+
+def _check_second_process_is_refused(node: ServerNode) -> None:
+    with suppress(DirectoryInUse):
+        open_directory(node.process.settings).close()
+        raise AssertionError(f"a second process can open a directory: that of {node}")
+
+
+async def _check_wrong_directory_is_refused(node: ServerNode, random: Random) -> None:
+    """Check that a node does not start on an intact directory that is not meant for it."""
+    flags, watermark = node.flags.copy(), node.data / "store" / "watermark"
+    match mistake := random.choice(["application", "format", "cluster", "type of file"]):
+        case "application":
+            bind_directory(other := node.place / "other", "Replica")
+            shutil.copytree(other, node.data, dirs_exist_ok=True)
+        case "format":
+            watermark.write_bytes(re.sub(rb"\d\n", b"9\n", watermark.read_bytes(), count=1))
+        case "cluster":
+            node.flags["cluster"] = "another"
+        case _:
+            node.flags["data_dir"] = str(watermark)
+    assert not await _opens(node), f"a wrong directory is accepted: another {mistake} at {node}"
+    node.flags = flags
 
 
 async def _opens(node: ServerNode) -> bool:

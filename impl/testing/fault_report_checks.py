@@ -62,12 +62,15 @@ REPORTS = {
     "isolate": Report("no-quorum", is_ready=False, missed_by=ALL),
     "cut_link": Report(missed_by=1),
     "wrong_port": Report("unreachable", is_ready=False, missed_by=ALL),
+    "wrong_certificate": Report("no-quorum", is_ready=False, missed_by=ALL),
+    "drop_messages": Report("no-quorum", is_ready=False),
     "slow_link": Report("slow-link"),
 }
 UNREPORTED = {
     "blackout": "no node runs that could report it",
     "partition": "with three nodes it is the same as isolate",
     "bad_return": "it is a crash followed by a bad disk",
+    "new_ip_address": "without host names it is only a restart",
     "transfer": "the operator does it",
     "replace": "the operator does it",
     "hung_connection": "it does not last: the connection is reopened",

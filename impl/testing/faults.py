@@ -16,6 +16,7 @@ from typing import Any
 from impl.testing import stray_connections
 from impl.testing.clusters import Cluster, Operator
 from impl.testing.disk import LATENCY_S
+from impl.testing.names import Answer
 from impl.testing.network import Direction
 from impl.testing.nodes import Node, ServerNode
 
@@ -85,7 +86,7 @@ class Fault:
     loses_data: bool
     """Whether the node loses its directory, which a cluster of one does not survive."""
     needs_operator: bool
-    """Whether it sends ``RAFT`` commands, which embedded replicas do not serve."""
+    """Whether it applies only to servers, as one that sends ``RAFT`` commands does."""
 
 
 FAULTS: dict[str, Fault] = {}
@@ -390,6 +391,49 @@ async def reused_address(nemesis: Nemesis, node: Node, random: Random) -> AsyncI
     async with stray_connections.listen_in_place_of(node, random):
         yield f"{node} is killed, and another program gets its address"
     nemesis.restart(node)
+
+
+@fault("process")
+async def new_ip_address(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    """Restart a node, at a new IP address if it has a host name, as Kubernetes restarts a pod."""
+    names, host = nemesis.loop.names, node.process.settings.peer_address.host
+    node.kill()
+    old = names.address_of(host)
+    names.renumber(host)
+    new = names.address_of(host)
+    answers = {
+        "returns the old address": Answer((old,)),
+        "returns both addresses": Answer((old, new)),
+        "is slow": Answer((new,), takes_s=2.5),
+        "fails": Answer(()),
+    }
+    behaviour = random.choice(list(answers))
+    names.wrong_answers[host] = answers[behaviour]
+    nemesis.restart(node)
+    yield f"{node} restarts at {new}, and the name server {behaviour}"
+    names.wrong_answers.pop(host, None)
+
+
+@fault("process", needs_operator=True)
+async def wrong_certificate(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    assert isinstance(node, ServerNode)
+    right = node.authority
+    node.kill()
+    node.authority = random.choice([each for each in (None, "other") if each != right])
+    nemesis.restart(node)
+    yield f"{node} restarts with {'a foreign' if node.authority else 'no'} certificate"
+    node.kill()
+    node.authority = right
+    nemesis.restart(node)
+
+
+@fault("network")
+async def drop_messages(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    """Lose messages while the connections stay open, as the partitions of ``cluster up`` do."""
+    peers = node.process.peers
+    peers.is_cut_off = True
+    yield f"{node} drops all messages from and to its peers"
+    peers.is_cut_off = False
 
 
 @fault("network")

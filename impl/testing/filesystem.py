@@ -11,6 +11,7 @@ them from the page cache, but no later fsync writes them unless they are modifie
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
@@ -22,6 +23,7 @@ from weakref import finalize
 
 import apsw
 
+F_FULLFSYNC = 51
 PAGE = 4096
 ZEROS = bytes(PAGE)
 """All empty pages share this memory, since most of a write-ahead log is empty."""
@@ -101,6 +103,24 @@ class FileSystem(apsw.VFS):
     def _patch(self, owner: object, name: str, replacement: object) -> None:
         self._cleanup.callback(setattr, owner, name, getattr(owner, name))
         setattr(owner, name, replacement)
+
+    def imitate_macos(self, *, has_full_fsync: bool) -> None:
+        """Offer ``F_FULLFSYNC``. If the file system has it, ``fsync`` makes nothing durable."""
+        original = fcntl.fcntl
+
+        def control(descriptor: int, command: int, *arguments: Any) -> object:
+            if command != F_FULLFSYNC:
+                return original(descriptor, command, *arguments)
+            if not has_full_fsync:
+                raise OSError(errno.ENOTSUP, "Operation not supported")
+            self._fsync(descriptor)
+            return 0
+
+        vars(fcntl)["F_FULLFSYNC"] = F_FULLFSYNC
+        self._cleanup.callback(delattr, fcntl, "F_FULLFSYNC")
+        self._patch(fcntl, "fcntl", control)
+        if has_full_fsync:
+            self._patch(os, "fsync", lambda _: None)
 
     def before_operation(self, path: str) -> None:
         """Raise ``OSError`` if the process ends before this write, fsync, rename or removal."""

@@ -5,17 +5,22 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
+from pathlib import Path
 
 from impl.node.compaction import CompactionLimits
+from impl.storage.files import locked_descriptors
 from impl.storage.snapshots import Reference
 from impl.storage.storage import WAL_BYTES
 from impl.testing.background import until
+from impl.testing.disk import LATENCY_S
 from impl.testing.log_capture import Log
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import Node, ServerNode
 
 RECOVERY_S = 25.0
 """The longest that recovery may take: two connections may hang one after the other."""
+AFTERMATH_S = 0.7
+"""Long enough to reconnect, and for the messages that were held up to have their effect."""
 MAX_JOURNAL_BYTES = 3 * WAL_BYTES
 """For a log that is compacted often."""
 MAX_SNAPSHOTS = 3
@@ -33,6 +38,7 @@ LOCAL_ATTRIBUTES = {
     "quota": "a setting of this node",
     "_sorted_keys": "an index for this node's watchers",
     "_quiet": "belongs to this node's watchers",
+    "_skipped": "spares this node's watchers a TRIMMED after a restore",
     "_image": "belongs to the snapshot that this node is writing",
 }
 """The attributes of the key-value store that are not replicated, each with the reason."""
@@ -49,6 +55,26 @@ async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
             return
         by_node = dict(zip(map(str, nodes), views, strict=True))
         assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
+
+
+async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Wait until the nodes are all connected, and no past fault holds up data or disk jobs."""
+
+    def unrest() -> str:
+        for node in nodes:
+            failures = node.process.peers.failures()
+            if any(other.member in failures for other in nodes):
+                return f"{node} cannot reach {failures}"
+            if node.machine.jobs_due_at > loop.now + LATENCY_S[1] or node.raft.snapshot_failure:
+                return f"{node} waits for its disk"
+        machines = {node.machine for node in nodes}
+        ends = [end for end in loop.connections if {end.machine, end.other.machine} <= machines]
+        return "a connection hangs" if any(end.is_held_up for end in ends) else ""
+
+    if unrest():
+        assert await until(loop, lambda: not unrest(), RECOVERY_S), f"a fault lasts: {unrest()}"
+        await asyncio.sleep(AFTERMATH_S)
+        await agree(loop, nodes)
 
 
 def check_replicas(nodes: Sequence[Node]) -> None:
@@ -130,6 +156,20 @@ async def check_compacted(
         assert loop.now < deadline, f"a log is not compacted: at {long_logs()}"
         await nodes[0].ask("SET", "probe", "1")  # a snapshot is used once some entries follow it
         await asyncio.sleep(0.1)
+
+
+async def check_descriptors(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Check that each node locks its directory, and keeps two connections per peer at most."""
+    locked = {Path(f"/proc/self/fd/{descriptor}").resolve() for descriptor in locked_descriptors()}
+    for node in nodes:
+        assert node.data / "lock" in locked, f"a directory is not locked: that of {node}"
+
+    def leaking() -> list[str]:
+        peers = {str(node): node.process.peers for node in nodes}
+        return [name for name, its in peers.items() if len(its.descriptors()) > 2 * len(its.links)]
+
+    await until(loop, lambda: not leaking(), RECOVERY_S)
+    assert not leaking(), f"unused connections between peers stay open: at {leaking()}"
 
 
 async def check_closed_connections(loop: NetworkLoop) -> None:

@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import cached_property
 from random import Random
+from ssl import SSLContext
 from types import SimpleNamespace
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from impl.testing.certificates import shake_hands
 from impl.testing.log_capture import Log
 from impl.testing.monitors.stable_leader import StableLeader
+from impl.testing.names import NameServer
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Call, Loop, Machine
 
 LATENCY_S = 0.0005, 0.002
-TCP_TIMEOUT_S = 10.0
-"""The kernel closes a connection that has made no progress for this long."""
+TCP_TIMEOUT_S, RETRANSMISSION_S = 10.0, 900.0
+"""How long a connection may make no progress: a client's, and a peer's without TCP_USER_TIMEOUT."""
 WINDOW = 1 << 16
 """How many bytes may be in flight or unread before they count as the sender's write buffer."""
 
@@ -43,8 +47,11 @@ class NetworkLoop(Loop):
         self.connections: list[Endpoint] = []
         self.closed: WeakKeyDictionary[asyncio.Protocol, Machine] = WeakKeyDictionary()
         """The protocols of the machines' closed connections, for as long as they are not freed."""
-        self._listeners: dict[tuple[str, int], tuple[Machine, Factory]] = {}
+        self._listeners: dict[tuple[str, int], tuple[Machine, Factory, SSLContext | None]] = {}
         self._ports = 40_000
+        self.names = NameServer()
+        self.wiretap: Callable[[Machine | None, Machine | None, bytes], None] | None = None
+        """Called with the sender, the receiver and the data of each write."""
         self.log = Log(self)
         self.stable_leader = StableLeader(self)
         """The monitor that all nodes share."""
@@ -57,14 +64,14 @@ class NetworkLoop(Loop):
         self._listeners.clear()
 
     async def create_server(  # type: ignore[override]
-        self, factory: Factory, host: str, port: int, **_: object
+        self, factory: Factory, host: str, port: int, ssl: SSLContext | None = None, **_: object
     ) -> SimpleNamespace:
-        place, machine = (host, port), CURRENT_MACHINE.get()
+        place, machine = (self.names.address_of(host), port), CURRENT_MACHINE.get()
         assert machine is not None, "only a simulated machine can listen"
         listener = self._listeners.get(place)
         if listener is not None and not listener[0].is_dead:
             raise OSError(98, "Address already in use")
-        self._listeners[place] = machine, factory
+        self._listeners[place] = machine, factory, ssl
 
         async def closed() -> None:
             """Return at once, since a simulated listener needs no time to close."""
@@ -74,10 +81,10 @@ class NetworkLoop(Loop):
         )
 
     async def create_connection(  # type: ignore[override]
-        self, factory: Factory, host: str, port: int, **_: object
+        self, factory: Factory, host: str, port: int, ssl: SSLContext | None = None, **_: object
     ) -> tuple[Endpoint, asyncio.Protocol]:
         """Connect to a listener. While the link is partitioned, keep trying."""
-        here = CURRENT_MACHINE.get()
+        here, host = CURRENT_MACHINE.get(), self.names.address_of(host)
         while True:
             listener = self._listeners.get((host, port)) or self._listeners.get(("0.0.0.0", port))
             way = name_of(here), name_of(listener[0] if listener else None)
@@ -87,7 +94,8 @@ class NetworkLoop(Loop):
             await asyncio.sleep(0.2)
         if listener is None or listener[0].is_dead:
             raise ConnectionRefusedError(111, "Connection refused")
-        machine, accept = listener
+        machine, accept, listening = listener
+        certificates = shake_hands(ssl, listening)
         self._ports += 1
         one, other = (
             Endpoint(self, here, (host, port)),
@@ -95,6 +103,8 @@ class NetworkLoop(Loop):
         )
         one.other, other.other = other, one
         self.connections += one, other
+        for end, certificate in zip((one, other), certificates, strict=True):
+            end.info.update(peercert=certificate, socket=Socket() if here else None)
 
         def accepted() -> None:
             other.protocol = accept()
@@ -111,6 +121,24 @@ def name_of(machine: Machine | None) -> str:
     return machine.name if machine else "clients"
 
 
+class Socket:
+    """The options of one end of a connection between machines."""
+
+    family = socket.AF_INET
+
+    def __init__(self) -> None:
+        self.timeout_s = RETRANSMISSION_S
+
+    def setsockopt(self, level: int, option: int, value: int) -> None:
+        """Set an option. Only ``TCP_USER_TIMEOUT`` has an effect."""
+        if (level, option) == (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT):
+            self.timeout_s = value / 1000 or RETRANSMISSION_S
+
+    def fileno(self) -> int:
+        """Return -1, since there is no descriptor."""
+        return -1
+
+
 class Endpoint(asyncio.Transport):
     """One end of a connection."""
 
@@ -118,7 +146,9 @@ class Endpoint(asyncio.Transport):
     other: Endpoint
 
     def __init__(self, loop: NetworkLoop, machine: Machine | None, peer: tuple[str, int]) -> None:
-        super().__init__({"peername": peer})
+        self.info: dict[str, Any] = {"peername": peer}
+        """What ``get_extra_info`` returns."""
+        super().__init__(self.info)
         self._loop = loop
         self.machine = machine
         self._random = Random(loop.random.random())
@@ -135,11 +165,6 @@ class Endpoint(asyncio.Transport):
         self._is_writer_paused = self._is_paused = self._is_closing = self._has_ended = False
 
     @property
-    def is_between_machines(self) -> bool:
-        """Whether neither end belongs to a client."""
-        return self.machine is not None and self.other.machine is not None
-
-    @property
     def is_held_up(self) -> bool:
         """Whether a fault, which may have ended, still delays the data to this end."""
         usual_s = LATENCY_S[1] + self._loop.distance_s.get(self._way, 0)
@@ -150,6 +175,8 @@ class Endpoint(asyncio.Transport):
 
     def write(self, data: Any) -> None:
         if data and not self._is_closing and not (self.machine and self.machine.has_crashed):
+            if self._loop.wiretap is not None:
+                self._loop.wiretap(self.machine, self.other.machine, data)
             self._unread += len(data)
             share = self._loop.split_share
             while share and len(data) > 1 and self._random.random() < share:
@@ -216,7 +243,8 @@ class Endpoint(asyncio.Transport):
         if self._is_paused or self._has_ended:
             return
         if self.hangs or self.other.hangs or (loop.cut and self._way in loop.cut):
-            if loop.now - self._incoming[0][0] > TCP_TIMEOUT_S:
+            sender = self.other.info["socket"]
+            if loop.now - self._incoming[0][0] > (sender.timeout_s if sender else TCP_TIMEOUT_S):
                 self.reset_connection()
             else:
                 self._schedule(loop.now + 0.2)

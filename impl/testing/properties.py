@@ -131,7 +131,7 @@ class Monitor:
             if prop.predicate(step) is False:
                 self._report(prop, f"{node} handles {step.event}")
         if step.after is not step.before:
-            cluster = self._clusters[node.process.admission.identity.cluster]
+            cluster = self._clusters[_cluster_of(node)]
             self._record(cluster, step)
             lost = node.process.admission.evidence.declared_lost
             if isinstance(step.event, Receive) and step.event.source in lost:
@@ -195,6 +195,13 @@ class Monitor:
 
     def _report(self, prop: SpecProperty, where: str) -> None:
         self._loop.errors.append(f"{prop.name} is violated ({prop.title}): {where[:400]}")
+
+
+def _cluster_of(node: Node) -> ClusterId | None:
+    """Return a node's cluster ID; an empty one for a cluster that is older than its ID."""
+    identity = node.process.admission.identity
+    lacks_id = identity.cluster is None and identity.server_id is not None
+    return frozenset() if identity.is_upgraded or lacks_id else identity.cluster
 
 
 def _standing(server: Server) -> tuple[object, ...]:

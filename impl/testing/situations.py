@@ -49,6 +49,7 @@ class Situation(StrEnum):
     LOCK_EXPIRED = "lock expired and taken again"
 
     GRACEFUL_STOP = "graceful stop"
+    COMMAND_REFUSED = "wrong administrative commands refused"
     NEW_DISK = "node rejoined with an empty disk"
     BACKUP = "backup saved"
     RESTORE = "cluster restored from a backup"

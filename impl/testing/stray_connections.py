@@ -14,10 +14,11 @@ from msgspec import msgpack
 from impl.testing.disk import Disk
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Machine
-from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardFailed, Hello, Offer
+from impl.transport.legacy import TIME_BIT
+from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardDone, ForwardFailed, Hello, Offer
 from spec.identity import Identity, Introduction
 from spec.messages import StaleTerm
-from spec.state import ServerId, Term
+from spec.state import Index, ServerId, Term
 
 PATIENCE_S = 0.1
 CONNECTIONS = 16
@@ -31,12 +32,19 @@ async def connect(node: Node, peer: Node, random: Random) -> None:
     address = node.process.settings.peer_address
     hello = replace(node.process.peers.hello, sender=ServerId(peer.member), address="")
 
+    context = node.process.peers.security.connecting()  # its certificate does not name the peer
+    must_be_ignored = context is not None and peer is not node
+
     async def send(data: bytes) -> None:
         with suppress(OSError):
             async with asyncio.timeout(PATIENCE_S):
-                reader, writer = await asyncio.open_connection(address.host, address.port)
+                reader, writer = await asyncio.open_connection(
+                    address.host, address.port, ssl=context
+                )
                 try:
                     writer.write(data)
+                    if await reader.read(1) and data.startswith(HANDSHAKE.frame(hello)):
+                        assert not must_be_ignored, f"a wrong certificate is accepted: by {node}"
                     await reader.read()
                 finally:
                     writer.transport.abort()
@@ -83,5 +91,8 @@ def _openings(hello: Hello, random: Random) -> list[bytes]:
         greeting + framed(msgpack.encode(["OfALaterVersion", []])),
         greeting + framed(msgpack.encode(["RequestVote", []])),
         greeting + PEER.frame(bad_offer),
+        greeting + PEER.frame(replace(bad_offer, reason="speaks 4")),  # release 0.2
+        greeting + PEER.frame(ForwardDone(request_id=TIME_BIT, index=Index(0), results=())),  # 0.1
+        greeting + PEER.frame(replace(bad_offer, request_id=TIME_BIT)),
         greeting + PEER.frame(Offer(introduction=stranger)),
     ]

@@ -13,6 +13,7 @@ from impl.testing import fault_report_checks, final_checks, promptness, small_li
 from impl.testing.background import Background, Work, until
 from impl.testing.clients import History
 from impl.testing.clusters import Operator
+from impl.testing.deployment import Deployment, Installer
 from impl.testing.faults import cut_power
 from impl.testing.injection import Injector
 from impl.testing.monitors.committed_log import CommittedLog
@@ -64,6 +65,8 @@ class System:
         settings = {"heartbeat": HEARTBEAT, "request_timeout": random.choice(["1s", "2s"])}
         self.operator = Operator(self.loop, self._simulation.disks, size, **settings)
         self._draw_network()
+        self.deployment = Deployment.draw(Random(f"deployment {seed}"))
+        self.installer = Installer(self.deployment, self._simulation, self.operator)
 
         self.history = History(self.timeline.now)
         self.traffic = Traffic(self.operator, self.history, self.situations, random)
@@ -176,7 +179,8 @@ class System:
         if type(failure) is AssertionError:
             failure.args = (self._properties.with_node_names(str(failure)),)
         limits = ", ".join(f"{path}={value}" for path, value in self.drawn_limits.items())
-        failure.add_note("\n" + textwrap.fill(f"Limits: {limits}", 100, subsequent_indent="  "))
+        for text in f"Deployment: {self.deployment}", f"Limits: {limits}":
+            failure.add_note("\n" + textwrap.fill(text, 100, subsequent_indent="  "))
         failure.add_note(self.timeline.report(self.operator.nodes))
 
     # --- The nodes ------------------------------------------------------------------------------
@@ -213,6 +217,11 @@ class System:
         await self._check_recovered()
         self.injector.is_healthy = True
 
+    async def settle(self) -> None:
+        """Heal, and wait until the last effects of all faults have passed."""
+        await self.heal()
+        await final_checks.check_quiet(self.loop, self.voters())
+
     async def _finish(self) -> None:
         """Heal, and check that the disks have all that was acknowledged, and little else."""
         await self.heal()
@@ -236,6 +245,7 @@ class System:
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
         await final_checks.check_queues(self.loop, self.voters())
+        await final_checks.check_descriptors(self.loop, nodes)
         await final_checks.check_closed_connections(self.loop)
         final_checks.check_logs(self.loop.log, allow_data_loss=self.may_report_data_loss)
         self.check_properties()

@@ -20,6 +20,7 @@ from typing import Any
 
 from impl.storage.files import StorageError
 from impl.testing.disk import Disk
+from impl.testing.threads import LockstepThreads
 
 Callback = Callable[..., object]
 Job = tuple[asyncio.Future[Any], Callback]
@@ -121,6 +122,11 @@ class Loop(asyncio.BaseEventLoop):
         """Violations and unexpected exceptions that no caller could receive."""
         self.cleanup = ExitStack()
         """Is closed with the loop."""
+        self._threads: LockstepThreads | None = None
+
+    def use_real_threads(self) -> None:
+        """Run each job on the thread of its executor, which is slower and gives the same run."""
+        self._threads = LockstepThreads(self.cleanup, self.errors)
 
     def _on_exception(self, context: dict[str, Any]) -> None:
         if not isinstance(context.get("exception"), StorageError | None):
@@ -245,7 +251,11 @@ class Loop(asyncio.BaseEventLoop):
             except Exception as error:
                 future.set_exception(error)
 
-        jobs.append((future, partial(func, *args)))
+        job = partial(func, *args)
+        if self._threads is not None and executor is not None:
+            self._threads.watch(executor)
+            job = partial(self._threads.run, executor, job)
+        jobs.append((future, job))
         if len(jobs) == 1:
             schedule()
         return future

@@ -32,8 +32,7 @@ class Resolver:
         if self._query is None:
             loop = asyncio.get_running_loop()
             self._query = loop.create_future()
-            # The loop's own look-up cannot be cancelled, and the process would wait for it.
-            threading.Thread(target=self._look_up, args=(loop,), daemon=True).start()
+            self._start_look_up(loop)
         await asyncio.wait([self._query], timeout=FRESH_S if self._known else FIRST_S)
         return list(self._known)
 
@@ -41,11 +40,18 @@ class Resolver:
         """Try this address first from now on, because it has worked."""
         self._known.sort(key=lambda each: each != address)
 
+    def _start_look_up(self, loop: asyncio.AbstractEventLoop) -> None:
+        # The loop's own look-up cannot be cancelled, and the process would wait for it.
+        threading.Thread(target=self._look_up, args=(loop,), daemon=True).start()
+
+    def _ask_name_server(self) -> list[str]:
+        answers = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
+        return [str(answer[4][0]) for answer in answers]
+
     def _look_up(self, loop: asyncio.AbstractEventLoop) -> None:
         addresses, cause = [], ""
         try:
-            answers = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
-            addresses = [str(answer[4][0]) for answer in answers]
+            addresses = self._ask_name_server()
         except (OSError, UnicodeError) as error:
             cause = getattr(error, "strerror", None) or str(error)
         with suppress(RuntimeError):  # the loop is closed

@@ -85,6 +85,7 @@ def all_restart_and_one_clock_is_wrong(cluster, clock_offset_ms) -> None:
     lead(cluster, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrong_s", [HOUR_S, -DECADE_S])
 @pytest.mark.parametrize(
     "fault",

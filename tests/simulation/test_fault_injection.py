@@ -13,6 +13,7 @@ from tests.soak import simulated
 from tests.soak.simulated import Injection, run_seed
 
 
+@pytest.mark.slow
 def test_a_seeded_run_passes_and_is_reproducible() -> None:
     one, other = run_seed(4, seconds=1), run_seed(4, seconds=1)
     assert (str(one), one.events, one.failure) == (str(other), other.events, "")

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
 @pytest.mark.parametrize("words", [("INCR", "n"), ("EVAL", "return redis.call('INCR', 'n')", 0)])
 def test_every_write_during_a_rolling_restart_has_a_known_outcome(

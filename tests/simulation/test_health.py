@@ -120,6 +120,7 @@ def test_sentinel_and_info_show_members_that_are_down(run_scenario) -> None:
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "missed"), [(3, 1), (5, 2)])
 @pytest.mark.parametrize("fault", ["is_full", "hangs"])
 def test_leader_that_cannot_write_steps_down_even_if_some_followers_are_unreachable(

@@ -160,6 +160,7 @@ def test_an_empty_member_has_no_vote_before_the_cluster_has_an_id(run_scenario, 
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("restores_without_id")
 def test_an_empty_member_gets_the_id_from_a_leader_with_a_slow_disk(run_scenario, tmp_path) -> None:
     async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
@@ -176,6 +177,7 @@ def test_an_empty_member_gets_the_id_from_a_leader_with_a_slow_disk(run_scenario
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("restores_without_id")
 @pytest.mark.parametrize("absence", ["down", "cut off", "outdated settings"])
 def test_an_absent_learner_gets_the_id_and_keeps_its_log(run_scenario, tmp_path, absence) -> None:
@@ -341,6 +343,7 @@ def test_one_of_three_members_cannot_take_over(run_scenario) -> None:
 # --- Stale copies -------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("are_marks_lost", [False, True])
 def test_a_copy_that_ran_alone_does_not_stop_the_majority(run_scenario, are_marks_lost) -> None:
     async def scenario(operator: Operator, first: ServerNode) -> None:
@@ -393,6 +396,7 @@ def test_volume_snapshots_of_all_nodes_continue_from_the_newest(run_scenario, as
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 def test_a_successor_whose_marks_are_lost_is_not_taken_for_replaced(run_scenario) -> None:
     async def scenario(operator: Operator, n1, n2, n3, n4, n5) -> None:
         await operator.remove(await operator.add())

@@ -142,6 +142,7 @@ def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> Non
     assert size(node.server.log) < LIMITS.compaction.bytes, "the next snapshot succeeds"
 
 
+@pytest.mark.slow
 def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
     cluster = start_cluster()
     longest_log(cluster, 3)

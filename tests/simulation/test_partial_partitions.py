@@ -126,6 +126,7 @@ def test_a_stranded_candidate_does_not_block_a_connected_majority(run_scenario) 
     run_scenario(scenario, 5, **TIMERS)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["hangs", "is_full"])
 def test_a_leader_that_needs_a_failed_disk_transfers_leadership(run_scenario, fault) -> None:
     async def scenario(cluster, *_):

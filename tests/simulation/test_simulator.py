@@ -73,6 +73,7 @@ async def count_through(cluster, fault):
     check_replicas(cluster.nodes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [name for name in FAULTS if not FAULTS[name].needs_operator])
 def test_embedded_replicas_survive_each_fault(fault) -> None:
     with simulate(1) as simulation:

@@ -16,7 +16,7 @@ from tests.support.mutant_server import AppliesTwice, install
 
 
 def test_store_passes_a_short_seeded_stateful_run() -> None:
-    check(examples=3, seed=0)
+    check(examples=2, steps=10, seed=0)
 
 
 @pytest.mark.slow

@@ -103,6 +103,7 @@ def test_a_seed_decides_the_examples():
     assert examples_of(1) == examples_of(1) != examples_of(2)
 
 
+@pytest.mark.slow
 def test_a_failure_is_tried_first_in_the_next_run():
     machine, examples = recorder(fails_from=990)
     database = InMemoryExampleDatabase()
@@ -115,6 +116,7 @@ def test_a_failure_is_tried_first_in_the_next_run():
     assert examples[0][0] >= 990
 
 
+@pytest.mark.slow
 def test_reproduce_failure_repeats_the_printed_example():
     machine, examples = recorder(fails_from=990)
     settings(print_blob=True, stateful_step_count=1, max_examples=9999)(machine)

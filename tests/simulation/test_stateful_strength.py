@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
+import threading
 from collections import Counter
 
 import pytest
 from click.testing import CliRunner
 from hypothesis.stateful import initialize
 
+from impl.node.node import Node
 from impl.redis.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
+from impl.testing.deployment import Deployment
+from impl.testing.repairs import ACCIDENTS
 from impl.testing.runner import run
 from impl.testing.situations import Situation
 from impl.testing.stateful import StoreMachine, check, replay
@@ -23,8 +27,12 @@ from tests.stateful_mutants.generated import generated
 
 @pytest.mark.slow
 def test_seeded_examples_reach_every_situation():
+    """Any change of timing gives other examples, so this runs as many as it needs, mostly 30.
+
+    It would miss a situation that one example in 30 reaches in fewer than one of a million runs.
+    """
     reached = Counter()
-    for seed in range(100, 300):
+    for seed in range(100, 600):
         reached += run(StoreMachine, examples=1, seed=seed)
         if reached.keys() == set(Situation):
             break
@@ -48,6 +56,7 @@ def test_a_thorough_run_fails_if_it_misses_a_situation(monkeypatch):
         ("compaction-drops-term", "changes? the state"),
         ("leader-reads-locally", "a read is not confirmed"),
         ("read-before-apply", "a read is too early"),
+        ("journal-rows-never-deleted", "disk space is not freed"),
     ],
 )
 def test_a_monitor_names_the_contract_that_a_bug_breaks(name, violation):
@@ -63,6 +72,40 @@ def test_written_and_generated_bugs_apply_to_the_sources():
             compile(source.replace(patch.old, patch.new), patch.file, "exec")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("accident", ACCIDENTS)
+def test_a_cluster_is_repaired_after_an_accident(accident):
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.repair(accident=accident, node=2, seed=0)
+
+
+@pytest.mark.slow
+def test_an_example_with_tls_names_and_real_threads_is_repeatable(monkeypatch):
+    deployment = Deployment(tls=True, host_names=True, real_threads=True, fsync="macOS")
+    monkeypatch.setattr(Deployment, "draw", lambda _: deployment)
+    threads, histories = set(threading.enumerate()), []
+    for _ in range(2):
+        machine = StoreMachine()
+        with replay(lambda machine=machine: machine) as state:
+            state.start(size=3, seed=0)
+            state.connection_fault(fault="new_ip_address", node=1, lasts=1, variant=0, wait=0.8)
+        histories.append(list(map(str, machine.system.history.operations)))
+    assert histories[0] == histories[1] != []
+    assert set(threading.enumerate()) <= threads
+
+
+def test_replies_that_wait_for_a_timer_are_noticed(monkeypatch):
+    write = Node.write
+
+    def late(self, *arguments, **options):
+        self.clock.call_later(0.06, lambda: write(self, *arguments, **options))
+
+    monkeypatch.setattr(Node, "write", late)
+    with pytest.raises(AssertionError, match="not prompt"), replay(StoreMachine) as state:
+        state.start(size=1, seed=0)
+
+
 def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):
     connection_lost = ClientConnection.connection_lost
 
@@ -75,6 +118,7 @@ def test_a_closed_connection_that_stays_in_memory_is_noticed(monkeypatch):
         state.start(size=1, seed=0)
 
 
+@pytest.mark.slow
 def test_an_initialize_rule_of_a_subclass_can_use_the_cluster():
     class WithData(StoreMachine):
         @initialize()

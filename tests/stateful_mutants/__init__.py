@@ -2,6 +2,7 @@
 
 Each TOML file here is a realistic bug, with a ``title`` and patches as in ``tests.mutants``.
 ``generated`` makes further ones mechanically, and ``search`` runs in the patched copy.
+``branches`` measures the branch coverage.
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ class DiskUse:
             self._directory, self._is_known = node.directory_number, not node.is_stale
             self._rows.clear()
             self._covered.extend([0] * LAG)
-            self._max_wal_bytes = 4 * self._wal_bytes
+            self._max_wal_bytes = self._wal.stat().st_size + 3 * self._wal_bytes
         self._max_wal_bytes += 2 * self._wal_bytes  # each process counts its own pages
         self._snapshot = node.raft.server.log.snapshot
         tap(node.process.storage, "write", self._write)
