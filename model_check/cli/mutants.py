@@ -136,6 +136,6 @@ def catalogue() -> str:
     lines = []
     for mutant in every():
         lines.append(f"{mutant.name:5} {mutant.title}")
-        seen = f"seen in: {mutant.seen_in}"
-        lines.append(textwrap.fill(seen, 100, initial_indent=" " * 6, subsequent_indent=" " * 6))
+        if mutant.seen_in:
+            lines.append(textwrap.indent(textwrap.fill(f"seen in: {mutant.seen_in}", 94), " " * 6))
     return "\n".join(lines)

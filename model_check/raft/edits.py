@@ -33,7 +33,7 @@ def changed_rules() -> str:
 
 def changed_features() -> set[str]:
     """Return the extensions whose modules are edited."""
-    files = _diff("--name-only").split()
+    files = {Path(path).name for path in _diff("--name-only").split()}
     return {feature for name, feature in FEATURE_OF_MODULE.items() if f"{name}.py" in files}
 
 

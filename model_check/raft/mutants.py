@@ -2,7 +2,7 @@
 
 Each mutant is a file in ``model_check/mutants``, named after it, with these keys:
 
-* ``title``, and ``seen_in``: where the bug was found;
+* ``title``, and ``seen_in`` if the bug was found in a real system;
 * ``noticed_by``: the property, goal or witness that must detect it, or else the reason why none
   does: ``harmless`` (the search must find nothing) or ``not_in_spec`` (there is no rule to patch);
 * ``explore``: the smallest bounds that show it, as flags of ``python -m model_check``; with
@@ -14,7 +14,8 @@ Each mutant is a file in ``model_check/mutants``, named after it, with these key
   goal that the bug ``violates`` in the end, with an ``explore`` and a ``schedule`` of its own;
 * ``no_harm``: why no guarantee is known to fail, although a supporting invariant does;
 * any number of ``[[patch]]``: in the source of ``module`` (by default ``spec.raft``), ``new``
-  replaces ``old``, which must occur exactly once; without ``new``, it is deleted.
+  replaces ``old``, which must occur exactly once; without ``new``, it is deleted. The module's
+  folder may be left out. Patches that would leave the running code unchanged are refused.
 
 ``B..`` are bugs of real implementations, and ``C..`` are controls, which are harmless within their
 bounds. ``E..`` and ``X..`` are other mutations of one rule, and ``L..`` those that only goals
@@ -24,25 +25,20 @@ detect. ``D..`` are faults in the rules for lost disks; ``explore`` names their 
 from __future__ import annotations
 
 import argparse
-import builtins
 import importlib
 import inspect
-import linecache
-from functools import cache, lru_cache
+from functools import cache
 from pathlib import Path
-from types import ModuleType, SimpleNamespace
-from typing import Any
+from types import ModuleType
 
 import msgspec
 
-import spec.events
-import spec.messages
-import spec.state
 from model_check.core.errors import ModelError
 from model_check.core.properties import NO_EXCEPTION
 from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
 from model_check.raft.lost_disk import driver
 from model_check.raft.lost_disk.scenarios import Scenario
+from model_check.raft.patched_rules import IneffectivePatch, execute_copies, without_package
 from model_check.raft.servers import Rules
 from model_check.raft.setup import Setup
 from spec.invariants import FIGURE_3
@@ -50,15 +46,27 @@ from spec.progress import GOALS
 
 FILES = Path(__file__).parent.parent / "mutants"
 PATCHED = (
-    *("spec.log", "spec.quorum", "spec.membership", "spec.parallel_writes", "spec.leader"),
-    *("spec.flow_control", "spec.snapshot", "spec.leases", "spec.reads", "spec.transfer"),
-    *("spec.check_quorum", "spec.pre_vote", "spec.reconfiguration", "spec.raft"),
-    *("spec.disk", "spec.sessions", "spec.clients"),
+    "spec.log",
+    "spec.quorum",
+    "spec.membership",
+    "spec.parallel_writes",
+    "spec.leader",
+    "spec.flow_control",
+    "spec.snapshot",
+    "spec.leases",
+    "spec.reads",
+    "spec.transfer",
+    "spec.check_quorum",
+    "spec.pre_vote",
+    "spec.reconfiguration",
+    "spec.raft",
+    "spec.disk",
+    "spec.sessions",
+    "spec.clients",
 )
 """The modules that contain rules, in import order."""
 LOST_DISK_MODULES = ("spec.identity", "spec.fencing", "spec.replacement")
 """The modules that a mutant of the lost-disk model patches instead."""
-_compiled = lru_cache(4 * len(PATCHED))(compile)
 
 
 class BadMutant(ModelError):
@@ -79,6 +87,12 @@ class Patch(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     new: str = ""
     module: str = "spec.raft"
 
+    def __post_init__(self) -> None:
+        """Complete the name of the module."""
+        for name in (*PATCHED, *LOST_DISK_MODULES):
+            if self.module == f"spec.{without_package(name)}":
+                msgspec.structs.force_setattr(self, "module", name)
+
 
 class Harm(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The search in which a mutant violates a guarantee or stalls the cluster."""
@@ -93,7 +107,7 @@ class Mutant(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     name: str = msgspec.field(name="file name")
     title: str
-    seen_in: str
+    seen_in: str = ""
     noticed_by: str = ""
     harmless: str = ""
     not_in_spec: str = ""
@@ -189,40 +203,21 @@ def load(mutant: Mutant) -> Rules:
 
 def load_lost_disk(mutant: Mutant) -> driver.Rules:
     """Return the rules for lost disks with the mutant's patches applied."""
-    return driver.Rules(**{name.removeprefix("spec."): m for name, m in modules(mutant).items()})
+    return driver.Rules(**{without_package(name): m for name, m in modules(mutant).items()})
 
 
 def modules(mutant: Mutant) -> dict[str, ModuleType]:
-    """Return freshly executed, patched copies of the rule modules; ``spec`` is not modified.
-
-    Only modules with rules are copied, and they share their types with ``spec``. A patch may use
-    any name of the modules before its own, even one that its module does not import.
-    """
+    """Return freshly executed, patched copies of the rule modules; ``spec`` is not modified."""
     if not mutant.patches:
         raise BadMutant(mutant.name, mutant.not_in_spec or "it has no patch")
     if unknown := {patch.module for patch in mutant.patches} - set(mutant.patchable):
         raise BadMutant(mutant.name, f"{', '.join(sorted(unknown))} contains no rules to patch")
-    copies: dict[str, ModuleType] = {}
-
-    def import_(name: str, *more: Any, **named: Any) -> object:
-        if name == "spec":
-            return SimpleNamespace(**vars(spec) | {n[len("spec.") :]: m for n, m in copies.items()})
-        return copies.get(name) or builtins.__import__(name, *more, **named)
-
-    for name in mutant.patchable:
-        copy = ModuleType(name)
-        for earlier in (spec.state, spec.messages, spec.events, *copies.values()):
-            vars(copy).update({k: v for k, v in vars(earlier).items() if not k.startswith("_")})
-        copies[name] = copy
-        copy.__dict__["__builtins__"] = {**vars(builtins), "__import__": import_}
-        is_patched = any(patch.module == name for patch in mutant.patches)
-        file, source = f"<{name} of {mutant.name if is_patched else 'all'}>", patched(mutant, name)
-        exec(_compiled(source, file, "exec", dont_inherit=True), vars(copy))
-        linecache.cache[file] = len(source), None, source.splitlines(keepends=True), file
-        for known, value in vars(importlib.import_module(name)).items():
-            if isinstance(value, type):
-                setattr(copy, known, value)
-    return copies
+    try:
+        return execute_copies(
+            {name: patched(mutant, name) for name in mutant.patchable}, mutant.name
+        )
+    except IneffectivePatch as error:
+        raise BadMutant(mutant.name, str(error)) from None
 
 
 def patched(mutant: Mutant, module: str) -> str:

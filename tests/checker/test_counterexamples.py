@@ -99,7 +99,7 @@ def test_a_counterexample_that_the_full_model_does_not_confirm_is_shown_as_uncon
 
 def test_a_run_with_early_timeouts_is_confirmed_by_inserting_the_timeouts():
     vote = Patch(module="spec.log", old="return candidate_last >= voter_last", new="return True")
-    rules = load(Mutant(name="vote", title="", seen_in="", noticed_by="any", patches=(vote,)))
+    rules = load(Mutant(name="vote", title="", noticed_by="any", patches=(vote,)))
     setup = Setup(servers=2, terms=2, log_length=1, pre_vote=True)
     model = RaftModel(setup, rules, early_timeouts=True)
     result = check(model, report=stopping(KeyboardInterrupt, "exploring again"))

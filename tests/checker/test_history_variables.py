@@ -37,7 +37,7 @@ VOTES_AGAIN = Patch(
 
 
 def violated(name, bounds, *patches):
-    mutant = Mutant(name="edit", title="", seen_in="", harmless="unknown", patches=patches)
+    mutant = Mutant(name="edit", title="", harmless="unknown", patches=patches)
     result = check(RaftModel(parse_setup(bounds), load(mutant)), only=[name])
     return result.trace and result.trace.violation.property.name
 

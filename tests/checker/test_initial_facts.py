@@ -92,7 +92,7 @@ S1: restart
 
 def test_a_leader_must_have_the_entries_that_were_committed_in_the_scenario():
     vote = Patch(module="spec.log", old="return candidate_last >= voter_last", new="return True")
-    mutant = Mutant(name="vote", title="", seen_in="", noticed_by="any", patches=(vote,))
+    mutant = Mutant(name="vote", title="", noticed_by="any", patches=(vote,))
     setup = Setup(servers=3, terms=2, log_length=1)
     result = check_after(RaftModel(setup, load(mutant)), COMMIT_AND_RESTART)
     assert str(result) == "violated: Leader Completeness (leader_completeness)"

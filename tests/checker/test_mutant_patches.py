@@ -129,14 +129,14 @@ def test_the_schedule_of_every_mutant_can_be_replayed(mutant: Mutant) -> None:
 @pytest.mark.parametrize("old", ["nothing of the kind", "server"])
 def test_patch_that_does_not_fit_names_mutant_and_snippet(old: str) -> None:
     patch = Patch(module="spec.raft", old=old, new="")
-    bad = Mutant(name="Z99", title="", seen_in="", noticed_by="x", patches=(patch,))
+    bad = Mutant(name="Z99", title="", noticed_by="x", patches=(patch,))
     with pytest.raises(BadMutant, match=rf"(?s)Z99.*{old}"):
         load(bad)
 
 
 MALFORMED = {
     "title = 1": "Expected `str`, got `int` - at `$.title`",
-    'title = "a"': "missing required field `seen_in`",
+    'seen_in = "a"': "missing required field `title`",
     'title = "a"\nseen_in = "b"': "give one of noticed_by, harmless and not_in_spec",
     'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nold = "d"': "unknown field `old`",
     'title = "a"\nseen_in = "b"\nnoticed_by = "c"\nexplore = "--terms x"': "not an integer",
@@ -163,9 +163,25 @@ def test_a_malformed_file_is_named_with_the_command_that_tests_it_again(
 
 def test_a_patch_outside_the_rule_modules_is_rejected() -> None:
     patch = Patch(module="spec.state", old="Server", new="")
-    bad = Mutant(name="Z99", title="", seen_in="", noticed_by="x", patches=(patch,))
+    bad = Mutant(name="Z99", title="", noticed_by="x", patches=(patch,))
     with pytest.raises(BadMutant, match="Z99"):
         load(bad)
+
+
+@pytest.mark.parametrize(
+    ("module", "old", "new", "problem"),
+    [
+        ("raft", "def recover(", "def recover(", "change no code"),
+        ("raft", "def recover(", "def recover(  # after a crash", "change no code"),
+        ("raft", "as pure functions", "as functions", "change no code"),
+        ("clients", "class Client:", "class Client(object):", "Client cannot be patched"),
+        ("log", "def splice(", "from spec import raft\ndef splice(", "the unpatched spec.raft"),
+    ],
+)
+def test_a_mutant_that_would_run_the_original_rules_is_refused(module, old, new, problem):
+    patch = Patch(module=f"spec.{module}", old=old, new=new)
+    with pytest.raises(BadMutant, match=problem):
+        load(Mutant(name="Z99", title="", noticed_by="x", patches=(patch,)))
 
 
 def test_mutant_that_is_not_expressible_cannot_be_loaded() -> None:
@@ -198,8 +214,8 @@ def test_mutant_names_are_unique_and_the_b_series_is_complete() -> None:
     assert [name for name in names if name.startswith("B")] == B_SERIES
 
 
-def test_every_mutant_has_a_unique_title_and_a_source() -> None:
-    assert all(mutant.title and mutant.seen_in for mutant in MUTANTS)
+def test_every_mutant_has_a_unique_title() -> None:
+    assert all(mutant.title for mutant in MUTANTS)
     assert len({mutant.title for mutant in MUTANTS}) == len(MUTANTS)
 
 

@@ -123,7 +123,7 @@ UNCHECKED_HEARTBEAT = Patch(
     ids=["commit if on all", "follower commits", "candidate votes again", "unchecked heartbeat"],
 )
 def test_the_safety_tier_passes_safe_changes_and_fails_unsafe_ones(patch, violated) -> None:
-    mutant = Mutant(name="edit", title="", seen_in="", harmless="unknown", patches=(patch,))
+    mutant = Mutant(name="edit", title="", harmless="unknown", patches=(patch,))
     model = RaftModel(parse_setup("--servers 3 --terms 3"), load(mutant))
     only = with_tiers_expanded(["safety"], (each.name for each in model.properties()))
     result = check(model, only=only)

@@ -24,7 +24,7 @@ ROOT = Path(__file__).parents[2]
 
 def mutant_of(name: str, *edits: tuple[str, str, str]) -> Mutant:
     patches = tuple(Patch(module=f"spec.{module}", old=old, new=new) for module, old, new in edits)
-    return Mutant(name=name, title="", seen_in="", noticed_by="-", patches=patches)
+    return Mutant(name=name, title="", noticed_by="-", patches=patches)
 
 
 TAKES_OVER = "    return start_election(options, server, transfer=True)\n"
@@ -225,7 +225,7 @@ def prove_edited(folder: Path, edits, *flags: str):
     """Run ``prove --code`` on an edited copy of ``spec``; return the process and its JSON."""
     shutil.copytree(ROOT / "spec", folder / "spec")
     for module, old, new in edits:
-        file = folder / "spec" / f"{module}.py"
+        (file,) = (f for f in folder.glob(f"spec/**/{module}.py") if f.parent.name != "properties")
         text = file.read_text(encoding="utf-8")
         assert text.count(old) == 1, old
         file.write_text(text.replace(old, new), encoding="utf-8")

@@ -131,7 +131,7 @@ def test_a_rule_that_its_callers_skip_is_proved_to_keep_its_contract(monkeypatch
     """Callers assume that these rules change only ``Leader.answered``."""
     new = old.replace("replace(server, ", "replace(server, commit_index=0, ", 1)
     patch = Patch(module="spec.check_quorum", old=old, new=new)
-    mutant = Mutant(name=rule, title="", seen_in="", noticed_by="-", patches=(patch,))
+    mutant = Mutant(name=rule, title="", noticed_by="-", patches=(patch,))
     monkeypatch.setattr(prove_refinement, "find", lambda _: mutant)
     assert rule in events_touched_by(mutant)
     assert first_refused(Subject("server", mutant.name), [rule]).open

@@ -54,7 +54,7 @@ def is_docstring(node: ast.AST) -> bool:
 
 def digest(name: str, mutant: Mutant | None = None) -> str:
     """Return a digest of a module or a definition, without docstrings and comment lines."""
-    module, _, definition = name.rpartition(".") if name.count(".") > 1 else (name, "", "")
+    module, _, definition = (name, "", "") if name in rule_modules() else name.rpartition(".")
     source = source_of(module, mutant)
     statements = ast.parse(source).body
     if definition:
