@@ -38,6 +38,7 @@ from impl.node.writes import command_of
 from impl.server.server import serve
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.store.store import KeyValueStore
+from spec._util.persistent_sequence import Entries
 from spec.events import (
     ClientRequest,
     DurableUpTo,
@@ -47,7 +48,6 @@ from spec.events import (
     Receive,
 )
 from spec.messages import AppendEntriesSuccess
-from spec.persistent_sequence import Entries
 from spec.raft import SERVER, recover, step
 from spec.state import (
     NO_ROUND,

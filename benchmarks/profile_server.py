@@ -31,8 +31,8 @@ from impl.redis.session import Session
 from impl.storage import journal
 from impl.store.store import KeyValueStore
 from impl.transport.wire import PEER, Frames, PeerMessage, Wire
+from spec._util.persistent_sequence import Entries
 from spec.events import ElectionTimeout, Persist, Restart
-from spec.persistent_sequence import Entries
 from spec.raft import SERVER, recover
 from spec.state import Configuration, Log, ServerId, Term
 

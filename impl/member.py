@@ -36,6 +36,7 @@ from spec.identity import as_identified
 from spec.log import base_index, last_index
 from spec.quorum import members
 from spec.raft import SERVER
+from spec.recovery.identity import as_identified
 from spec.state import Configuration, ServerId
 
 TICK_S = 0.25

@@ -23,11 +23,11 @@ from zlib import crc32
 
 from impl.storage.files import lock, sign
 from impl.transport.wire import LENGTH, Malformed, Wire
+from spec._util.fast_replace import maker, replace
+from spec._util.persistent_sequence import Entries
 from spec.events import ClientRequest, Effects, Event, Receive
-from spec.fast_replace import maker, replace
 from spec.log import last_index
 from spec.messages import AppendEntries
-from spec.persistent_sequence import Entries
 from spec.state import (
     Command,
     Configuration,

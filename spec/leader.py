@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from spec.events import Effects, PersistEntries, Send
+from spec.extensions.parallel_writes import with_durable_index
 from spec.log import append, base_index, entries_from, last_index, term_at
 from spec.membership import peers, with_log
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.options import Options
-from spec.parallel_writes import with_durable_index
 from spec.state import NO_ROUND, Entry, Index, Leader, Reads, Round, Server, ServerId
 
 

@@ -38,7 +38,8 @@ from impl.storage.journal import Owner, read_owner
 from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import SqliteStorage, open_storage
 from spec.events import PersistSnapshot, PersistTermAndVote
-from spec.identity import (
+from spec.log import last_index, last_term
+from spec.recovery.identity import (
     NONCE_BITS,
     ClusterId,
     founder_of,
@@ -47,7 +48,6 @@ from spec.identity import (
     member_numbers,
     numbers_in,
 )
-from spec.log import last_index, last_term
 from spec.state import Command, Configuration, Index, ServerId, Snapshot, Term
 
 

@@ -22,7 +22,7 @@ from impl.health.status import version
 from impl.node.node import Node
 from impl.storage.files import StorageError, disk_errors
 from impl.storage.snapshots import ChunkWriter
-from spec.identity import member_numbers
+from spec.recovery.identity import member_numbers
 from spec.state import ServerId, Snapshot
 
 MAX_OPEN = 2

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

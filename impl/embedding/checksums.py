@@ -25,8 +25,8 @@ from impl.member import Member
 from impl.node.writes import command_of
 from impl.transport.wire import Checksum
 from spec.events import ClientRequest
-from spec.identity import numbers_in
 from spec.log import last_index
+from spec.recovery.identity import numbers_in
 from spec.state import ServerId
 
 log = logging.getLogger(__name__)

@@ -31,8 +31,8 @@ from impl.membership.reachability import reaches_quorum
 from impl.node.node import Observer
 from impl.node.requests import Answer, Done, Outcome, outcome_of
 from impl.storage.files import StorageError, WrongOwner
-from spec.identity import numbers_in
 from spec.log import last_index
+from spec.recovery.identity import numbers_in
 
 log = logging.getLogger(__name__)
 

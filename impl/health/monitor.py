@@ -16,10 +16,10 @@ from impl.health.monitored import Monitored
 from impl.health_conditions import Problem
 from impl.membership.reachability import describe_reachability
 from impl.node.requests import NotDone, Outcome
-from spec.fencing import Cause
 from spec.log import last_index
 from spec.quorum import is_quorum
-from spec.replacement import is_voter
+from spec.recovery.fencing import Cause
+from spec.recovery.replacement import is_voter
 from spec.state import ServerId
 
 log = logging.getLogger("impl.faults")

@@ -1,4 +1,4 @@
-"""Cluster membership. The rules are in ``spec.identity``, ``fencing``, ``replacement``.
+"""Cluster membership. The rules are in ``spec.recovery.identity``, ``fencing``, ``replacement``.
 
 Begin with ``admission``, which decides whose messages count; ``exclusions`` has its reasons, and
 ``routing`` passes the messages. ``identity_keeper`` and ``evidence_keeper`` maintain a directory's

@@ -20,7 +20,7 @@ import msgspec
 from impl.config.address import Address, ConfigError
 from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
 from impl.storage.files import disk_errors, publish
-from spec.identity import member_numbers, numbers_in
+from spec.recovery.identity import member_numbers, numbers_in
 from spec.state import Leader, Server, ServerId
 
 PREFIX = b"\x00member-address\x00"

@@ -1,8 +1,8 @@
 """Peer admission: decides whose messages a node accepts, and under which server ID.
 
 Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
-which has the sender's introduction and evidence. From these the rules of ``spec.identity`` and
-``spec.fencing`` derive this node's identity, its fence, and the server behind each connection.
+which has the sender's introduction and evidence. From these the rules of ``spec.recovery.identity`` and
+``spec.recovery.fencing`` derive this node's identity, its fence, and the server behind each connection.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from spec.fencing import (
     fence_of,
     have_diverged,
 )
-from spec.identity import (
+from spec.recovery.identity import (
     Identity,
     Introduction,
     exchanges_messages,

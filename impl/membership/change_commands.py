@@ -24,7 +24,8 @@ from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.transport.peers import Peers
 from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
-from spec.replacement import Change, members_after
+from spec.recovery.identity import member_numbers, member_of
+from spec.recovery.replacement import Change, members_after
 from spec.state import Configuration, Leader, ServerId
 
 log = logging.getLogger("impl.admin.changes")

@@ -18,9 +18,9 @@ import msgspec
 from impl.storage.files import StorageError
 from impl.storage.storage import SqliteStorage
 from impl.storage.writer_threads import SnapshotThread
-from spec.fast_replace import replace
-from spec.fencing import Cause, Evidence, Fence, HighWaterMark
-from spec.identity import NONCE_BITS, Identity, incarnation_of
+from spec._util.fast_replace import replace
+from spec.recovery.fencing import Cause, Evidence, Fence, HighWaterMark
+from spec.recovery.identity import NONCE_BITS, Identity, incarnation_of
 from spec.state import ServerId
 
 

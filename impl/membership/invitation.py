@@ -1,4 +1,4 @@
-"""Which cluster a node's settings allow it to join or to create; see ``spec.identity``."""
+"""Which cluster a node's settings allow it to join or to create; see ``spec.recovery.identity``."""
 
 from __future__ import annotations
 

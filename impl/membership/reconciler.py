@@ -1,6 +1,6 @@
 """The leader's reconciliation loop: moves the configuration towards the desired membership.
 
-The rules are in ``spec.replacement``. It needs no durable state: any leader sees the same
+The rules are in ``spec.recovery.replacement``. It needs no durable state: any leader sees the same
 newcomers, and takes the next step. An operator's request ends with the leader that received it.
 """
 
@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from impl.membership.address_book import WithAddresses
 from impl.membership.admission import Admission
 from impl.node.node import Node
-from spec.identity import member_numbers, member_of
-from spec.replacement import Change, newcomers, next_learners, next_members, repairs
+from spec.recovery.identity import member_numbers, member_of
+from spec.recovery.replacement import Change, newcomers, next_learners, next_members, repairs
 from spec.state import Leader, ServerId
 
 log = logging.getLogger(__name__)

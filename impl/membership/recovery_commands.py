@@ -17,7 +17,9 @@ from impl.membership.reachability import describe_reachability, reaches_quorum, 
 from spec.fencing import Cause
 from spec.identity import knows_a_cluster, member_numbers, numbers_in
 from spec.quorum import members
-from spec.replacement import may_take_over
+from spec.recovery.fencing import Cause
+from spec.recovery.identity import knows_a_cluster, member_numbers, numbers_in
+from spec.recovery.replacement import may_take_over
 
 log = logging.getLogger("impl.admin.changes")
 

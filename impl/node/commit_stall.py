@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from impl.clock.local import LoopClock
 from impl.node.io_interfaces import Network
-from spec.identity import member_of
 from spec.log import first_of_term, last_index
 from spec.quorum import is_quorum, members
 from spec.raft import match_indices
+from spec.recovery.identity import member_of
 from spec.state import Leader, Server, ServerId
 
 

@@ -19,9 +19,9 @@ from impl.clock.local import LoopClock
 from impl.storage.files import StorageError
 from impl.storage.snapshots import Reference, SnapshotFileReceiver
 from impl.transport.wire import FetchSnapshot, SnapshotPiece
-from spec.fast_replace import replace
-from spec.identity import member_of
+from spec._util.fast_replace import replace
 from spec.messages import InstallSnapshot
+from spec.recovery.identity import member_of
 from spec.state import Server, ServerId, Snapshot
 
 log = logging.getLogger("impl.node.fetching")

@@ -37,9 +37,9 @@ from impl.node.writes import commands_in
 from impl.redis.replies import encode
 from impl.redis.replies import error as error_reply
 from impl.storage.files import StorageError
-from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, entry_at, last_index
 from spec.quorum import members
+from spec.recovery.identity import member_numbers, member_of, numbers_in
 from spec.state import Command, Configuration, Index, Log, NoOp, ServerId
 
 log = logging.getLogger("impl.admin.membership")

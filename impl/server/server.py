@@ -49,10 +49,10 @@ from impl.server.raft_commands import Administration
 from impl.storage.snapshots import Reference
 from impl.storage.storage import SqliteStorage
 from impl.store.store import KeyValueStore
-from spec.identity import member_numbers, member_of, numbers_in
 from spec.log import base_index, last_index
 from spec.quorum import members
-from spec.replacement import is_voter
+from spec.recovery.identity import member_numbers, member_of, numbers_in
+from spec.recovery.replacement import is_voter
 from spec.state import Leader, ServerId
 
 log = logging.getLogger("impl.admin.server")

@@ -75,7 +75,7 @@ class DiskThread:
     """The node's disk: a thread writes one batch at a time, each with one sync.
 
     A write may hang. The event loop never waits for it, since other members and clients need the
-    node even then (``spec.disk.relies_on``).
+    node even then (``spec.driver.disk.relies_on``).
     """
 
     RETRY_S = 0.5

@@ -17,9 +17,9 @@ from impl.testing.final_checks import agree
 from impl.testing.names import DOMAIN
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import EmbeddedNode, M, Node, ReplicaNode, ServerNode
-from spec.identity import numbers_in
 from spec.properties.base import Step
 from spec.quorum import is_member
+from spec.recovery.identity import numbers_in
 
 N = TypeVar("N", bound=Node)
 

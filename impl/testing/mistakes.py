@@ -15,7 +15,7 @@ from impl.testing import fencing_checks, procedures
 from impl.testing.nodes import ServerNode
 from impl.testing.system_under_test import NodeSelector, System
 from spec.log import last_index
-from spec.replacement import is_voter
+from spec.recovery.replacement import is_voter
 
 CONTACT_S = 1.5
 """Long enough for nodes to connect, and to exchange their evidence."""

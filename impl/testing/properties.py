@@ -17,11 +17,11 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Loop
 from spec.events import Receive
-from spec.history_variables import Applied, Committed, Elected, Fact, facts
-from spec.identity import ClusterId, is_incarnation, member_of
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.properties.history_variables import Applied, Committed, Elected, Fact, facts
 from spec.raft import SERVER, recover
+from spec.recovery.identity import ClusterId, is_incarnation, member_of
 from spec.state import Configuration, Log, Server, ServerId
 
 

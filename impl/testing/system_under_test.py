@@ -29,9 +29,9 @@ from impl.testing.simulation import simulate
 from impl.testing.situations import Situations
 from impl.testing.timeline import Timeline
 from impl.testing.workloads.traffic import Traffic
-from spec.identity import ClusterId, is_incarnation
 from spec.log import last_index
 from spec.properties.base import Step
+from spec.recovery.identity import ClusterId, is_incarnation
 
 T = TypeVar("T")
 NodeSelector = int | Literal["leader"]

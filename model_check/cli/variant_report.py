@@ -26,7 +26,7 @@ UNBOUNDED = (
 )
 WITHOUT_REDUCTION = {
     "symmetry": "These rules tell servers apart, so the searches are larger than for Raft.",
-    "obsolete": "A hint in spec/reduction_hints.py is false for these rules, so the searches are "
+    "obsolete": "A hint in spec/properties/reduction_hints.py is false for these rules, so the searches are "
     "larger than for Raft. A check without --variant shows the hint.",
 }
 

@@ -34,10 +34,10 @@ from model_check.proof.theory import Theory, theory_about, variables, vocabulary
 from model_check.raft.model import RaftModel
 from model_check.raft.setup import Setup
 from spec.events import Event, ReadRequest
-from spec.history_variables import remembered
 from spec.log import base_index
 from spec.messages import Message
 from spec.properties.base import Step
+from spec.properties.history_variables import remembered
 from spec.state import ClientId, Entry, Index, Leader, Log, RequestId, Server
 
 Packet: TypeAlias = tuple[int, int, Message]

@@ -1,7 +1,7 @@
 """Client processes, and the servers that respond to them.
 
 A client invokes operations and receives responses; the order of its own steps gives the real-time
-order (see ``spec.clients``). The servers respond by the driver rules of ``spec.clients``, which a
+order (see ``spec.driver.clients``). The servers respond by the driver rules of ``spec.driver.clients``, which a
 mutant can replace with a patched copy.
 """
 
@@ -12,11 +12,11 @@ from dataclasses import dataclass, replace
 from types import ModuleType
 from typing import cast
 
-import spec.clients
+import spec.driver.clients
 from model_check.model import Outcome
 from model_check.raft.servers import Part, Responses, Rules, Servers
 from model_check.raft.setup import ClientBounds, Setup
-from spec.clients import (
+from spec.driver.clients import (
     Acknowledged,
     Answered,
     AwaitCommand,
@@ -32,11 +32,11 @@ from spec.clients import (
     is_awaited,
     new_client,
 )
+from spec.driver.sessions import ClientCommand
 from spec.events import ClientRequest, ClientRequestAccepted, Effects, Event, ReadReady, ReadRequest
-from spec.history_variables import Applied, Committed, Fact, led
-from spec.leases import holds_lease
+from spec.extensions.leases import holds_lease
 from spec.messages import Message, ReadIndexRequest
-from spec.sessions import ClientCommand
+from spec.properties.history_variables import Applied, Committed, Fact, led
 from spec.state import ClientId, Index, Leader, RequestId, Server
 
 
@@ -59,9 +59,9 @@ class Clients(Part[Client]):
     """Clients that send requests to the servers, within the bounds."""
 
     def __init__(
-        self, bounds: ClientBounds, servers: Sequence[int], rules: ModuleType = spec.clients
+        self, bounds: ClientBounds, servers: Sequence[int], rules: ModuleType = spec.driver.clients
     ) -> None:
-        """Assign the clients the IDs after the servers. ``rules`` is ``spec.clients`` or a copy."""
+        """Assign the clients the IDs after the servers. ``rules`` is ``spec.driver.clients`` or a copy."""
         self.rules = rules
         self.bounds = bounds
         self.servers = servers
@@ -96,7 +96,7 @@ class Clients(Part[Client]):
     def deliver(
         self, process: int, state: Client, source: int, message: AnyMessage
     ) -> Outcome[Client, AnyMessage, Facts]:
-        response = cast(spec.clients.ToClient, message)
+        response = cast(spec.driver.clients.ToClient, message)
         after: Client = self.rules.hear(state, response)
         sends: tuple[tuple[int, AnyMessage], ...] = ()
         match message:
@@ -135,7 +135,7 @@ class Clients(Part[Client]):
                 number = request_id.serial_number
                 over = number == state.commands and not state.waits
                 return number < state.commands or over
-            case spec.clients.ReadAnswer(read_id=read_id):
+            case spec.driver.clients.ReadAnswer(read_id=read_id):
                 number = read_id.serial_number
                 return number < state.reads or (number == state.reads and state.floor is None)
             case _:

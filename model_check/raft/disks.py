@@ -21,9 +21,9 @@ from typing import Any
 from model_check.model import Outcome
 from model_check.raft.servers import Action, Part, Servers
 from model_check.raft.setup import ParallelWrite
-from spec.disk import Crash, Disk, ServerOnDisk, WriteCompletes, image_of, recovered
+from spec.driver.disk import Crash, Disk, ServerOnDisk, WriteCompletes, image_of, recovered
 from spec.events import DurableUpTo, Effects, Event, Restart, Send
-from spec.history_variables import facts
+from spec.properties.history_variables import facts
 from spec.state import Leader, Server
 
 Result = Outcome[ServerOnDisk, Any, Any]

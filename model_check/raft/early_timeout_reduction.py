@@ -3,7 +3,7 @@
 An election timeout may fire at any moment. A follower then forgets that it heard from a leader, and
 a leader forgets who has responded. So the model makes servers forget both after every step: a
 server that has heard nothing can do everything that it could have done before, and more.
-``spec.reduction_hints`` defines what is forgotten, and docs/reductions.md gives the argument.
+``spec.properties.reduction_hints`` defines what is forgotten, and docs/reductions.md gives the argument.
 
 The argument rests on ``hearing_only_hinders``, which every run checks for each step and for each
 state that the server may have had before the timeout. All action properties are checked for these
@@ -20,11 +20,11 @@ from typing import Any
 
 from model_check.model import AnyStep, Property
 from model_check.raft.servers import Servers
+from spec._util.fast_replace import replace
 from spec.events import Effects, Event, Send
-from spec.fast_replace import replace
-from spec.history_variables import facts
 from spec.messages import PreVoteResponse
-from spec.reduction_hints import after_timeout, is_hindered, possible_before_timeout
+from spec.properties.history_variables import facts
+from spec.properties.reduction_hints import after_timeout, is_hindered, possible_before_timeout
 from spec.state import Leader, Server
 
 ServerStep = tuple[Server, Event, Server, Effects]

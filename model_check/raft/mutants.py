@@ -42,30 +42,30 @@ from model_check.raft.patched_rules import IneffectivePatch, execute_copies, wit
 from model_check.raft.servers import Rules
 from model_check.raft.setup import Setup
 from spec.invariants import FIGURE_3
-from spec.progress import GOALS
+from spec.properties.goals import GOALS
 
 FILES = Path(__file__).parent.parent / "mutants"
 PATCHED = (
     "spec.log",
     "spec.quorum",
     "spec.membership",
-    "spec.parallel_writes",
+    "spec.extensions.parallel_writes",
     "spec.leader",
-    "spec.flow_control",
-    "spec.snapshot",
-    "spec.leases",
-    "spec.reads",
-    "spec.transfer",
-    "spec.check_quorum",
-    "spec.pre_vote",
-    "spec.reconfiguration",
+    "spec.extensions.flow_control",
+    "spec.extensions.snapshot",
+    "spec.extensions.leases",
+    "spec.extensions.reads",
+    "spec.extensions.transfer",
+    "spec.extensions.check_quorum",
+    "spec.extensions.pre_vote",
+    "spec.extensions.reconfiguration",
     "spec.raft",
-    "spec.disk",
-    "spec.sessions",
-    "spec.clients",
+    "spec.driver.disk",
+    "spec.driver.sessions",
+    "spec.driver.clients",
 )
 """The modules that contain rules, in import order."""
-LOST_DISK_MODULES = ("spec.identity", "spec.fencing", "spec.replacement")
+LOST_DISK_MODULES = ("spec.recovery.identity", "spec.recovery.fencing", "spec.recovery.replacement")
 """The modules that a mutant of the lost-disk model patches instead."""
 
 
@@ -197,7 +197,7 @@ def find(name: str) -> Mutant:
 def load(mutant: Mutant) -> Rules:
     """Return the rules with the mutant's patches applied."""
     copies = modules(mutant)
-    disk, clients = copies["spec.disk"], copies["spec.clients"]
+    disk, clients = copies["spec.driver.disk"], copies["spec.driver.clients"]
     return Rules(step=copies["spec.raft"].step, disk=disk, clients=clients)
 
 

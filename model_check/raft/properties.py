@@ -26,15 +26,15 @@ from model_check.model import (
 )
 from model_check.raft.servers import Action, Servers
 from model_check.raft.setup import Setup
-from spec import progress
-from spec.clients import Client, ClientFact
-from spec.disk import ServerOnDisk, WriteCompletes, recovered
+from spec._util.fast_replace import maker
+from spec.driver.clients import Client, ClientFact
+from spec.driver.disk import ServerOnDisk, WriteCompletes, recovered
 from spec.events import Restart
-from spec.fast_replace import maker
-from spec.history_variables import Applied, Fact, remembers
+from spec.properties import goals as progress
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import DURABLY
+from spec.properties.history_variables import Applied, Fact, remembers
 from spec.state import Log, Server
 
 Predicate = Callable[..., bool | None]
@@ -84,7 +84,7 @@ VIEWS: dict[type, Callable[[object], object]] = {
 def snapshots_remember(commit: Applied, state: object) -> bool | None:
     """Check that a snapshot was made of the committed entries, each at its index (§7).
 
-    It applies where snapshots list the applied entries (``spec.history_variables.remembered``).
+    It applies where snapshots list the applied entries (``spec.properties.history_variables.remembered``).
     """
     server = server_in(state)
     snapshot = server and server.log.snapshot

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from model_check.raft.setup import Setup
-from spec.progress import GOALS
 from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
+from spec.properties.goals import GOALS
 
 TIERS: dict[str, Tier] = {
     **{each.name: each.tier for each in PROPERTIES},

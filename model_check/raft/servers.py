@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from types import ModuleType
 from typing import Any, Generic, TypeVar
 
-import spec.clients
-import spec.disk
+import spec.driver.clients
+import spec.driver.disk
 import spec.raft
 from model_check.model import Outcome
 from model_check.raft.setup import Membership, Setup, Snapshots
-from spec.check_quorum import forget_leader, hears_leader
-from spec.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
+from spec._util.fast_replace import maker, replace
+from spec.driver.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
     BecameLeader,
     ChangeLearners,
@@ -37,13 +37,13 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
-from spec.fast_replace import maker, replace
-from spec.history_variables import C_NEW, C_OLD_NEW, facts, initial_server, remembered
+from spec.extensions.check_quorum import forget_leader, hears_leader
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, AppendEntriesSuccess, TimeoutNow
+from spec.properties.history_variables import C_NEW, C_OLD_NEW, facts, initial_server, remembered
+from spec.properties.reduction_hints import after_timeout, is_obsolete, is_past, representative
 from spec.quorum import members
 from spec.raft import Options
-from spec.reduction_hints import after_timeout, is_obsolete, is_past, representative
 from spec.state import Command, Follower, Index, Leader, Log, Server, ServerId, Term
 
 Action = Event | DiskEvent
@@ -66,8 +66,8 @@ class Rules:
     """The rules for servers, disks and clients."""
 
     step: Step = spec.raft.step
-    disk: ModuleType = spec.disk
-    clients: ModuleType = spec.clients
+    disk: ModuleType = spec.driver.disk
+    clients: ModuleType = spec.driver.clients
 
 
 RULES = Rules()
@@ -349,11 +349,11 @@ class Servers(Part[Server]):
         return True
 
     def for_term(self, term: Term) -> bool:
-        """Return whether servers may reach this term (``spec.progress.Headroom``)."""
+        """Return whether servers may reach this term (``spec.properties.goals.Headroom``)."""
         return term <= self.setup.terms
 
     def for_entry(self, leader: Server) -> bool:
-        """Return whether the leader may accept another command (``spec.progress.Headroom``)."""
+        """Return whether the leader may accept another command (``spec.properties.goals.Headroom``)."""
         return not self._is_full(leader)
 
 

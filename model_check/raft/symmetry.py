@@ -9,7 +9,7 @@ from functools import cache
 from types import UnionType
 from typing import Any, TypeVar, get_args, get_origin, get_type_hints
 
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 from spec.state import ClientId, IndexOf, ServerId
 
 PROCESS_IDS = (ServerId, ClientId)

@@ -10,10 +10,10 @@ from model_check.core.values import show
 from model_check.model import Look, Model
 from model_check.raft import diagram_style
 from model_check.raft.properties import server_in
-from spec.disk import Crash
+from spec.driver.disk import Crash
+from spec.driver.sessions import ClientCommand
 from spec.events import Restart
 from spec.log import last_index, latest_configuration
-from spec.sessions import ClientCommand
 from spec.state import (
     Command,
     Configuration,

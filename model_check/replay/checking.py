@@ -19,8 +19,8 @@ from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.recorded_cluster_model import ALL_PROPERTIES
 from model_check.replay.step_dedup import StepDedup
 from model_check.reporting.trace_step import Violation
-from spec.history_variables import Fact
 from spec.properties.catalog import PROPERTIES
+from spec.properties.history_variables import Fact
 from spec.state import Server, ServerId
 
 Predicate = Callable[..., bool | None]

@@ -13,9 +13,9 @@ from typing import Any
 from model_check.model import AllWhere, AnyFact, AnyState, Property
 from model_check.reporting.trace_step import Violation
 from model_check.runs.step_evaluation import violation_of
-from spec.history_variables import Applied, Committed, Elected, Fact
 from spec.log import agreement, base_index, last_index
 from spec.properties.commitment import has_committed_entry
+from spec.properties.history_variables import Applied, Committed, Elected, Fact
 from spec.state import Index, Server, ServerId
 
 

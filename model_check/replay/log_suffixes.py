@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
+from spec.extensions.snapshot import snapshot_up_to
 from spec.log import base_index, compact, term_at
-from spec.snapshot import snapshot_up_to
 from spec.state import Index, Log, Server, ServerId, Snapshot
 
 STRIDE = 16

@@ -15,14 +15,14 @@ from typing import Any
 
 from impl.trace_recording import RULES, Beginning, Ended, Happened
 from model_check.replay.record_files import NoRecords, Recording, name_of
+from spec._util.fast_replace import maker, replace
+from spec._util.persistent_sequence import in_common
 from spec.events import Effects, Event, Receive, Send
-from spec.fast_replace import maker, replace
-from spec.history_variables import Fact, facts
-from spec.identity import is_incarnation
 from spec.log import base_index, last_index
 from spec.messages import AppendEntriesMismatch, InstallSnapshot
-from spec.persistent_sequence import in_common
+from spec.properties.history_variables import Fact, facts
 from spec.raft import SERVER, step
+from spec.recovery.identity import is_incarnation
 from spec.state import Server, ServerId, Snapshot, Term
 
 IN_FLIGHT_NS = 2 * 10**9
@@ -95,7 +95,7 @@ class Member:
     """Whether it crashed and did not return, or was heard from after its record ended.
 
     Its last steps are then not recorded. The survivor of a pair also takes steps on behalf of its
-    lost partner (``spec.replacement``).
+    lost partner (``spec.recovery.replacement``).
     """
     waiting: Happened | None = None
     at_ns: int = 0

@@ -1,6 +1,6 @@
 """Find the record files of each server. One directory can hold those of several servers.
 
-A node that joins or has lost its disk is a new server with its own ID (``spec.identity``). Until it
+A node that joins or has lost its disk is a new server with its own ID (``spec.recovery.identity``). Until it
 learns that, it runs under its member number and takes no part in Raft.
 """
 
@@ -14,7 +14,7 @@ from pathlib import Path
 from impl.trace_recording import RULES, Beginning, Ended, Happened, Malformed, files_in, records_in
 from model_check.core.errors import ModelError
 from spec.events import Restart
-from spec.identity import MEMBER_BITS, is_incarnation, member_of
+from spec.recovery.identity import MEMBER_BITS, is_incarnation, member_of
 from spec.state import ServerId
 
 Record = Beginning | Happened | Ended

@@ -11,7 +11,7 @@ from model_check.raft.value_formatting import Notation
 from model_check.replay.record_files import name_of
 from model_check.reporting.scope import NEEDS_A_SEARCH
 from model_check.reporting.trace_step import TraceStep
-from spec.disk import durable_up_to
+from spec.driver.disk import durable_up_to
 from spec.events import (
     ClientRequest,
     ElectionTimeout,
@@ -23,11 +23,11 @@ from spec.events import (
     RetryTimeout,
     Send,
 )
-from spec.history_variables import Fact, facts
 from spec.log import last_index
 from spec.messages import Message
-from spec.progress import GOALS
 from spec.properties.catalog import PROPERTIES
+from spec.properties.goals import GOALS
+from spec.properties.history_variables import Fact, facts
 from spec.raft import SERVER, step
 from spec.state import Command, Leader, Server, ServerId
 

@@ -30,8 +30,8 @@ from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep, Violation
 from model_check.runs.stepper import Path, scope_of_runs
 from spec.events import Receive
+from spec.extensions.snapshot import compacted, snapshot_up_to
 from spec.log import base_index
-from spec.snapshot import compacted, snapshot_up_to
 from spec.state import Server, ServerId
 
 WINDOW_STEPS = 200

@@ -23,8 +23,8 @@ from typing import Any, get_type_hints
 
 from model_check.replay.merge import ReplayedStep
 from spec.events import ClientRequest, ReadRequest
-from spec.history_variables import Applied, Elected, Fact
 from spec.log import agreement, base_index, entries_from, last_index, last_term
+from spec.properties.history_variables import Applied, Elected, Fact
 from spec.state import (
     NO_ROUND,
     ClientId,

@@ -13,8 +13,8 @@ from model_check.raft.servers import RULES, Rules
 from model_check.raft.setup import Membership, Setup
 from spec.events import Effects, Event, Receive
 from spec.messages import AppendEntries
+from spec.properties.reduction_hints import after_timeout, possible_before_timeout
 from spec.raft import Options, step
-from spec.reduction_hints import after_timeout, possible_before_timeout
 from spec.state import Follower, Server
 from tests.support.reached_state_summaries import searched
 

@@ -10,9 +10,9 @@ from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
 from model_check.replay.history_properties import History
-from spec.fast_replace import replace
-from spec.history_variables import facts, initial_server
+from spec._util.fast_replace import replace
 from spec.invariants import state_machine_safety
+from spec.properties.history_variables import facts, initial_server
 from spec.state import Command, Entry, Log
 
 NOBODY_COUNTS = Patch(

@@ -18,7 +18,7 @@ from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Machine
 from model_check.raft.mutants import Mutant, every
 from spec.messages import PreVote, PreVoteResponse
-from spec.replacement import response_for_lost_partner
+from spec.recovery.replacement import response_for_lost_partner
 from spec.state import Index, ServerId, Term
 
 MUTANTS = [mutant for mutant in every() if mutant.scenario]

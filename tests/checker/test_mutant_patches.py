@@ -34,9 +34,9 @@ from model_check.small import explore
 from spec.events import (
     ElectionTimeout,
 )
-from spec.history_variables import initial_server
-from spec.progress import GOALS
 from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.properties.goals import GOALS
+from spec.properties.history_variables import initial_server
 from spec.raft import PAPER
 
 B_SERIES = [

@@ -10,7 +10,7 @@ import pytest
 from model_check.core.search import Search
 from model_check.raft.model import RaftModel
 from model_check.raft.setup import ParallelWrite, Setup
-from spec.disk import ServerOnDisk, recovered
+from spec.driver.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
 from tests.support.reached_state_summaries import ALL_REDUCTIONS, Seen, searched
 

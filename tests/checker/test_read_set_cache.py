@@ -16,7 +16,7 @@ import pytest
 from model_check.checker import check
 from model_check.model import Model, Outcome
 from model_check.soundness.read_set_cache import ReadSetCache
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,8 +19,8 @@ from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.servers import Action
 from model_check.raft.setup import ClientBounds, Membership, ParallelWrite, Setup, Snapshots
-from spec.history_variables import Committed, Fact
 from spec.messages import Message
+from spec.properties.history_variables import Committed, Fact
 from spec.state import Server
 from tests.support.reached_state_summaries import (
     ALL_REDUCTIONS,

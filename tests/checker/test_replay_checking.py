@@ -17,6 +17,7 @@ from model_check.replay.merge import ReplayedStep, merge_steps
 from model_check.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
 from model_check.replay.step_dedup import StepDedup
 from model_check.runs.step_evaluation import violation_in_state
+from spec._util.persistent_sequence import Entries
 from spec.events import (
     ChangeMembership,
     ClientRequest,
@@ -30,10 +31,9 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
-from spec.history_variables import Applied, Committed, Elected, facts, initial_server
 from spec.log import base_index
-from spec.persistent_sequence import Entries
 from spec.properties.base import Step
+from spec.properties.history_variables import Applied, Committed, Elected, facts, initial_server
 from spec.raft import SERVER, step
 from spec.state import Command, Leader, Log, RequestId
 

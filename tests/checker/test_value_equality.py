@@ -26,7 +26,7 @@ from model_check import (
 from model_check.channels.network import Network
 from model_check.core.values import Content, among, numbered, same
 from model_check.scale.checkpoint import Checkpoints
-from spec.persistent_sequence import Entries
+from spec._util.persistent_sequence import Entries
 from tests.support.checker_imports import simulate
 from tests.support.reached_state_summaries import PLAIN
 

@@ -168,12 +168,12 @@ RULE_EDITS = {
     ),
     "a function that is not executed changes": (
         "LeaseTimeout",
-        "spec.transfer.successors has changed",
+        "spec.extensions.transfer.successors has changed",
         ("transfer", " if i != server.server_id]", "]"),
     ),
     "a function that is replaced by name is another": (
         "LeaseTimeout",
-        "spec.leases.replace is not the replace that the executor replaces",
+        "spec.extensions.leases.replace is not the replace that the executor replaces",
         (
             "leases",
             "def initial_reads(",

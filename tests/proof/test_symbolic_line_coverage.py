@@ -41,7 +41,8 @@ def rules() -> dict[str, CodeType]:
         for module in production().values()
         for name, value in vars(module).items()
         if name in names and getattr(value, "__module__", "") == module.__name__
-        if module.__name__ not in ("spec.disk", "spec.sessions", "spec.clients")
+        if module.__name__
+        not in ("spec.driver.disk", "spec.driver.sessions", "spec.driver.clients")
     }
 
 

@@ -130,7 +130,7 @@ def test_a_server_with_an_extra_role_is_not_proved(capsys) -> None:
 def test_a_rule_that_its_callers_skip_is_proved_to_keep_its_contract(monkeypatch, rule, old):
     """Callers assume that these rules change only ``Leader.answered``."""
     new = old.replace("replace(server, ", "replace(server, commit_index=0, ", 1)
-    patch = Patch(module="spec.check_quorum", old=old, new=new)
+    patch = Patch(module="spec.extensions.check_quorum", old=old, new=new)
     mutant = Mutant(name=rule, title="", noticed_by="-", patches=(patch,))
     monkeypatch.setattr(prove_refinement, "find", lambda _: mutant)
     assert rule in events_touched_by(mutant)

@@ -19,8 +19,8 @@ from impl.health_conditions import Problem
 from impl.membership.address_book import MemberAddresses, was_removed
 from impl.transport.peers import PeerHealth
 from impl.transport.wire import Health
-from spec.history_variables import initial_server
-from spec.identity import Identity, Introduction
+from spec.properties.history_variables import initial_server
+from spec.recovery.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Leader, ServerId
 
 ONE, TWO, THREE = (ServerId(i) for i in (1, 2, 3))

@@ -17,7 +17,7 @@ from examples.replicated_counter import Counter
 from impl.errors import CommandRaised, OutcomeUnknown, Unavailable
 from impl.machine import Result
 from impl.replica import MAX_BYTES, GuardedMachine, Replica
-from spec.replacement import is_voter
+from spec.recovery.replacement import is_voter
 from tests.support.processes import PATIENCE_S, free_port
 
 NUMBERS = (1, 2, 3)

@@ -39,8 +39,8 @@ from impl.storage.snapshots import ChunkWriter
 from impl.storage.storage import open_storage
 from impl.storage.writer_threads import SnapshotThread
 from impl.store.store import KeyValueStore
+from spec._util.persistent_sequence import Entries
 from spec.events import PersistEntries, PersistTermAndVote
-from spec.persistent_sequence import Entries
 from spec.raft import recover
 from spec.state import Command, Configuration, Entry, Index, Log, ServerId, Snapshot, Term
 from tests.support.directories import replayed

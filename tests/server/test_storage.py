@@ -23,7 +23,7 @@ from impl.storage.files import DirectoryInUse, DiskFull, StorageDamaged, Storage
 from impl.storage.journal import PersistentState
 from impl.storage.storage import SqliteStorage, open_storage
 from impl.testing.filesystem import BASE_VFS
-from spec.disk import Image, stored
+from spec.driver.disk import Image, stored
 from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAndVote
 from spec.state import Command, Configuration, Entry, Index, Log, NoOp, ServerId, Snapshot, Term
 
@@ -133,7 +133,7 @@ def with_files(storage: SqliteStorage, batch: Sequence[Persist]) -> list[Persist
 
 
 def expected_after(*effects: Persist) -> PersistentState:
-    """Return the state after these writes, according to ``spec.disk``."""
+    """Return the state after these writes, according to ``spec.driver.disk``."""
     image = reduce(stored, effects, Image(current_term=Term(0), voted_for=None, log=Log()))
     return PersistentState(
         current_term=image.current_term,

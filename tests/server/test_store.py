@@ -29,7 +29,7 @@ from impl.store.limits import StoreLimits
 from impl.store.sessions import EXPIRED
 from impl.store.store import KeyValueStore
 from impl.testing.final_checks import state_of
-from spec.sessions import ClientCommand, StateMachine, apply_command
+from spec.driver.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId
 from tests.support.redis_commands import (
     CONNECTION_COMMANDS,

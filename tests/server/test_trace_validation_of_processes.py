@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from model_check.replay.run import replay
-from spec.identity import is_incarnation
+from spec.recovery.identity import is_incarnation
 from tests.support.processes import SLOW, Nodes, eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from impl.testing import Operator, ServerNode, agree
-from spec.identity import numbers_in
+from spec.recovery.identity import numbers_in
 
 
 def wipe(*nodes: ServerNode) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from impl.node import timers
 from impl.testing.network import LATENCY_S
-from spec import check_quorum, pre_vote
+from spec.extensions import check_quorum, pre_vote
 
 TIMERS = {"election_timeout_min": "150ms", "election_timeout_max": "300ms", "heartbeat": "40ms"}
 

@@ -1,11 +1,11 @@
-"""The summaries of ``spec.divergence`` agree with a comparison of whole logs."""
+"""The summaries of ``spec.recovery.divergence`` agree with a comparison of whole logs."""
 
 from __future__ import annotations
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from spec.divergence import have_different_leaders, merged_openings, openings_of
+from spec.recovery.divergence import have_different_leaders, merged_openings, openings_of
 from spec.state import Command, Configuration, Entry, Log, NoOp, Snapshot
 
 COMMANDS_PER_TERM = st.lists(st.integers(0, 3), min_size=1, max_size=4)

@@ -10,6 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import Bundle, RuleBasedStateMachine, initialize, rule
 
+from spec._util.persistent_sequence import CHUNK, Entries, in_common
 from spec.log import (
     agreement,
     agrees_at,
@@ -26,7 +27,6 @@ from spec.log import (
     splice,
     term_at,
 )
-from spec.persistent_sequence import CHUNK, Entries, in_common
 from spec.quorum import agreed_index, is_majority, is_quorum, members
 from spec.state import Configuration, Entry, Index, IndexOf, Log, ServerId, Snapshot, Term
 from tests.support.spec_cluster import entries

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from spec.disk import ServerOnDisk
+from spec.driver.disk import ServerOnDisk
 from spec.properties.base import SpecProperty
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from tests.support.figure_transcripts import BadCommand, played, run_command

@@ -7,11 +7,11 @@ import re
 
 from model_check.proof.symbolic.covered_events import IMPLIED
 from model_check.raft.mutants import every, find
-from spec.history_variables import Applied, Committed, Elected, holds, leads_on
 from spec.invariants import FIGURE_3
-from spec.progress import GOALS
 from spec.properties.base import Step, Tier, common_indices, identical_through
 from spec.properties.catalog import PROPERTIES
+from spec.properties.goals import GOALS
+from spec.properties.history_variables import Applied, Committed, Elected, holds, leads_on
 from tests.checker.test_mutants import KILLED_ALONE
 
 TOPICS = {

@@ -17,7 +17,7 @@ from impl.node.node import Node
 from impl.node.persistence import Persistence
 from impl.node.reads import Reads
 from impl.store.store import KeyValueStore
-from spec.disk import durable_up_to, writes_to_log
+from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import ReadRequest
 from spec.state import Index, Log
 

@@ -13,8 +13,7 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from impl.testing.properties import KINDS, SHAPES, Shape, cases
-from spec.check_quorum import hears_leader
-from spec.disk import durable_up_to, writes_to_log
+from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,
     ChangeMembership,
@@ -33,7 +32,7 @@ from spec.events import (
     TakeSnapshot,
     TransferLeadership,
 )
-from spec.history_variables import Fact, facts, initial_server, remembered
+from spec.extensions.check_quorum import hears_leader
 from spec.log import last_index
 from spec.messages import (
     AppendEntries,
@@ -45,6 +44,7 @@ from spec.messages import (
 )
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
+from spec.properties.history_variables import Fact, facts, initial_server, remembered
 from spec.raft import PAPER, Options, recover, step
 from spec.state import (
     Command,

@@ -53,7 +53,7 @@ from spec.state import (
 
 HEADER = """\
 from typing import assert_never
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 from spec.quorum import is_quorum, members, replicas_of
 from spec.state import *
 """

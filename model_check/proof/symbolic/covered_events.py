@@ -17,7 +17,7 @@ from model_check.proof.symbolic.sources import changed_by, definitions, used_by
 from model_check.raft.mutants import Mutant
 from spec.events import Receive
 from spec.messages import Message
-from spec.progress import GOALS
+from spec.properties.goals import GOALS
 
 ALL = (AGREED, *PARTS, *EVENTS, *EXCHANGES)
 """All proof targets: helper rules, events and round trips."""

@@ -13,7 +13,7 @@ from model_check.proof.symbolic.scope import NOT_EXECUTED, excluded_by
 from model_check.proof.symbolic.sources import digest, rule_modules
 from model_check.raft.mutants import Mutant, modules
 from model_check.raft.setup import PROFILES
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 from spec.state import IndexOf
 
 REPLACED = {"replace": replace, "IndexOf": IndexOf}

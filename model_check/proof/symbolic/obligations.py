@@ -67,10 +67,10 @@ from spec.events import (
     Send,
 )
 from spec.messages import AppendEntries, InstallSnapshot, ReadIndexResponse
-from spec.progress import STEPS
 from spec.properties.base import Step
 from spec.properties.clients import requests_are_answered
 from spec.properties.elections import new_leader_announces_itself
+from spec.properties.goals import STEPS
 from spec.properties.logs import durable_before_sent
 from spec.properties.reads import reads_are_not_forgotten
 from spec.properties.snapshots import state_machine_can_follow

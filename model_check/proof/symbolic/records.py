@@ -8,7 +8,7 @@ from types import FunctionType
 from typing import Any
 
 from model_check.proof.symbolic.executor import path
-from spec import fast_replace
+from spec._util import fast_replace
 
 
 class Record:
@@ -41,7 +41,7 @@ class Record:
 
 
 def replace(record: Any, /, **changes: Any) -> Any:
-    """Replace fields like ``spec.fast_replace.replace``, without evaluating lazy ones."""
+    """Replace fields like ``spec._util.fast_replace.replace``, without evaluating lazy ones."""
     if type(record) is Record:
         return Record(record.kind, {**record.parts, **changes})
     return fast_replace.replace(record, **changes)

@@ -30,8 +30,8 @@ from model_check.proof.symbolic.values import (
     Set,
 )
 from spec import events, messages, state
+from spec._util.persistent_sequence import Entries
 from spec.options import Options
-from spec.persistent_sequence import Entries
 from spec.state import Configuration, Entry, Index, RequestId, Round, ServerId, Snapshot, Term
 
 Fields = Mapping[str, Any]

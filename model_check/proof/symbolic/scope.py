@@ -84,7 +84,7 @@ LIMITS = (
     Limit(
         "successors",
         "is not executed, and is assumed to return another server first",
-        not_executed={"spec.transfer.successors": "5560a83398c7"},
+        not_executed={"spec.extensions.transfer.successors": "5560a83398c7"},
     ),
     Limit(
         "agreed_index",
@@ -96,8 +96,8 @@ LIMITS = (
         "tuple and dataclasses.replace",
         not_executed={
             "spec.state.IndexOf": "e0670a50697b",
-            "spec.persistent_sequence": "bee20de7db96",
-            "spec.fast_replace": "d24ed3e9c9c2",
+            "spec._util.persistent_sequence": "bee20de7db96",
+            "spec._util.fast_replace": "d24ed3e9c9c2",
         },
     ),
 )

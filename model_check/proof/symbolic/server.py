@@ -50,7 +50,7 @@ from model_check.proof.symbolic.values import (
     z,
 )
 from model_check.proof.theory import WHOLE
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, Snapshot
 
 S: Any = prover.symbolic_state(WHOLE)

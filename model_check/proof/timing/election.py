@@ -43,7 +43,7 @@ from model_check.proof.timing.system import (
     updated,
 )
 from model_check.proof.timing.theorem import ElectionTheorem, Lemmas, for_missed
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 
 F = z3.Real("F")
 """The longest time in which a follower forgets a silent leader."""

@@ -15,7 +15,7 @@ import z3
 from z3 import And, If, Not, Or
 
 from model_check.proof.logic import Formula, Server, Term
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 
 Servers: TypeAlias = Callable[[Server], Formula]
 """A set of servers, given by its membership condition."""

@@ -29,7 +29,7 @@ from model_check.proof.timing.election_rule import (
     View,
     may_always_send,
 )
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 
 Time: TypeAlias = Any
 Field: TypeAlias = Callable[..., Any]

@@ -20,7 +20,7 @@ from model_check.proof.prover import INITIALLY, Obligation
 from model_check.proof.timing import system
 from model_check.proof.timing.election_rule import CANDIDATE, FOLLOWER, LEADER, Kind
 from model_check.proof.timing.system import Action, D, Environment, State, a, b, is_up, k, t
-from spec.check_quorum import MAX_MISSED
+from spec.extensions.check_quorum import MAX_MISSED
 
 Lemmas: TypeAlias = dict[str, Formula]
 """Formulas by name. Their variables ``a``, ``b``, ``k`` and ``t`` are universally quantified."""

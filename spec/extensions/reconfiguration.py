@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import assert_never
 
-from spec.check_quorum import with_answers_of_new
+from spec._util.fast_replace import replace
 from spec.events import (
     ChangeLearners,
     ChangeMembership,
@@ -20,15 +20,15 @@ from spec.events import (
     Send,
     SteppedDown,
 )
-from spec.fast_replace import replace
+from spec.extensions.check_quorum import with_answers_of_new
+from spec.extensions.reads import answer_reads, refuse_reads
+from spec.extensions.transfer import successors
 from spec.leader import append_to_log, has_committed_in_term, heartbeats
 from spec.log import last_index, term_at
 from spec.membership import is_outside
 from spec.messages import TimeoutNow
 from spec.options import Options, Rule
-from spec.reads import answer_reads, refuse_reads
 from spec.state import Candidate, Configuration, Entry, Follower, Index, Leader, Server, ServerId
-from spec.transfer import successors
 
 
 def on_change_membership(

@@ -14,11 +14,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from spec.events import ReadReady
-from spec.fast_replace import replace
-from spec.history_variables import remembered
-from spec.log import base_index, entries_from, entry_at, term_at
-from spec.sessions import (
+from spec._util.fast_replace import replace
+from spec.driver.sessions import (
     ClientCommand,
     StateMachine,
     apply_command,
@@ -26,6 +23,9 @@ from spec.sessions import (
     restored,
     snapshot_data,
 )
+from spec.events import ReadReady
+from spec.log import base_index, entries_from, entry_at, term_at
+from spec.properties.history_variables import remembered
 from spec.state import ClientId, Command, Index, RequestId, Server, Term
 
 # --- Messages -----------------------------------------------------------------------------------

@@ -9,10 +9,11 @@ from __future__ import annotations
 import itertools
 from typing import assert_never
 
-from spec.check_quorum import forget_leader, reset_answers
+from spec._util.fast_replace import replace
 from spec.events import ElectionTimeout, Event, Receive
-from spec.fast_replace import replace
-from spec.history_variables import Applied, Committed, Elected, Fact
+from spec.extensions.check_quorum import forget_leader, reset_answers
+from spec.extensions.pre_vote import has_pre_vote_quorum
+from spec.extensions.reads import can_confirm
 from spec.membership import is_outside
 from spec.messages import (
     AppendEntries,
@@ -29,9 +30,8 @@ from spec.messages import (
     StaleTerm,
     TimeoutNow,
 )
-from spec.pre_vote import has_pre_vote_quorum
+from spec.properties.history_variables import Applied, Committed, Elected, Fact
 from spec.quorum import members
-from spec.reads import can_confirm
 from spec.state import Candidate, Follower, Index, Leader, Server, ServerId, Term
 
 

@@ -1,6 +1,6 @@
 """Replacing a server that has lost its disk by its *successor*, by joint consensus (§6).
 
-The successor is a new server with the same member number (``spec.identity``). It catches up as a
+The successor is a new server with the same member number (``spec.recovery.identity``). It catches up as a
 learner, and then takes its predecessor's place in one membership change. The cluster never has
 fewer members on the way, and the proof of joint consensus covers every step.
 
@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from math import inf
 
 from spec.events import ChangeLearners, ChangeMembership
-from spec.identity import Identity, Introduction, hears, member_numbers, member_of
+from spec.extensions.snapshot import configuration_as_of
 from spec.messages import (
     AppendEntries,
     AppendEntriesSuccess,
@@ -31,7 +31,7 @@ from spec.messages import (
     RequestVoteResponse,
 )
 from spec.quorum import is_member, members
-from spec.snapshot import configuration_as_of
+from spec.recovery.identity import Identity, Introduction, hears, member_numbers, member_of
 from spec.state import Index, Leader, Server, ServerId
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from spec._util.fast_replace import replace
 from spec.events import (
     Effects,
     ResetElectionTimer,
@@ -12,8 +13,7 @@ from spec.events import (
     TransferRefused,
     TransferStarted,
 )
-from spec.fast_replace import replace
-from spec.leases import without_lease
+from spec.extensions.leases import without_lease
 from spec.log import last_index
 from spec.messages import TimeoutNow
 from spec.options import Options

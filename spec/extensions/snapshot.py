@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from spec._util.fast_replace import replace
 from spec.events import (
     Effects,
     PersistEntries,
@@ -16,12 +17,11 @@ from spec.events import (
     Send,
     TakeSnapshot,
 )
-from spec.fast_replace import replace
+from spec.extensions.parallel_writes import with_durable_index
 from spec.log import base_index, compact, last_index, latest_configuration, splice, term_at
 from spec.membership import in_force
 from spec.messages import AppendEntriesSuccess, InstallSnapshot
 from spec.options import Options
-from spec.parallel_writes import with_durable_index
 from spec.quorum import members
 from spec.state import Configuration, Index, Server, ServerId, Snapshot
 

@@ -5,7 +5,7 @@ a data directory. Operators name a node by its *member number*; each new directo
 *incarnation* of that number. The directories that bootstrap a cluster are its *founders*, and only
 they take their member number as server ID. Every other directory is a new server, whose ID is its
 incarnation. So a lost disk is a server that has crashed permanently, which Raft tolerates, and
-``spec.replacement`` replaces it by an ordinary membership change (§6).
+``spec.recovery.replacement`` replaces it by an ordinary membership change (§6).
 
 The set of founders is the *cluster ID*. Nodes exchange an ``Introduction`` before any message, and
 exchange messages only within one cluster. While its log is empty a node may still change its
@@ -24,7 +24,7 @@ from __future__ import annotations
 from collections.abc import Collection, Set
 from dataclasses import dataclass
 
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 from spec.log import last_index
 from spec.membership import peers
 from spec.quorum import is_majority, is_quorum, members

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import Effects, ResetElectionTimer, SteppedDown
-from spec.fast_replace import replace
+from spec.extensions.reads import refuse_reads
+from spec.extensions.transfer import abort_transfer
 from spec.messages import Message, RequestVote, StaleTerm
 from spec.options import Options
 from spec.quorum import is_member, is_quorum, members
-from spec.reads import refuse_reads
 from spec.state import Candidate, Configuration, Follower, Leader, Server, ServerId
-from spec.transfer import abort_transfer
 
 MAX_MISSED = 4
 """The number of heartbeat intervals in the minimum election timeout (§5.6)."""

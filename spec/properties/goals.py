@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
+from spec._util.fast_replace import replace
 from spec.events import (
     ClientRequest,
     DurableUpTo,
@@ -25,7 +26,7 @@ from spec.events import (
     Replicate,
     RetryTimeout,
 )
-from spec.fast_replace import replace
+from spec.extensions.transfer import transfer_target
 from spec.log import last_index, last_term
 from spec.properties.base import can_commit, can_elect, identical_through, is_no_member, voters
 from spec.properties.check_quorum import leader_heard_until_timeout, unanswered_leader_steps_down
@@ -41,7 +42,6 @@ from spec.properties.elections import (
 from spec.properties.logs import followers_commit_all_told, rejection_goes_back
 from spec.properties.progress import PROGRESS
 from spec.state import NO_READS, Follower, Index, IndexOf, Leader, Log, Server, Term
-from spec.transfer import transfer_target
 
 Live = Sequence[Server]
 """The servers that are up; never empty."""

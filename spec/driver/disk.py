@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import reduce
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import (
     DurableUpTo,
     Effect,
@@ -23,7 +24,6 @@ from spec.events import (
     PersistTermAndVote,
     Send,
 )
-from spec.fast_replace import replace
 from spec.log import compact, last_index, last_term, splice
 from spec.messages import (
     AppendEntries,

@@ -1,6 +1,6 @@
 """Writing to disk in parallel (D10.2.1): a leader sends entries while it writes them.
 
-It then counts itself only for entries that are durable, up to ``durable_index``. ``spec.disk`` says
+It then counts itself only for entries that are durable, up to ``durable_index``. ``spec.driver.disk`` says
 which messages must wait for which writes.
 """
 
@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import DurableUpTo, Effects
-from spec.fast_replace import replace
 from spec.log import last_index, term_at
 from spec.options import Options, Rule
 from spec.state import Candidate, Follower, Index, Leader, Server

@@ -19,10 +19,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import Effects, ReadReady, ReadRefused, ResetLeaseTimer, Send
-from spec.fast_replace import replace
+from spec.extensions.leases import NOBODY, holds_lease
 from spec.leader import has_committed_in_term, heartbeats, is_in_progress
-from spec.leases import NOBODY, holds_lease
 from spec.membership import peers
 from spec.messages import ReadIndexRequest, ReadIndexResponse
 from spec.quorum import is_quorum

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import assert_never
 
-from spec.check_quorum import forget_leader, hears_leader
+from spec._util.fast_replace import replace
 from spec.events import Effects, ResetElectionTimer, Send
-from spec.fast_replace import replace
+from spec.extensions.check_quorum import forget_leader, hears_leader
 from spec.log import is_up_to_date, last_index, last_term
 from spec.membership import peers
 from spec.messages import PreVote, PreVoteResponse

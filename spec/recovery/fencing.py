@@ -1,11 +1,11 @@
 """Fencing: a node that has lost part of its stable storage takes no part in Raft (§5.1).
 
-An empty directory is a new server (``spec.identity``). A *stale copy*, such as a restored backup or
+An empty directory is a new server (``spec.recovery.identity``). A *stale copy*, such as a restored backup or
 a reverted virtual machine, has the identity of the original and cannot notice the loss by itself.
 So peers remember a ``HighWaterMark`` of what each server has acknowledged, and send it before any
 message. A server that lacks part of it is fenced.
 
-If no such peer is up, a stale copy can make logs diverge (``spec.divergence``). Neither side can
+If no such peer is up, a stale copy can make logs diverge (``spec.recovery.divergence``). Neither side can
 then prove the other wrong. They ignore each other, so the side with a quorum keeps serving, and the
 other keeps its entries. If both have a quorum, ``yields_to`` says which is not ready.
 
@@ -18,7 +18,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from spec.divergence import (
+from spec._util.fast_replace import replace
+from spec.log import last_index, term_at
+from spec.quorum import is_majority, is_member, members
+from spec.recovery.divergence import (
     START,
     History,
     Openings,
@@ -30,10 +33,7 @@ from spec.divergence import (
     merged_openings,
     openings_of,
 )
-from spec.fast_replace import replace
-from spec.identity import Identity, member_numbers, member_of, numbers_in
-from spec.log import last_index, term_at
-from spec.quorum import is_majority, is_member, members
+from spec.recovery.identity import Identity, member_numbers, member_of, numbers_in
 from spec.state import Index, Leader, Server, ServerId, Term
 
 
@@ -249,7 +249,7 @@ def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
 
 
 def after_takeover(evidence: Evidence, lost: frozenset[ServerId]) -> Evidence:
-    """Record that an operator has declared these servers lost; see ``spec.replacement`` (§6)."""
+    """Record that an operator has declared these servers lost; see ``spec.recovery.replacement`` (§6)."""
     declared_lost = evidence.declared_lost | lost
     return replace(evidence, declared_lost=declared_lost, awaited=member_numbers(lost))
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import Effects, Replicate
-from spec.fast_replace import replace
 from spec.leader import send_from
 from spec.log import first_of_term, last_index, term_at
 from spec.messages import AppendEntries, AppendEntriesMismatch

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import assert_never
 
+from spec._util.fast_replace import replace
 from spec.events import Effects
-from spec.fast_replace import replace
 from spec.options import Options
 from spec.quorum import is_quorum
 from spec.state import NO_READS, Candidate, Follower, Leader, Reads, Server, ServerId

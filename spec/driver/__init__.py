@@ -1,0 +1,6 @@
+"""The rules for a driver: the code that calls ``step`` and executes its effects.
+
+1. ``disk``: durable state, pending writes, and the messages that wait for them
+2. ``sessions``: client sessions, so that a retried command takes effect once (§8)
+3. ``clients``: what clients request and observe (§8)
+"""
