@@ -32,7 +32,6 @@ from impl.storage.writer_threads import DiskThread, SnapshotThread
 from impl.trace_recording import Recorder
 from impl.transport.endpoint import PeerLimits, Security
 from impl.transport.peers import Peers
-from spec.identity import as_identified
 from spec.log import base_index, last_index
 from spec.quorum import members
 from spec.raft import SERVER

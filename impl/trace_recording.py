@@ -1,8 +1,8 @@
 """Records a node's events in a bounded ring of files, for trace validation by the checker.
 
 Each file begins with the server's full state, so the oldest files can be removed at any time. Each
-event follows with a summary of the resulting state. ``model_check.replay`` reads the files. Client
-data is replaced by 16-bit checksums, unless ``with_values`` is set.
+event follows with a summary of the resulting state. ``model_check.raft.replay`` reads the files.
+Client data is replaced by 16-bit checksums, unless ``with_values`` is set.
 """
 
 from __future__ import annotations

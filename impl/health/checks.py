@@ -14,8 +14,8 @@ from impl.health_conditions import Problem
 from impl.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
 from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
 from impl.transport.links import ONE_WAY
-from spec.identity import numbers_in
 from spec.quorum import members
+from spec.recovery.identity import numbers_in
 
 NEARLY_FULL = 0.8
 """The fraction of ``maxmemory`` above which a node warns."""

@@ -12,10 +12,10 @@ from impl.health_conditions import Problem
 from impl.membership.exclusions import DIVERGED, FOREIGN, LOST, OUTDATED, REPLACED
 from impl.membership.invitation import show_cluster
 from impl.membership.legacy_handshake import evidence_in, introduction_in
-from spec.divergence import is_superseded
-from spec.fencing import Cause, Fence, yields_to
-from spec.identity import is_foreign, knows_a_cluster
-from spec.replacement import is_voter, may_take_over
+from spec.recovery.divergence import is_superseded
+from spec.recovery.fencing import Cause, Fence, yields_to
+from spec.recovery.identity import is_foreign, knows_a_cluster
+from spec.recovery.replacement import is_voter, may_take_over
 from spec.state import ServerId
 
 KEEP = "keep its directory, since no quorum is known to serve without it"

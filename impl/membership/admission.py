@@ -1,8 +1,9 @@
 """Peer admission: decides whose messages a node accepts, and under which server ID.
 
 Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
-which has the sender's introduction and evidence. From these the rules of ``spec.recovery.identity`` and
-``spec.recovery.fencing`` derive this node's identity, its fence, and the server behind each connection.
+which has the sender's introduction and evidence. From these the rules of ``spec.recovery.identity``
+and ``spec.recovery.fencing`` derive this node's identity, its fence, and the server behind each
+connection.
 """
 
 from __future__ import annotations
@@ -24,7 +25,9 @@ from impl.membership.legacy_handshake import (
 from impl.node.node import Node
 from impl.transport.peers import Peers
 from impl.transport.wire import Checksum, Offer
-from spec.fencing import (
+from spec.membership import peers as peers_of
+from spec.quorum import is_quorum
+from spec.recovery.fencing import (
     Cause,
     Evidence,
     Fence,
@@ -41,8 +44,6 @@ from spec.recovery.identity import (
     member_numbers,
     member_of,
 )
-from spec.membership import peers as peers_of
-from spec.quorum import is_quorum
 from spec.state import Configuration, ServerId
 
 BOOTSTRAP_WAIT_S = 1.5

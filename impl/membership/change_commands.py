@@ -22,7 +22,6 @@ from impl.membership.reachability import Connected, unreachable
 from impl.membership.reconciler import Reconciler
 from impl.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.transport.peers import Peers
-from spec.identity import member_numbers, member_of
 from spec.quorum import is_quorum
 from spec.recovery.identity import member_numbers, member_of
 from spec.recovery.replacement import Change, members_after

@@ -1,4 +1,4 @@
-"""Keeps a node's ``Evidence`` up to date, by the rules of ``spec.fencing``, and stores it."""
+"""Keeps a node's ``Evidence`` up to date, by ``spec.recovery.fencing``, and stores it."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from impl.membership.legacy_handshake import (
 )
 from impl.node.node import Node
 from impl.transport.wire import Offer
-from spec.divergence import are_current, signed
-from spec.fast_replace import replace
-from spec.fencing import (
+from spec._util.fast_replace import replace
+from spec.log import base_index
+from spec.recovery.divergence import are_current, signed
+from spec.recovery.fencing import (
     Evidence,
     after_rollback,
     after_takeover,
@@ -24,11 +25,10 @@ from spec.fencing import (
     with_summary_of,
     with_witnessed,
 )
-from spec.identity import (
+from spec.recovery.identity import (
     Introduction,
     exchanges_messages,
 )
-from spec.log import base_index
 from spec.state import Server, ServerId, Snapshot
 
 

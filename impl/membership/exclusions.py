@@ -8,12 +8,12 @@ from impl.membership.legacy_handshake import (
     introduction_in,
 )
 from impl.transport.wire import Offer
-from spec.fencing import (
+from spec.recovery.fencing import (
     Cause,
     Evidence,
     why_ignored,
 )
-from spec.identity import (
+from spec.recovery.identity import (
     Introduction,
     exchanges_messages,
     is_foreign,

@@ -1,4 +1,4 @@
-"""Chooses a node's ``Identity`` by the rules of ``spec.identity``, and stores it before use."""
+"""Chooses a node's ``Identity`` by ``spec.recovery.identity``, and stores it before use."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from functools import partial
 from impl.membership.identity_files import IdentityStore
 from impl.membership.invitation import show_cluster
 from impl.node.node import Node
-from spec.fencing import (
+from spec.recovery.fencing import (
     Cause,
     Fence,
 )
-from spec.identity import (
+from spec.recovery.identity import (
     Identity,
     Introduction,
     as_identified,

@@ -10,7 +10,7 @@ from impl.config.settings import Settings
 from impl.membership.legacy_handshake import introduction_in, is_adding
 from impl.transport.peers import Peers
 from impl.transport.wire import Offer
-from spec.identity import ClusterId, Contact, Identity, Introduction, is_invitation
+from spec.recovery.identity import ClusterId, Contact, Identity, Introduction, is_invitation
 from spec.state import ServerId
 
 

@@ -7,9 +7,9 @@ release an empty directory is detected if it has version 5, and a stale copy is 
 from __future__ import annotations
 
 from impl.transport.wire import Offer
-from spec.fast_replace import replace
-from spec.fencing import Cause, Evidence, HighWaterMark, has_met_predecessor
-from spec.identity import Identity, Introduction, member_of
+from spec._util.fast_replace import replace
+from spec.recovery.fencing import Cause, Evidence, HighWaterMark, has_met_predecessor
+from spec.recovery.identity import Identity, Introduction, member_of
 from spec.state import ServerId
 
 

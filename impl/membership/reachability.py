@@ -7,8 +7,8 @@ from typing import Protocol
 
 from impl.membership.admission import Admission
 from impl.node.node import Node
-from spec.identity import member_of
 from spec.quorum import is_quorum, members
+from spec.recovery.identity import member_of
 from spec.state import ServerId
 
 

@@ -14,8 +14,6 @@ from impl.membership.change_commands import CONNECT_S, Administered, Refusal, wa
 from impl.membership.exclusions import FOREIGN, LOST
 from impl.membership.invitation import show_cluster
 from impl.membership.reachability import describe_reachability, reaches_quorum, unreachable
-from spec.fencing import Cause
-from spec.identity import knows_a_cluster, member_numbers, numbers_in
 from spec.quorum import members
 from spec.recovery.fencing import Cause
 from spec.recovery.identity import knows_a_cluster, member_numbers, numbers_in

@@ -10,13 +10,13 @@ from impl.membership.legacy_handshake import evidence_in
 from impl.node.node import Node
 from impl.transport.peers import Peers
 from impl.transport.wire import NodeMessage, Offer, PeerMessage
-from spec.divergence import Openings, overwrites_committed
-from spec.identity import (
-    member_of,
-)
 from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
-from spec.replacement import response_for_lost_partner
+from spec.recovery.divergence import Openings, overwrites_committed
+from spec.recovery.identity import (
+    member_of,
+)
+from spec.recovery.replacement import response_for_lost_partner
 from spec.state import ServerId
 
 

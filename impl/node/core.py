@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 from impl.node.requests import NotDone
 from impl.transport.wire import Impossible
+from spec._util.fast_replace import replace
 from spec.events import Effect, Effects, Event, Restart
-from spec.fast_replace import replace
-from spec.fencing import Fence
-from spec.identity import member_of
 from spec.raft import Options, step
+from spec.recovery.fencing import Fence
+from spec.recovery.identity import member_of
 from spec.state import Follower, Leader, Server, ServerId
 
 Observer = Callable[[Server, Event, Server, Effects], None]

@@ -20,9 +20,9 @@ from impl.node.requests import PendingWrite
 from impl.node.writes import Writes, command_of
 from impl.transport.wire import NEWEST, VERSION
 from spec.events import ClientRequest, ClientRequestAccepted
-from spec.identity import member_of
 from spec.log import last_index
 from spec.membership import peers
+from spec.recovery.identity import member_of
 from spec.state import Term
 
 TICKS = 4

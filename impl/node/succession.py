@@ -14,10 +14,10 @@ from impl.node.core import RaftCore
 from impl.node.io_interfaces import Network
 from impl.node.persistence import Persistence
 from spec.events import TransferLeadership
-from spec.identity import member_of
+from spec.extensions.transfer import successors
 from spec.membership import peers
+from spec.recovery.identity import member_of
 from spec.state import ServerId
-from spec.transfer import successors
 
 TRANSFER_RETRY_S = 1.0
 """The interval between attempts to transfer leadership, since each attempt blocks writes."""

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from impl.testing.nodes import ServerNode
 from impl.testing.system_under_test import System
-from spec.identity import member_of
 from spec.log import base_index, term_at
 from spec.messages import AppendEntries
+from spec.recovery.identity import member_of
 from spec.state import Entry, Index, NoOp, Term
 
 

@@ -16,8 +16,8 @@ from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Machine
 from impl.transport.legacy import TIME_BIT
 from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardDone, ForwardFailed, Hello, Offer
-from spec.identity import Identity, Introduction
 from spec.messages import StaleTerm
+from spec.recovery.identity import Identity, Introduction
 from spec.state import Index, ServerId, Term
 
 PATIENCE_S = 0.1

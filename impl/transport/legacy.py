@@ -24,7 +24,7 @@ from impl.transport.wire import (
     TimeResponse,
     TimeUnsupported,
 )
-from spec.fast_replace import replace
+from spec._util.fast_replace import replace
 from spec.messages import AppendEntriesMismatch
 from spec.state import Index, Term
 

@@ -37,8 +37,8 @@ from impl.transport.wire import (
     Offer,
     PeerMessage,
 )
-from spec.fast_replace import replace
-from spec.fencing import Process, is_duplicate
+from spec._util.fast_replace import replace
+from spec.recovery.fencing import Process, is_duplicate
 from spec.state import ServerId
 
 DUPLICATE_GRACE_S = 1.0

@@ -17,10 +17,10 @@ from typing import Annotated, Any, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from spec.fast_replace import maker
-from spec.fencing import Evidence
-from spec.identity import Introduction, member_of
+from spec._util.fast_replace import maker
 from spec.messages import Message
+from spec.recovery.fencing import Evidence
+from spec.recovery.identity import Introduction, member_of
 from spec.state import Index, ServerId
 
 VERSION = 3

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 
-from model_check.proof.abstraction import NotRefined
-from model_check.proof.lemmas_on_concrete_runs import Counts, LemmaBroken, Runs
 from model_check.raft.flags import parse_setup
+from model_check.raft.proof.abstraction import NotRefined
+from model_check.raft.proof.lemmas_on_concrete_runs import Counts, LemmaBroken, Runs
 from model_check.raft.setup import Setup
 from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
 

@@ -15,7 +15,8 @@ from model_check.cli.common_flags import require_writable, seconds
 from model_check.cli.evaluate_lemmas import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
-from model_check.proof import (
+from model_check.raft.flags import Parser, UsageError, integer, repeatable, switch
+from model_check.raft.proof import (
     counterexample,
     lemmas,
     membership,
@@ -24,8 +25,8 @@ from model_check.proof import (
     reductions,
     snapshots,
 )
-from model_check.proof.lemmas import Lemma
-from model_check.proof.prover import (
+from model_check.raft.proof.lemmas import Lemma
+from model_check.raft.proof.prover import (
     Answer,
     Obligation,
     Solver,
@@ -36,8 +37,7 @@ from model_check.proof.prover import (
     with_cvc5,
     with_z3,
 )
-from model_check.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
-from model_check.raft.flags import Parser, UsageError, integer, repeatable, switch
+from model_check.raft.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
@@ -62,8 +62,9 @@ def flags() -> argparse.ArgumentParser:
     parser = Parser(
         prog="python -m model_check prove",
         description="Prove that Raft is safe for any number of servers, terms and log entries, "
-        "by an inductive invariant of the abstract protocol in model_check/proof. Each pair of a "
-        "lemma and an action is one SMT query. --code proves that spec refines that protocol.",
+        "by an inductive invariant of the abstract protocol in model_check/raft/proof. "
+        "Each pair of a lemma and an action is one SMT query. "
+        "--code proves that spec refines that protocol.",
         epilog="exit codes: 0 all proved, 12 an obligation is refuted, 3 an obligation is "
         "undecided, 2 invalid usage",
     )
@@ -171,7 +172,7 @@ def run(options: argparse.Namespace) -> int:
 
 def prove_code(options: argparse.Namespace) -> int:
     from model_check.cli import prove_code as code
-    from model_check.proof.symbolic.prove_refinement import Subject
+    from model_check.raft.proof.symbolic.prove_refinement import Subject
 
     for flag in ("theory", "list", "states", "details"):
         if getattr(options, flag):

@@ -12,25 +12,25 @@ from pathlib import Path
 from textwrap import fill
 
 from model_check.cli.advice import command
-from model_check.proof.prover import solver_version
-from model_check.proof.symbolic.covered_events import (
+from model_check.raft.flags import UsageError
+from model_check.raft.mutants import every, find
+from model_check.raft.proof.prover import solver_version
+from model_check.raft.proof.symbolic.covered_events import (
     ALL,
     NEW_EVENTS,
     events_that_use,
     events_touched_by,
     must_be_refused,
 )
-from model_check.proof.symbolic.prove_refinement import (
+from model_check.raft.proof.symbolic.prove_refinement import (
     Found,
     Subject,
     first_refused,
     gaps_of,
     prove,
 )
-from model_check.proof.symbolic.schema import declared
-from model_check.proof.symbolic.scope import FIXED, LIMITS
-from model_check.raft.flags import UsageError
-from model_check.raft.mutants import every, find
+from model_check.raft.proof.symbolic.schema import declared
+from model_check.raft.proof.symbolic.scope import FIXED, LIMITS
 from model_check.raft.property_tiers import TIERS
 from model_check.raft.setup import PROFILES
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED

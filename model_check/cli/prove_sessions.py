@@ -6,8 +6,8 @@ import argparse
 import time
 
 from model_check.cli.theorem_report import Report, Verdict
-from model_check.proof.prover import Solver
-from model_check.proof.sessions.exactly_once import LIMITS, NAME, STATEMENT, Explored, explore
+from model_check.raft.proof.prover import Solver
+from model_check.raft.proof.sessions.exactly_once import LIMITS, NAME, STATEMENT, Explored, explore
 
 
 def run(options: argparse.Namespace, solve: Solver) -> int:

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from textwrap import fill, indent
 
-from model_check.proof.prover import Obligation, Status, solver_version
-from model_check.proof.symbolic.scope import Limit
+from model_check.raft.proof.prover import Obligation, Status, solver_version
+from model_check.raft.proof.symbolic.scope import Limit
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 MAX_SHOWN = 4

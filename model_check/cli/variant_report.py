@@ -13,10 +13,10 @@ from model_check.raft.flags import LOST_DISK, parse
 from model_check.raft.model import LOST_WRITES, RaftModel
 from model_check.raft.quorum_sizes import unusual_quorums
 from model_check.raft.setup import FEATURES
+from model_check.raft.variant.answer import Answer, Failure, Kind, Searched
+from model_check.raft.variant.ladder import Need, Rung
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace import as_json
-from model_check.variant.answer import Answer, Failure, Kind, Searched
-from model_check.variant.ladder import Need, Rung
 from spec.properties.catalog import PROPERTIES
 
 WIDTH = 100
@@ -26,8 +26,8 @@ UNBOUNDED = (
 )
 WITHOUT_REDUCTION = {
     "symmetry": "These rules tell servers apart, so the searches are larger than for Raft.",
-    "obsolete": "A hint in spec/properties/reduction_hints.py is false for these rules, so the searches are "
-    "larger than for Raft. A check without --variant shows the hint.",
+    "obsolete": "A hint in spec/properties/reduction_hints.py is false for these rules, so the "
+    "searches are larger than for Raft. A check without --variant shows the hint.",
 }
 
 

@@ -1,6 +1,6 @@
 """Scenarios: scripts of events, run by the rules, with commentary for each step.
 
-A scenario is a file in ``scenario_scripts/``::
+A scenario is a text, like the files in ``model_check/raft/scenario_scripts``::
 
     # A split vote
     setup: --servers 4 --terms 2
@@ -52,7 +52,7 @@ class Scenario:
 @cache
 def scenarios() -> dict[str, Scenario]:
     """Return all scenarios by name, in reading order."""
-    folder = files(__package__).joinpath("scenario_scripts")
+    folder = files("model_check.raft").joinpath("scenario_scripts")
     texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
     found: dict[str, Scenario] = {}
     for name, text in texts:

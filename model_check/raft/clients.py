@@ -1,8 +1,8 @@
 """Client processes, and the servers that respond to them.
 
 A client invokes operations and receives responses; the order of its own steps gives the real-time
-order (see ``spec.driver.clients``). The servers respond by the driver rules of ``spec.driver.clients``, which a
-mutant can replace with a patched copy.
+order (see ``spec.driver.clients``). The servers respond by the driver rules of
+``spec.driver.clients``, which a mutant can replace with a patched copy.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Clients(Part[Client]):
     def __init__(
         self, bounds: ClientBounds, servers: Sequence[int], rules: ModuleType = spec.driver.clients
     ) -> None:
-        """Assign the clients the IDs after the servers. ``rules`` is ``spec.driver.clients`` or a copy."""
+        """Assign the clients the IDs after the servers. ``rules`` may be a mutant's copy."""
         self.rules = rules
         self.bounds = bounds
         self.servers = servers

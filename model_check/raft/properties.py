@@ -30,7 +30,7 @@ from spec._util.fast_replace import maker
 from spec.driver.clients import Client, ClientFact
 from spec.driver.disk import ServerOnDisk, WriteCompletes, recovered
 from spec.events import Restart
-from spec.properties import goals as progress
+from spec.properties import goals as spec_goals
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.commitment import DURABLY
@@ -84,7 +84,8 @@ VIEWS: dict[type, Callable[[object], object]] = {
 def snapshots_remember(commit: Applied, state: object) -> bool | None:
     """Check that a snapshot was made of the committed entries, each at its index (§7).
 
-    It applies where snapshots list the applied entries (``spec.properties.history_variables.remembered``).
+    It applies where snapshots list the applied entries
+    (``spec.properties.history_variables.remembered``).
     """
     server = server_in(state)
     snapshot = server and server.log.snapshot
@@ -269,24 +270,26 @@ def goals(servers: Servers) -> list[Goal]:
             view=partial(_view, goal),
             down=tuple(down),
         )
-        for goal in progress.GOALS
+        for goal in spec_goals.GOALS
     ]
 
 
-def _allows(goal: progress.Goal, action: Action) -> bool:
+def _allows(goal: spec_goals.Goal, action: Action) -> bool:
     """Return whether a goal allows an action. Disk writes may complete under every goal."""
     return isinstance(action, goal.events) or action == WriteCompletes()
 
 
-def _asked(goal: progress.Goal, bounds: progress.Headroom, seen: Sequence[Server | None]) -> object:
+def _asked(
+    goal: spec_goals.Goal, bounds: spec_goals.Headroom, seen: Sequence[Server | None]
+) -> object:
     return goal.asked([server for server in seen if server is not None], bounds)
 
 
-def _reached(goal: progress.Goal, seen: Sequence[Server | None]) -> object:
+def _reached(goal: spec_goals.Goal, seen: Sequence[Server | None]) -> object:
     return goal.reached([server for server in seen if server is not None])
 
 
-def _view(goal: progress.Goal, state: object) -> Server | None:
+def _view(goal: spec_goals.Goal, state: object) -> Server | None:
     """Return the goal's view of a process, or ``None`` if it is not a server."""
     server = server_in(state)
     return None if server is None else goal.view(server)

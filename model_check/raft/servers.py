@@ -349,11 +349,11 @@ class Servers(Part[Server]):
         return True
 
     def for_term(self, term: Term) -> bool:
-        """Return whether servers may reach this term (``spec.properties.goals.Headroom``)."""
+        """Return whether servers may reach this term (``Headroom`` of the goals)."""
         return term <= self.setup.terms
 
     def for_entry(self, leader: Server) -> bool:
-        """Return whether the leader may accept another command (``spec.properties.goals.Headroom``)."""
+        """Return whether the leader may accept another command (``Headroom`` of the goals)."""
         return not self._is_full(leader)
 
 

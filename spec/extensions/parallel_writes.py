@@ -1,7 +1,7 @@
 """Writing to disk in parallel (D10.2.1): a leader sends entries while it writes them.
 
-It then counts itself only for entries that are durable, up to ``durable_index``. ``spec.driver.disk`` says
-which messages must wait for which writes.
+It then counts itself only for entries that are durable, up to ``durable_index``.
+``spec.driver.disk`` says which messages must wait for which writes.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
 """Fencing: a node that has lost part of its stable storage takes no part in Raft (§5.1).
 
-An empty directory is a new server (``spec.recovery.identity``). A *stale copy*, such as a restored backup or
-a reverted virtual machine, has the identity of the original and cannot notice the loss by itself.
-So peers remember a ``HighWaterMark`` of what each server has acknowledged, and send it before any
-message. A server that lacks part of it is fenced.
+An empty directory is a new server (``spec.recovery.identity``). A *stale copy*, such as a restored
+backup or a reverted virtual machine, has the identity of the original and cannot notice the loss by
+itself. So peers remember a ``HighWaterMark`` of what each server has acknowledged, and send it
+before any message. A server that lacks part of it is fenced.
 
-If no such peer is up, a stale copy can make logs diverge (``spec.recovery.divergence``). Neither side can
-then prove the other wrong. They ignore each other, so the side with a quorum keeps serving, and the
-other keeps its entries. If both have a quorum, ``yields_to`` says which is not ready.
+If no such peer is up, a stale copy can make logs diverge (``spec.recovery.divergence``). Neither
+side can then prove the other wrong. They ignore each other, so the side with a quorum keeps
+serving, and the other keeps its entries. If both have a quorum, ``yields_to`` says which is not
+ready.
 
 ``check_evidence`` decides whether this node is fenced, and ``why_ignored`` whether it hears a peer.
 A fenced node does not campaign, vote, acknowledge or serve: its driver gives its server no events.
@@ -249,7 +250,7 @@ def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
 
 
 def after_takeover(evidence: Evidence, lost: frozenset[ServerId]) -> Evidence:
-    """Record that an operator has declared these servers lost; see ``spec.recovery.replacement`` (§6)."""
+    """Record that an operator has declared these servers lost; see ``replacement`` (§6)."""
     declared_lost = evidence.declared_lost | lost
     return replace(evidence, declared_lost=declared_lost, awaited=member_numbers(lost))
 

@@ -1,8 +1,8 @@
 """Replacing a server that has lost its disk by its *successor*, by joint consensus (§6).
 
-The successor is a new server with the same member number (``spec.recovery.identity``). It catches up as a
-learner, and then takes its predecessor's place in one membership change. The cluster never has
-fewer members on the way, and the proof of joint consensus covers every step.
+The successor is a new server with the same member number (``spec.recovery.identity``). It catches
+up as a learner, and then takes its predecessor's place in one membership change. The cluster never
+has fewer members on the way, and the proof of joint consensus covers every step.
 
 An operator's changes take the same path, ``next_members``, so none can block another.
 

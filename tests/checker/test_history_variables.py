@@ -9,7 +9,7 @@ from model_check import check
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
-from model_check.replay.history_properties import History
+from model_check.raft.replay.history_properties import History
 from spec._util.fast_replace import replace
 from spec.invariants import state_machine_safety
 from spec.properties.history_variables import facts, initial_server

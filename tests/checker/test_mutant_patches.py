@@ -155,7 +155,7 @@ def test_a_malformed_file_is_named_with_the_command_that_tests_it_again(
     monkeypatch.setattr(mutants, "FILES", tmp_path)
     assert main(["--mutant", "Z99"]) == 2
     error = capsys.readouterr().err
-    assert error.startswith("model_check: model_check/mutants/Z99.toml: ")
+    assert error.startswith("model_check: model_check/raft/mutants/Z99.toml: ")
     assert MALFORMED[text] in error
     assert error.endswith("(to test it again: python -m model_check --mutant Z99)\n")
     assert error.count("\n") == 1

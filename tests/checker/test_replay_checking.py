@@ -12,10 +12,10 @@ from random import Random
 
 from model_check.core.properties import Now
 from model_check.model import AllWhere, AnyState, AnyStep
-from model_check.replay.checking import StateChecker, StepChecker
-from model_check.replay.merge import ReplayedStep, merge_steps
-from model_check.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
-from model_check.replay.step_dedup import StepDedup
+from model_check.raft.replay.checking import StateChecker, StepChecker
+from model_check.raft.replay.merge import ReplayedStep, merge_steps
+from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES, RecordedCluster
+from model_check.raft.replay.step_dedup import StepDedup
 from model_check.runs.step_evaluation import violation_in_state
 from spec._util.persistent_sequence import Entries
 from spec.events import (
@@ -184,7 +184,7 @@ def is_duplicate(repeats, step):
 
 def test_a_step_skipped_as_a_duplicate_violates_no_property(monkeypatch):
     """Try corrupted copies of each step; skip some steps, as if another worker checked them."""
-    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 2)
+    monkeypatch.setattr("model_check.raft.replay.step_dedup.NEAR", 2)
     duplicates = 0
     for seed in range(30):
         run, history, given = SteadyRun(seed), {}, []
@@ -262,7 +262,7 @@ def verdicts(seed):
 
 
 def test_properties_affected_by_a_changed_server_are_rechecked(monkeypatch):
-    monkeypatch.setattr("model_check.replay.log_suffixes.STRIDE", 1)
+    monkeypatch.setattr("model_check.raft.replay.log_suffixes.STRIDE", 1)
     detected = set()
     for seed in range(250):
         everything, found, is_wrong = verdicts(seed)

@@ -28,8 +28,8 @@ from model_check import (
 )
 from model_check.explorer.search_from_scenario import check_after
 from model_check.raft.lost_disk.scenarios import SCENARIOS
+from model_check.raft.replay.run import replay
 from model_check.raft.setup import FEATURES
-from model_check.replay.run import replay
 from model_check.runs.simulation import simulate
 from tests.server.test_trace_validation import record_run
 from tests.support.checker_imports import UNREDUCED, main

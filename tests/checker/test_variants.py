@@ -26,9 +26,9 @@ from model_check.raft.mutants import every, find, load
 from model_check.raft.property_tiers import TIERS
 from model_check.raft.servers import RULES
 from model_check.raft.setup import FEATURES
+from model_check.raft.variant.climb import Climb
+from model_check.raft.variant.ladder import EXTENSIONS, SMALL, Need, Rung, bounds, ladder
 from model_check.runs.stepper import Path as Run
-from model_check.variant.climb import Climb
-from model_check.variant.ladder import EXTENSIONS, SMALL, Need, Rung, bounds, ladder
 from tests.support.doc_runner import ROOT
 
 VARIANTS = {
@@ -38,7 +38,7 @@ VARIANTS = {
 EXIT_CODES = {"safe": 0, "inconclusive": 3, "unsafe": 12, "dead end": 14}
 TINY = Rung("tiny", bounds(2, 2, 1))
 FIRST_RUNGS_ONLY = """
-from model_check.variant import ladder
+from model_check.raft.variant import ladder
 ladder.SMALL, ladder.LARGE = ladder.SMALL[:4], ()
 """
 

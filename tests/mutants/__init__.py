@@ -7,7 +7,7 @@ Each mutant is a TOML file in this directory:
 * any number of ``[[patch]]``: in ``file``, ``new`` replaces ``old``, which must occur exactly once.
 
 ``python -m tests.mutants`` runs all of them, or those named as arguments. The mutants of
-the specification are in ``model_check/mutants``.
+the specification are in ``model_check/raft/mutants``.
 """
 
 from __future__ import annotations

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from model_check.cli.command_line import main
-from model_check.proof.symbolic import prove_refinement
-from model_check.proof.symbolic.covered_events import ALL, events_touched_by
-from model_check.proof.symbolic.prove_refinement import Subject, first_refused
 from model_check.raft.mutants import Mutant, Patch
+from model_check.raft.proof.symbolic import prove_refinement
+from model_check.raft.proof.symbolic.covered_events import ALL, events_touched_by
+from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused
 
 ROOT = Path(__file__).parents[2]
 

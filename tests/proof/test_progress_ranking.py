@@ -7,11 +7,11 @@ from itertools import product
 import pytest
 import z3
 
-from model_check.proof.prover import is_lower
-from model_check.proof.symbolic import progress_ranking
-from model_check.proof.symbolic.executor import Explorer
-from model_check.proof.symbolic.progress_ranking import EXCHANGES
-from model_check.proof.symbolic.prove_refinement import Subject, proof_of
+from model_check.raft.proof.prover import is_lower
+from model_check.raft.proof.symbolic import progress_ranking
+from model_check.raft.proof.symbolic.executor import Explorer
+from model_check.raft.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.prove_refinement import Subject, proof_of
 
 pytestmark = pytest.mark.slow
 

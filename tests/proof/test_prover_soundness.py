@@ -10,10 +10,10 @@ import pytest
 import z3
 
 from model_check.cli import prove_code
-from model_check.proof.symbolic import prove_refinement
-from model_check.proof.symbolic.covered_events import ALL
-from model_check.proof.symbolic.events import EVENTS
-from model_check.proof.symbolic.executor import (
+from model_check.raft.proof.symbolic import prove_refinement
+from model_check.raft.proof.symbolic.covered_events import ALL
+from model_check.raft.proof.symbolic.events import EVENTS
+from model_check.raft.proof.symbolic.executor import (
     RULE_ERRORS,
     CompletedPath,
     Explorer,
@@ -22,12 +22,12 @@ from model_check.proof.symbolic.executor import (
     Unsupported,
     path,
 )
-from model_check.proof.symbolic.obligations import (
+from model_check.raft.proof.symbolic.obligations import (
     EFFECT_PROPERTIES,
     PROGRESS_PROPERTIES,
     Obligation,
 )
-from model_check.proof.symbolic.prove_refinement import Subject, explore, proof_of, prove
+from model_check.raft.proof.symbolic.prove_refinement import Subject, explore, proof_of, prove
 from model_check.reporting.result import EXIT_STOPPED
 
 SERVER = Subject("server")

@@ -8,9 +8,9 @@ import pytest
 import z3
 
 from model_check.cli.command_line import main
-from model_check.proof.smt_lib import ask_cvc5, script
-from model_check.proof.symbolic.covered_events import ALL
-from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
+from model_check.raft.proof.smt_lib import ask_cvc5, script
+from model_check.raft.proof.symbolic.covered_events import ALL
+from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
 
 
 def z3_answer(file) -> str:

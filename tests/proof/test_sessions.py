@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 from impl.store import sessions
 from model_check.cli.command_line import main
 from model_check.cli.prove_sessions import verdict_of
-from model_check.proof.prover import with_z3
-from model_check.proof.sessions.exactly_once import explore
+from model_check.raft.proof.prover import with_z3
+from model_check.raft.proof.sessions.exactly_once import explore
 
 
 def test_the_session_table_is_proved(tmp_path) -> None:

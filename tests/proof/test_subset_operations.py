@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from model_check.proof.symbolic.executor import Unsupported
-from model_check.proof.symbolic.subset import syntax
-from model_check.proof.symbolic.subset.names import BUILTINS
-from model_check.proof.symbolic.subset.tables import TABLE_METHODS
+from model_check.raft.proof.symbolic.executor import Unsupported
+from model_check.raft.proof.symbolic.subset import syntax
+from model_check.raft.proof.symbolic.subset.names import BUILTINS
+from model_check.raft.proof.symbolic.subset.tables import TABLE_METHODS
 from tests.support.subset_comparison import PARAMETERS, compare, returning
 
 OPERANDS = (

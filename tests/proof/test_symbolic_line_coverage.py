@@ -10,12 +10,12 @@ from types import CodeType
 import pytest
 import z3
 
-from model_check.proof.symbolic.concretize import evaluating_in, executed, values
-from model_check.proof.symbolic.covered_events import ALL, functions_of
-from model_check.proof.symbolic.lift import production
-from model_check.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
-from model_check.proof.symbolic.server import IN_FORCE, TARGET, S
-from model_check.proof.symbolic.values import ME, new, old, size
+from model_check.raft.proof.symbolic.concretize import evaluating_in, executed, values
+from model_check.raft.proof.symbolic.covered_events import ALL, functions_of
+from model_check.raft.proof.symbolic.lift import production
+from model_check.raft.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
+from model_check.raft.proof.symbolic.server import IN_FORCE, TARGET, S
+from model_check.raft.proof.symbolic.values import ME, new, old, size
 from tests.proof.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]

@@ -10,16 +10,16 @@ import pytest
 import z3
 
 from model_check.cli.command_line import main
-from model_check.proof import actions
-from model_check.proof.symbolic import prove_refinement
-from model_check.proof.symbolic.concretize import evaluating_in, values
-from model_check.proof.symbolic.covered_events import events_touched_by, must_be_refused
-from model_check.proof.symbolic.events import EVENTS
-from model_check.proof.symbolic.obligations import client_requests
-from model_check.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
-from model_check.proof.symbolic.server import S, part_of
-from model_check.proof.symbolic.values import ME
 from model_check.raft.mutants import Mutant, Patch, find
+from model_check.raft.proof import actions
+from model_check.raft.proof.symbolic import prove_refinement
+from model_check.raft.proof.symbolic.concretize import evaluating_in, values
+from model_check.raft.proof.symbolic.covered_events import events_touched_by, must_be_refused
+from model_check.raft.proof.symbolic.events import EVENTS
+from model_check.raft.proof.symbolic.obligations import client_requests
+from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
+from model_check.raft.proof.symbolic.server import S, part_of
+from model_check.raft.proof.symbolic.values import ME
 from spec.state import Leader
 from tests.proof.test_refinement import REFUSED
 

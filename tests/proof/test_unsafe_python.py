@@ -10,9 +10,9 @@ from itertools import permutations, product
 
 import pytest
 
-from model_check.proof.symbolic import prove_refinement
-from model_check.proof.symbolic.prove_refinement import Subject, first_refused
 from model_check.raft.mutants import modules
+from model_check.raft.proof.symbolic import prove_refinement
+from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused
 from spec import events, messages, raft
 from spec.state import Candidate, Configuration, Entry, Leader, Log, NoOp, RequestId
 from tests.proof.test_edited_rules import mutant_of

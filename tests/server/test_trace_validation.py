@@ -18,10 +18,10 @@ from impl.trace_recording import RECORD, RULES, Ended, Happened, Recorder, files
 from model_check.cli.command_line import main
 from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
-from model_check.replay.merge import Cluster as Replaying
-from model_check.replay.record_files import find_recordings
-from model_check.replay.recorded_cluster_model import ALL_PROPERTIES
-from model_check.replay.run import last_steps, replay
+from model_check.raft.replay.merge import Cluster as Replaying
+from model_check.raft.replay.record_files import find_recordings
+from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES
+from model_check.raft.replay.run import last_steps, replay
 from spec.events import Receive, Restart, Send
 from spec.log import last_index
 from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot, StaleTerm
@@ -158,7 +158,7 @@ def test_records_after_an_upgrade_are_replayed_in_full(tmp_path, is_faulty, code
 
 @pytest.mark.parametrize("batch", [10, 10_000])
 def test_replay_covers_every_recorded_event(tmp_path, capsys, monkeypatch, batch):
-    monkeypatch.setattr("model_check.replay.parallel_checking.BATCH", batch)
+    monkeypatch.setattr("model_check.raft.replay.parallel_checking.BATCH", batch)
     events = record_run(tmp_path)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events) == ("", None, events)
@@ -235,11 +235,11 @@ def commits_at_once(options, server, event):
 )
 def test_replay_names_the_violated_property(tmp_path, monkeypatch, rules, among, broken, batch):
     """The nodes and the replay share the same faulty rules, so only the properties can fail."""
-    monkeypatch.setattr("model_check.replay.parallel_checking.BATCH", batch)
+    monkeypatch.setattr("model_check.raft.replay.parallel_checking.BATCH", batch)
     record_run(tmp_path, rules=rules)
-    monkeypatch.setattr("model_check.replay.merge.step", rules)
-    monkeypatch.setattr("model_check.replay.recorded_cluster_model.step", rules)
-    monkeypatch.setattr("model_check.replay.checking.ALL_PROPERTIES", among)
+    monkeypatch.setattr("model_check.raft.replay.merge.step", rules)
+    monkeypatch.setattr("model_check.raft.replay.recorded_cluster_model.step", rules)
+    monkeypatch.setattr("model_check.raft.replay.checking.ALL_PROPERTIES", among)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation.property.name) == ("", broken)
 
@@ -253,10 +253,10 @@ def test_late_violation_is_reported_at_the_same_event_with_and_without_deduplica
         return (commits_at_once if last_index(server.log) == 50 else step)(options, server, event)
 
     record_run(tmp_path, partial(lose_a_leader, commands=60), rules=breaks)
-    monkeypatch.setattr("model_check.replay.merge.step", breaks)
-    monkeypatch.setattr("model_check.replay.recorded_cluster_model.step", breaks)
+    monkeypatch.setattr("model_check.raft.replay.merge.step", breaks)
+    monkeypatch.setattr("model_check.raft.replay.recorded_cluster_model.step", breaks)
     found = replay([tmp_path])
-    monkeypatch.setattr("model_check.replay.step_dedup.NEAR", 1000)  # disables deduplication
+    monkeypatch.setattr("model_check.raft.replay.step_dedup.NEAR", 1000)  # disables deduplication
     slowly = replay([tmp_path])
     assert (found.events, found.violation) == (slowly.events, slowly.violation)
     assert found.violation.property.name == "state_machine_can_follow"
@@ -352,7 +352,7 @@ def test_replay_tolerates_a_crash_of_all_nodes_with_skewed_clocks(tmp_path, lost
 
 
 def test_unsent_message_long_after_a_crash_is_reported(tmp_path, monkeypatch):
-    monkeypatch.setattr("model_check.replay.merge.IN_FLIGHT_NS", 1)
+    monkeypatch.setattr("model_check.raft.replay.merge.IN_FLIGHT_NS", 1)
 
     def write_later(cluster):
         lose_a_leader(cluster)
@@ -496,7 +496,7 @@ def test_the_last_steps_can_be_rendered_and_continued(tmp_path):
 @pytest.mark.parametrize("nodes", [("n1", "n2", "n3"), ("n1", "n2")])
 def test_the_last_steps_may_deliver_messages_that_they_do_not_send(tmp_path, monkeypatch, nodes):
     """Such a message was sent before the first of these steps, or by a node without records."""
-    monkeypatch.setattr("model_check.replay.run.WINDOW_STEPS", 7)
+    monkeypatch.setattr("model_check.raft.replay.run.WINDOW_STEPS", 7)
     record_run(tmp_path)
     path = last_steps([tmp_path / node for node in nodes])
     assert path.steps[0].source is not None

@@ -8,7 +8,7 @@ import signal
 import pytest
 import redis
 
-from model_check.replay.run import replay
+from model_check.raft.replay.run import replay
 from spec.recovery.identity import is_incarnation
 from tests.support.processes import SLOW, Nodes, eventually
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from impl.testing import Operator, ServerNode
-from spec import divergence
+from spec.recovery import divergence
 from tests.simulation.test_lifecycle import isolate, texts
 from tests.simulation.test_lost_data import all_have, lost_data, start, until, wipe
 from tests.simulation.test_restores import ready

@@ -5,8 +5,8 @@ from __future__ import annotations
 import inspect
 import re
 
-from model_check.proof.symbolic.covered_events import IMPLIED
 from model_check.raft.mutants import every, find
+from model_check.raft.proof.symbolic.covered_events import IMPLIED
 from spec.invariants import FIGURE_3
 from spec.properties.base import Step, Tier, common_indices, identical_through
 from spec.properties.catalog import PROPERTIES
@@ -77,7 +77,8 @@ def references(one, tier, function, killed):
     return (
         f"<sub>{tier.capitalize()}, {EVIDENCE.get(one.name, 'model-checked')}. "
         f"{one.paper}; {one.thesis}. Source: [`{one.name}`]({source_of(function)}). "
-        f"Kills [{mutant.name}](../model_check/mutants/{mutant.name}.toml): {mutant.title}.</sub>"
+        f"Kills [{mutant.name}](../model_check/raft/mutants/{mutant.name}.toml): "
+        f"{mutant.title}.</sub>"
     )
 
 

@@ -14,15 +14,16 @@ from itertools import combinations, islice
 
 import z3
 
-from model_check.proof.counterexample import expand_quantifiers
-from model_check.proof.logic import member
-from model_check.proof.symbolic import values
-from model_check.proof.symbolic.executor import Explorer, Infeasible, path
-from model_check.proof.symbolic.lift import lift
-from model_check.proof.symbolic.pending_reads import IS_ASKED_HERE, ONE, Earlier, Requests
-from model_check.proof.symbolic.records import Record
-from model_check.proof.symbolic.sequences import Many, Numbers, Seq, Table, Unseen
-from model_check.proof.symbolic.values import (
+from model_check.raft.mutants import PATCHED
+from model_check.raft.proof.counterexample import expand_quantifiers
+from model_check.raft.proof.logic import member
+from model_check.raft.proof.symbolic import values
+from model_check.raft.proof.symbolic.executor import Explorer, Infeasible, path
+from model_check.raft.proof.symbolic.lift import lift
+from model_check.raft.proof.symbolic.pending_reads import IS_ASKED_HERE, ONE, Earlier, Requests
+from model_check.raft.proof.symbolic.records import Record
+from model_check.raft.proof.symbolic.sequences import Many, Numbers, Seq, Table, Unseen
+from model_check.raft.proof.symbolic.values import (
     ANY_SERVER,
     BLANK,
     CONFIGURATION,
@@ -38,7 +39,6 @@ from model_check.proof.symbolic.values import (
     Payload,
     Set,
 )
-from model_check.raft.mutants import PATCHED
 from spec.state import (
     Command,
     Configuration,

@@ -1,0 +1,416 @@
+"""Prove that every symbolic path refines the abstract protocol, using several processes."""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
+from dataclasses import dataclass, field
+from fractions import Fraction
+from functools import cache, lru_cache, partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, ClassVar
+
+import z3
+
+from model_check.raft.mutants import find, modules
+from model_check.raft.proof import read_refinement, refinement_mapping
+from model_check.raft.proof.prover import triggered
+from model_check.raft.proof.smt_lib import ask_cvc5, script
+from model_check.raft.proof.symbolic import concretize
+from model_check.raft.proof.symbolic.contracts import (
+    CONTRACTS,
+    PARTS,
+    PROPERTY_CONTRACTS,
+    has_agreed,
+    hiding_changes,
+    highest_of,
+    holders,
+)
+from model_check.raft.proof.symbolic.events import EVENTS
+from model_check.raft.proof.symbolic.executor import CompletedPath, Decisions, Explorer, path
+from model_check.raft.proof.symbolic.gaps import gaps
+from model_check.raft.proof.symbolic.lift import all_rules, lift, production
+from model_check.raft.proof.symbolic.obligations import (
+    Obligation,
+    SymbolicStep,
+    execute_hidden,
+    execute_recovery,
+    execute_step,
+)
+from model_check.raft.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.records import replace
+from model_check.raft.proof.symbolic.schema import either, symbolic
+from model_check.raft.proof.symbolic.server import (
+    CHECK_QUORUM,
+    S,
+    a_server,
+    any_server,
+    assumptions_about,
+    set_axioms,
+)
+from model_check.raft.proof.symbolic.unsupported import explain, is_unsupported
+from model_check.raft.proof.symbolic.values import ME, Num, Set, z
+from model_check.raft.setup import PROFILES
+from spec.events import DurableUpTo
+from spec.properties import (
+    base,
+    check_quorum,
+    clients,
+    elections,
+    history_variables,
+    logs,
+    pre_vote,
+    progress,
+    reads,
+    snapshots,
+    transfer,
+)
+from spec.properties.base import SpecProperty
+from spec.properties.catalog import PROPERTIES
+from spec.raft import Options
+
+z3.z3.Z3_DEBUG = False  # half of the time would go into checking arguments
+HELPER_MODULES = (
+    *(read_refinement, refinement_mapping, history_variables, base, reads, clients, elections),
+    *(check_quorum, pre_vote, transfer, logs, progress, snapshots),
+)
+"""Modules whose checking functions are lifted to run on symbolic steps."""
+AGREED = "agreed_index"
+NEVER = Obligation("never", z3.BoolVal(False), broken="")
+"""An obligation that is provable only on an infeasible path."""
+UNSAT = "unsat"
+"""The only answer that proves anything; other answers and exceptions do not."""
+PART_S = 4.0
+"""Seconds that a worker spends on an event before it returns the remaining paths."""
+GC_THRESHOLD = 50_000
+"""The GC threshold. z3 terms are numerous and acyclic, so collecting more often costs 10%."""
+MAX_OPEN_PATHS = 20
+"""The number of open paths after which the proof of an event stops."""
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The rules to prove (a profile and an optional mutant), and the solver settings."""
+
+    profile: str
+    mutant: str | None = None
+    seed: int = 0
+    limit_s: float = 60.0
+    solver: str = "z3"
+    """The solver that proves the obligations and the pruned branches. z3 always finds the paths."""
+    export: str | None = None
+    """A directory to which the queries are written instead. They then count as proved."""
+    proof: type[Proof] | None = None
+    """A subclass with other obligations, to prove those instead of safety."""
+
+
+@dataclass
+class Found:
+    """The results so far for one event."""
+
+    event: str
+    paths: int = 0
+    queries: int = 0
+    seconds: float = 0.0
+    """CPU time."""
+    open: list[str] = field(default_factory=list)
+    """A multi-line explanation for each unproved path."""
+    refuted: bool = False
+    """Whether a concrete step was found that also fails the bounded refinement check."""
+    unsupported: int = 0
+    """How many of the open paths the executor could not run."""
+    checked: Fraction = Fraction(0)
+    """The total share of the checked paths; 1 means all."""
+
+    happens: bool = False
+    """Whether the assumptions allow any step. If not, the proof is vacuous."""
+
+    @property
+    def doubts(self) -> list[str]:
+        """Return the reasons why the event is unproved; call it after all paths are checked."""
+        missing = [f"only {float(self.checked):.1%} of all paths were checked"] * (
+            self.checked != 1
+        )
+        return self.open or missing or ["vacuous: no such step is feasible"] * (not self.happens)
+
+    @property
+    def status(self) -> str:
+        """Return "proved", "refuted" or "unknown"."""
+        return "refuted" if self.refuted else "unknown" if self.doubts else "proved"
+
+    @property
+    def evidence(self) -> str:
+        """Classify an event whose proof failed: "counterexample", "unsupported" or "unproved"."""
+        if self.refuted:
+            return "counterexample"
+        return "unsupported" if 0 < self.unsupported == len(self.open) else "unproved"
+
+    def add(self, part: Found) -> None:
+        self.paths += part.paths
+        self.unsupported += part.unsupported
+        self.checked += part.checked
+        self.happens |= part.happens
+        self.queries += part.queries
+        self.seconds += part.seconds
+        self.open = [*part.open, *self.open] if part.refuted else [*self.open, *part.open]
+        self.refuted |= part.refuted
+
+
+class Proof:
+    """The rules of ``spec``, prepared for symbolic execution, with a solver."""
+
+    contracts: ClassVar[dict[str, Any]] = CONTRACTS
+
+    def __init__(self, subject: Subject) -> None:
+        """Load the rules, applying the subject's mutant if it has one."""
+        found = production() | (modules(find(subject.mutant)) if subject.mutant else {})
+        namespaces = lift(found, self.contracts)
+        helpers = {module.__name__: module for module in HELPER_MODULES}
+        self.rules = all_rules(namespaces)
+        self.replicas_of = namespaces["spec.quorum"]["replicas_of"]
+        lifted = lift({**production(), **helpers}, PROPERTY_CONTRACTS)
+        self.lifted = {name: rule for helper in helpers for name, rule in lifted[helper].items()}
+        self.real_step = found["spec.raft"].step
+        self.options = options_of(subject.profile)
+        self.lifted["rules"] = all_rules(lifted)
+        self.lifted["options"] = self.options
+        for prop in PROPERTIES:
+            if prop.rule and prop.name in self.lifted:
+                self.lifted[prop.name] = partial(self.if_in_force, prop, self.lifted[prop.name])
+        self.solver = triggered(subject.seed, subject.limit_s)
+        self.solver.add(*set_axioms())
+        if profile_decides := PROFILES.get(subject.profile):
+            self.solver.add(profile_decides.check_quorum == CHECK_QUORUM)
+        self.explorers: dict[str, Explorer] = {}
+        self.queries = 0
+        self.subject, self.event = subject, ""
+
+    def if_in_force(self, prop: SpecProperty, predicate: Any, step: Any) -> Any:
+        """Evaluate a property if the options enable it. Symbolic options differ by path."""
+        return predicate(step) if prop.in_force(self.options) else None
+
+    def explorer(self, name: str) -> Explorer:
+        """Return the cached explorer for an event, a helper rule or a round trip."""
+        if name not in self.explorers:
+            one = self.part if name in PARTS else self.whole
+            one = self.agreed if name == AGREED else one
+            one = self.exchange if name in EXCHANGES else one
+            self.explorers[name] = Explorer(lambda: one(name))
+        return self.explorers[name]
+
+    def whole(self, name: str) -> SymbolicStep:
+        """Execute ``step`` on a symbolic server with the named event."""
+        server, event = a_server(), EVENTS[name]()
+        path().notes.update(given=(server, event), options=self.options)
+        if name == "Restart" and not path().either("it has recovered"):
+            return execute_recovery(self.rules["recover"], server)
+        step = partial(self.rules["step"], self.options, server, event)
+        return execute_step(step, self.lifted, server, event)
+
+    def part(self, name: str) -> SymbolicStep:
+        """Execute a helper rule on a symbolic server that meets its precondition."""
+        part, is_hidden = PARTS[name], CONTRACTS[name] is hiding_changes
+        server = any_server() if is_hidden else a_server()
+        path().notes.update(given=(server, part.event()), options=self.options)
+        path().assume(part.precondition(server))
+        path().check_feasible()
+        path().notes["about"] = path().notes["is about"] = name
+        step = part.step(self.rules[name], self.options, server)
+        if is_hidden:
+            path().notes["of examples"] = assumptions_about(server)
+            return execute_hidden(step, name, server)
+        return execute_step(step, self.lifted, server, part.taken_as())
+
+    def agreed(self, name: str) -> SymbolicStep:
+        """Execute ``agreed_index``, which must return 0 or an index that a quorum has reached."""
+        path().assume(S.is_leader(ME))
+        server: Any = a_server()
+        written = server.durable_index  # the leader counts on DurableUpTo
+        report = symbolic(DurableUpTo, term=Num(S.entry_term(ME, written.term)), index=written)
+        path().notes["given"] = replace(server, durable_index=0), report
+        reached, configuration = self.rules["match_indices"](server), server.configuration
+        path().notes["about"] = name
+        path().define(highest_of(reached))
+        index = self.rules[name](configuration, reached)
+        at = z(index)  # branch on whether this commits
+        path().decide(z3.And(S.entry_term(ME, at) == S.current_term(ME), at > S.commit_index(ME)))
+        highest = reached.descending().item(z3.IntVal(0))
+        for upto, found in (at, index), (reached.end, highest):
+            counted = Set.known_as(holders(upto, reached))
+            path().define(counted.same_as(Set.of(self.replicas_of(reached, found))))
+        agreed = has_agreed(at, reached, configuration)
+        obligation = Obligation("a quorum has reached the agreed index", agreed, "return index")
+        return SymbolicStep(server, [obligation])
+
+    def exchange(self, name: str) -> SymbolicStep:
+        """Build the obligations that an RPC round trip advances an election or replication."""
+        return EXCHANGES[name](self.lifted)
+
+    def failed_obligations(self, ended: CompletedPath) -> list[Obligation]:
+        """Return the obligations of a path that cannot be proved."""
+        if self.answer(z3.Not(ended.path.pruning_is_sound())) != UNSAT:
+            return [replace(NEVER, name="a pruned branch may be feasible")]
+        if ended.error is not None:
+            raised = f"{type(ended.error).__name__}: {ended.error}"
+            if not is_unsupported(ended.error) and self.proves(ended, NEVER):
+                return []
+            return [replace(NEVER, name=raised)]
+        step: SymbolicStep = ended.result
+        if not step.lemmas:
+            return self.not_proved(ended, [*step.guards, *step.obligations])
+        return self.not_proved(ended, step.guards) or self.not_proved(
+            ended, step.obligations, *step.lemmas
+        )
+
+    def example(
+        self, ended: CompletedPath, obligations: Sequence[Obligation]
+    ) -> concretize.Example | None:
+        """Return a concrete step that violates one of a path's obligations, if one is found."""
+        return concretize.find_example(ended, obligations, self.real_step, self.options)
+
+    def not_proved(
+        self, ended: CompletedPath, obligations: Sequence[Obligation], *known: Any
+    ) -> list[Obligation]:
+        """Return the obligations that do not follow from the path condition and ``known``."""
+        obligations = [obligation for obligation in obligations if not obligation.is_trivial]
+        if not obligations or self.proves(ended, *obligations, known=known):
+            return []
+        return [
+            obligation
+            for obligation in obligations
+            if not self.proves(ended, obligation, known=known)
+        ]
+
+    def proves(
+        self, ended: CompletedPath, *obligations: Obligation, known: Sequence[Any] = ()
+    ) -> bool:
+        denied = z3.Not(z3.And([obligation.holds for obligation in obligations]))
+        return self.answer(*ended.path.facts, *ended.path.rules, *known, denied) == UNSAT
+
+    def answer(self, *facts: Any) -> str:
+        """Return the subject's solver's answer for the conjunction of these facts."""
+        subject = self.subject
+        if subject.solver == "z3" and subject.export is None:
+            return self.ask_z3(*facts)
+        self.queries += 1
+        text = script(self.event, [*self.solver.assertions(), *facts])
+        if subject.export is None:
+            return ask_cvc5(text, subject.seed, subject.limit_s)
+        folder = Path(subject.export, self.event)
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / f"{sha256(text.encode()).hexdigest()[:16]}.smt2").write_text(text, "utf-8")
+        return UNSAT
+
+    def may_happen(self, ended: CompletedPath) -> bool:
+        """Return whether a path has a result, and z3 finds no contradiction in its condition."""
+        return not ended.error and self.ask_z3(*ended.path.facts, *ended.path.rules) != UNSAT
+
+    def ask_z3(self, *facts: Any) -> str:
+        self.queries += 1
+        self.solver.push()
+        self.solver.add(*facts)
+        answer = str(self.solver.check())
+        self.solver.pop()
+        return answer
+
+
+def options_of(profile: str) -> Any:
+    """Return the options of a profile; with ``any``, all are symbolic that are not fixed."""
+    if profile != "any":
+        return PROFILES[profile]
+    return symbolic(Options, check_quorum=either(str(CHECK_QUORUM)))
+
+
+@cache
+def gaps_of(subject: Subject) -> list[str]:
+    """Return the parts of the subject's rules that the proof would miss."""
+    return gaps(subject.profile, find(subject.mutant) if subject.mutant else None)
+
+
+@lru_cache(2)
+def proof_of(subject: Subject) -> Proof:
+    return (subject.proof or Proof)(subject)
+
+
+def explore(
+    subject: Subject, event: str, paths: list[Decisions], seconds: float
+) -> tuple[Found, list[Decisions]]:
+    """Check these paths of an event for some seconds; return the results and remaining paths."""
+    if missed := gaps_of(subject):
+        return Found(event, open=list(missed), unsupported=len(missed)), []
+    proof, found, begun = proof_of(subject), Found(event), time.process_time()
+    explorer, proof.event = proof.explorer(event), event
+    before = proof.queries
+    for ended in explorer.paths(paths, seconds):
+        found.paths += 1
+        found.checked += ended.path.share
+        found.happens = found.happens or proof.may_happen(ended)
+        if obligations := proof.failed_obligations(ended):
+            failure = ended.error if is_unsupported(ended.error) else None
+            if failure:  # concrete values may still refute the path
+                obligations = [replace(NEVER, name="a concrete step is rejected")]
+            example = proof.example(ended, obligations)
+            found.refuted |= example is not None and example.is_refuted
+            why = "\n".join(
+                example.lines if example else [obligation.name for obligation in obligations]
+            )
+            if failure and not found.refuted:
+                why, found.unsupported = "\n".join(explain(failure)), found.unsupported + 1
+            elif failure:
+                why += "\nnote    the executor cannot run this path, so one state was tried instead"
+            found.open = [why] if found.refuted else [*found.open, why]
+            if found.refuted or len(found.open) >= MAX_OPEN_PATHS:
+                paths = []
+                break
+    found.queries = proof.queries - before
+    found.seconds = time.process_time() - begun
+    return found, paths
+
+
+def first_refused(subject: Subject, events: Sequence[str]) -> Found | None:
+    """Return the first unproved event, or ``None``. The events take turns of one second."""
+    found = {event: Found(event) for event in events}
+    left: dict[str, list[Decisions]] = {event: [()] for event in events}
+    while left:
+        for event, paths in list(left.items()):
+            more, rest = explore(subject, event, paths, seconds=1)
+            left[event] = rest[::-1]  # alternate ends, to try dissimilar paths early
+            found[event].add(more)
+            if found[event].open or not left[event]:
+                del left[event]
+                if found[event].doubts:
+                    found[event].seconds = sum(each.seconds for each in found.values())
+                    return found[event]
+    return None
+
+
+def prove(subject: Subject, events: Sequence[str], processes: int) -> Iterator[Found]:
+    """Prove every step for these events, and yield each event's result when it is complete."""
+    found = {event: Found(event) for event in events}
+    pending: dict[Future[tuple[Found, list[Decisions]]], str] = {}
+    pool = ProcessPoolExecutor(processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,))
+
+    def submit(event: str, paths: list[Decisions]) -> None:
+        pending[pool.submit(explore, subject, event, paths, PART_S)] = event
+
+    try:
+        for event in events:
+            submit(event, [()])
+        while pending:
+            done, _ = wait(pending, return_when=FIRST_COMPLETED)
+            for part in done:
+                event = pending.pop(part)
+                more, left = part.result()
+                found[event].add(more)
+                if found[event].refuted or len(found[event].open) >= MAX_OPEN_PATHS:
+                    left = []
+                for share in range(processes):
+                    if left[share::processes]:
+                        submit(event, left[share::processes])
+                if event not in pending.values():
+                    yield found[event]
+    finally:  # the caller may stop iterating early
+        pool.shutdown(cancel_futures=True)

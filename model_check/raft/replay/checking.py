@@ -1,0 +1,154 @@
+"""Check every property of ``spec`` along a recorded run.
+
+``StepChecker`` checks the action properties, and ``StateChecker`` the invariants. A ``RunChecker``
+assumes that all earlier steps were correct, so it can start anywhere in a run and skip repeated
+steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from model_check.core.errors import FAULTS
+from model_check.model import AnyState, AnyStep, Property
+from model_check.raft.properties import make_step
+from model_check.raft.replay.history_properties import History, check_each
+from model_check.raft.replay.log_suffixes import LogViews
+from model_check.raft.replay.merge import ReplayedStep, merge_steps
+from model_check.raft.replay.recorded_cluster_model import ALL_PROPERTIES
+from model_check.raft.replay.step_dedup import StepDedup
+from model_check.reporting.trace_step import Violation
+from spec.properties.catalog import PROPERTIES
+from spec.properties.history_variables import Fact
+from spec.state import Server, ServerId
+
+Predicate = Callable[..., bool | None]
+
+
+class RunChecker:
+    """Checks the steps of a run in order."""
+
+    def __init__(self, servers: Mapping[ServerId, Server], verified: int = 0) -> None:
+        """Start from the first recorded states, and skip the first ``verified`` steps."""
+        self._steps, self._states, self._dedup = (
+            StepChecker(),
+            StateChecker(servers),
+            StepDedup(servers),
+        )
+        self._verified = verified
+
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
+        """Return the violations in a step, or in the state after it."""
+        if self._verified:
+            self._verified -= 1
+            self.skip([taken])
+            return []
+        form, verified = self._dedup.form(taken), self._dedup.verified
+        if form in verified:
+            self._states.skip(taken)
+            return []
+        found = self._steps.violations(taken) or self._states.violations(taken)
+        if form is not None and not found:
+            verified.add(form)
+        return found
+
+    def skip(self, steps: Iterable[ReplayedStep]) -> None:
+        """Advance over these steps without checking them."""
+        for taken in merge_steps(steps):
+            self._dedup.skip(taken)
+            self._states.skip(taken)
+
+
+class StepChecker:
+    """Checks the action properties of each step."""
+
+    def __init__(self) -> None:
+        self._properties = [prop for prop in ALL_PROPERTIES if prop.over == (AnyStep(),)]
+        names = {prop.name for prop in self._properties}
+        self._predicates = [c.predicate for c in PROPERTIES if c.name in names]
+
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
+        step = taken.before, taken.event, taken.after, taken.effects
+        if taken.is_repeated or all_hold(self._predicates, make_step(*step)):
+            return []
+        return [*check_each(self._properties, *step)]
+
+
+class StateChecker:
+    """Checks the state after each step, assuming that the state before it was correct."""
+
+    def __init__(self, servers: Mapping[ServerId, Server]) -> None:
+        """Start from the first recorded states."""
+        self._servers = dict(sorted(servers.items()))
+        self._views = LogViews(self._servers)
+        self._history = History(ALL_PROPERTIES, self._servers)
+        self._alone = [c for c in ALL_PROPERTIES if [*map(type, c.over)] == [AnyState]]
+        self._pairs = [c for c in ALL_PROPERTIES if [*map(type, c.over)] == [AnyState, AnyState]]
+        self._is_new, self._is_checking = True, False
+
+    def skip(self, taken: ReplayedStep) -> None:
+        """Advance over a step without checking it."""
+        self._history.remember(taken.facts)
+        self._servers[taken.then.server_id] = taken.then
+        self._is_new = self._is_checking = False
+
+    def violations(self, taken: ReplayedStep) -> list[Violation]:
+        found: list[Violation] = []
+        if not self._is_checking:
+            self._is_checking = True
+            self._history.resume()
+            self._views = LogViews(self._servers)
+            for server in self._servers.values():
+                if self._is_new:
+                    found += self._violations_after(server, server, ())
+                self._views.raise_floors(server.server_id)
+        before, after = taken.before, taken.after
+        if after is not before:
+            found += self._violations_after(before, after, taken.facts)
+        if taken.then is not after:
+            found += self._violations_after(after, taken.then, ())
+        return found
+
+    def _violations_after(
+        self, before: Server, after: Server, new: Iterable[Fact]
+    ) -> list[Violation]:
+        """Return the violations caused by one server's change and its new elections and commits.
+
+        If ``before`` is ``after``, this is the first check of that server.
+        """
+        self._servers[after.server_id] = after
+        if after.commit_index < before.commit_index:
+            self._views.forget(after.server_id)
+        found = [*self._violations_of(after.server_id)]
+        found += self._history.violations(before, after, new)
+        if after.commit_index != before.commit_index and not found:
+            self._views.raise_floors(after.server_id)
+        return found
+
+    def _violations_of(self, server_id: ServerId) -> Iterator[Violation]:
+        """Yield the violations of a server, alone and paired with each other server."""
+        view = self._views.of
+        yield from violations_of(self._alone, view(server_id, server_id))
+        for other in self._servers:
+            if other != server_id:
+                one, another = view(server_id, other), view(other, server_id)
+                yield from violations_of(self._pairs, one, another)
+                yield from violations_of(self._pairs, another, one)
+
+
+def violations_of(properties: Sequence[Property], *values: Any) -> Iterable[Violation]:
+    if all_hold([prop.predicate for prop in properties], *values):
+        return ()
+    return check_each(properties, *values)
+
+
+def all_hold(predicates: Iterable[Predicate], *values: Any) -> bool:
+    """Return whether no predicate is false. One that raises counts as false."""
+    try:
+        for predicate in predicates:
+            if predicate(*values) is False:
+                return False
+    except FAULTS:
+        return False
+    return True

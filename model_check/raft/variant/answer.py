@@ -1,0 +1,119 @@
+"""What the searches of a ladder have found, and the conclusion."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from model_check.model import Goal, Property
+from model_check.raft.property_tiers import TIERS
+from model_check.raft.variant.ladder import Need, Rung
+from model_check.reporting.result import (
+    EXIT_DEAD_END,
+    EXIT_INTERRUPTED,
+    EXIT_OK,
+    EXIT_STOPPED,
+    EXIT_VIOLATED,
+)
+from model_check.reporting.trace import Trace
+from spec.properties.base import Tier
+
+EXIT_CODES = {
+    "unsafe": EXIT_VIOLATED,
+    "interrupted": EXIT_INTERRUPTED,
+    "inconclusive": EXIT_STOPPED,
+    "dead end": EXIT_DEAD_END,
+    "safe": EXIT_OK,
+}
+
+
+class Kind(Enum):
+    """What the failure of a property means for a variant, the most serious first."""
+
+    GUARANTEE = auto()
+    SUPPORTING = auto()
+    DEAD_END = auto()
+    DIFFERENCE = auto()
+
+
+def kind_of(one: Property | Goal) -> Kind:
+    """Classify a property. One without a tier, such as ``no_exception``, is a guarantee."""
+    if isinstance(one, Goal):
+        return Kind.DEAD_END
+    kinds = {Tier.SAFETY: Kind.GUARANTEE, Tier.SUPPORTING: Kind.SUPPORTING}
+    return kinds.get(TIERS.get(one.name, Tier.SAFETY), Kind.DIFFERENCE)
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """A property or goal that fails, and the run that shows it."""
+
+    failed: Property | Goal
+    rung: Rung
+    trace: Trace
+    is_shortest: bool = False
+
+    @property
+    def kind(self) -> Kind:
+        return kind_of(self.failed)
+
+
+@dataclass(frozen=True, slots=True)
+class Searched:
+    """How the last search of one rung has ended."""
+
+    rung: Rung
+    gap: str
+    """Why it was not exhausted; empty if it was."""
+    states: int = 0
+    seconds: float = 0.0
+    checked: tuple[str, ...] = ()
+    sampled: tuple[str, ...] = ()
+    """The side conditions that were verified only for a sample."""
+    refuted: tuple[str, ...] = ()
+    """The reductions that the variant does not allow."""
+
+
+@dataclass(slots=True)
+class Answer:
+    """All that is known of a variant."""
+
+    searches: list[Searched] = field(default_factory=list)
+    failures: list[Failure] = field(default_factory=list)
+    disjoint_quorums: str = ""
+    """Two quorums that must intersect but do not, perhaps in a cluster too large to search."""
+    is_interrupted: bool = False
+
+    def of_kind(self, kind: Kind) -> list[Failure]:
+        return [failure for failure in self.failures if failure.kind is kind]
+
+    @property
+    def worst(self) -> Failure | None:
+        """The first of the most serious failures, unless that is only a difference."""
+        serious = [one for one in self.failures if one.kind is not Kind.DIFFERENCE]
+        return min(serious, key=lambda one: one.kind.value, default=None)
+
+    @property
+    def leaves_bounds(self) -> bool:
+        """Whether terms or logs grow by steps that the model does not bound."""
+        return any(one.failed.name == "within_bounds" for one in self.failures)
+
+    @property
+    def unfinished(self) -> list[Searched]:
+        """The searches that the answer needs, but that were not exhausted."""
+        return [one for one in self.searches if one.gap and one.rung.need is not Need.OPTIONAL]
+
+    @property
+    def result(self) -> str:
+        """The conclusion: a key of ``EXIT_CODES``."""
+        if self.of_kind(Kind.GUARANTEE):
+            return "unsafe"
+        if self.is_interrupted:
+            return "interrupted"
+        if self.of_kind(Kind.SUPPORTING) or self.disjoint_quorums or self.unfinished:
+            return "inconclusive"
+        return "dead end" if self.of_kind(Kind.DEAD_END) else "safe"
+
+    @property
+    def exit_code(self) -> int:
+        return EXIT_CODES[self.result]

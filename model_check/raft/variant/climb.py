@@ -1,0 +1,191 @@
+"""Check a variant on each rung of a ladder, until a guarantee fails.
+
+Any other property that fails is recorded and switched off, and the rung is searched again.
+"""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+
+from model_check.core.reductions import Reductions
+from model_check.explorer.scenarios import BadScenario
+from model_check.explorer.search_from_scenario import ScenarioViolates, check_after
+from model_check.model import Goal, Property, Witness
+from model_check.raft.model import RaftModel
+from model_check.raft.quorum_sizes import disjoint_quorums
+from model_check.raft.servers import Rules
+from model_check.raft.variant.answer import Answer, Failure, Kind, Searched
+from model_check.raft.variant.ladder import Need, Rung
+from model_check.reporting.limits import Limits, Progress
+from model_check.reporting.result import Result
+from model_check.reporting.scope import ENDED_EARLY
+
+BUDGETS = {Need.OPTIONAL: 1_200_000, Need.REQUIRED: 3_000_000, Need.REQUESTED: None}
+"""The most states of a search. A variant can have far more than Raft, as when it uses IDs."""
+REDUCED_BUDGET = 150_000
+"""The most states of a search that is unlikely to end: it can still find a violation."""
+UNBOUNDED_BUDGET = 10_000
+"""The same for rules whose terms or logs outgrow the bounds: nearly each state has a new value."""
+SHORTENING_BUDGET = 1_000_000
+"""The most states of the search for a shortest counterexample."""
+
+
+class VariantModel(RaftModel):
+    """Raft without the properties that have failed already."""
+
+    failed: frozenset[str] = frozenset()
+
+    def properties(self) -> Sequence[Property]:
+        return [one for one in super().properties() if one.name not in self.failed]
+
+    def goals(self) -> Sequence[Goal]:
+        return [one for one in super().goals() if one.name not in self.failed]
+
+    def witnesses(self) -> Sequence[Witness]:
+        """Return none: a variant may forbid what Raft allows. Goals show that it is not idle."""
+        return ()
+
+    def without_shortcuts(self) -> RaftModel | None:
+        full = super().without_shortcuts()
+        if isinstance(full, VariantModel):
+            full.failed = self.failed
+        return full
+
+
+@dataclass(kw_only=True)
+class Climb:
+    """One check of a variant."""
+
+    rules: Rules
+    change: str = ""
+    """How the rules were changed, for the title of a counterexample."""
+    workers: int = 1
+    limits: Limits = field(default_factory=Limits)
+    """The states are those of each search, and the seconds those of all together."""
+    on_progress: Callable[[Progress], None] = lambda _: None
+    on_rung: Callable[[Searched, Sequence[Failure]], None] = lambda *_: None
+    """Is called after each rung, with the failures that it has added."""
+    _answer: Answer = field(default_factory=Answer, init=False)
+    _began: float = field(default_factory=time.monotonic, init=False)
+    _has_overrun: bool = field(default=False, init=False)
+
+    def run(self, rungs: Sequence[Rung]) -> Answer:
+        """Search the rungs in order, and shorten the counterexample that decides the answer."""
+        answer = self._answer
+        answer.disjoint_quorums = disjoint_quorums()
+        try:
+            for rung in rungs:
+                is_endless = answer.leaves_bounds and answer.unfinished
+                if answer.of_kind(Kind.GUARANTEE) or is_endless or self._seconds_left() == 0:
+                    break
+                known, began = len(answer.failures), time.monotonic()
+                searched = replace(self._search(rung), seconds=time.monotonic() - began)
+                answer.searches.append(searched)
+                self.on_rung(searched, answer.failures[known:])
+            self._shorten()
+        except KeyboardInterrupt:
+            answer.is_interrupted = True
+        answer.searches += [Searched(rung, ENDED_EARLY) for rung in rungs[len(answer.searches) :]]
+        return answer
+
+    def _search(self, rung: Rung) -> Searched:
+        """Search a rung until no more properties fail, or a guarantee does."""
+        answer, states = self._answer, 0
+        while not answer.of_kind(Kind.GUARANTEE):
+            model = self._model(rung)
+            model.failed = frozenset(one.failed.name for one in answer.failures)
+            budget = self._budget(rung)
+            try:
+                result = self._check(model, rung, budget)
+            except ScenarioViolates as error:
+                answer.failures.append(Failure(error.violated, rung, error.trace))
+                continue
+            except BadScenario:
+                if rung.need is not Need.OPTIONAL:
+                    raise
+                return Searched(rung, "these rules do not allow its scenario")
+            failure = _failure_in(result, rung)
+            if failure is None:
+                return self._ended(result, rung, budget)
+            answer.failures.append(failure)
+            states = result.states
+        return Searched(rung, "a guarantee fails", states)
+
+    def _ended(self, result: Result, rung: Rung, budget: int | None) -> Searched:
+        """Summarise a search in which nothing has failed."""
+        gap = ""
+        if result.result != "exhausted":
+            self._has_overrun = True
+            is_large = budget is not None and result.states >= budget
+            gap = f"more than {budget:,} states" if is_large else f"stopped at {result.reason}"
+        return Searched(
+            rung,
+            gap,
+            states=result.states,
+            checked=result.scope.checked,
+            sampled=result.sampled_side_conditions,
+            refuted=tuple(one.failure.reduction for one in result.refuted),
+        )
+
+    def _budget(self, rung: Rung) -> int | None:
+        """Return the most states that a search may take."""
+        if self.limits.states:
+            return self.limits.states
+        if self._answer.leaves_bounds:
+            return UNBOUNDED_BUDGET
+        if self._has_overrun and rung.need is Need.OPTIONAL:
+            return REDUCED_BUDGET
+        if self._answer.unfinished and rung.need is Need.REQUIRED:
+            return REDUCED_BUDGET
+        return BUDGETS[rung.need]
+
+    def _shorten(self) -> None:
+        """Replace the worst failure by one with a shortest run, if that is found soon."""
+        worst, failures = self._answer.worst, self._answer.failures
+        if worst is None:
+            return
+        with suppress(ScenarioViolates):
+            budget = self.limits.states or SHORTENING_BUDGET
+            result = self._check(self._model(worst.rung), worst.rung, budget, worst.failed.name)
+            shorter = _failure_in(result, worst.rung)
+            if shorter and shorter.failed.name == worst.failed.name:
+                failures[failures.index(worst)] = shorter
+
+    def _model(self, rung: Rung) -> VariantModel:
+        return VariantModel(rung.setup, self.rules, early_timeouts=True, bug=self.change)
+
+    def _check(self, model: RaftModel, rung: Rung, states: int | None, shorten: str = "") -> Result:
+        """Find any failure, or a shortest counterexample to the property named ``shorten``."""
+        gc.collect()  # the tables of the last search
+        is_asymmetric = any("symmetry" in one.refuted for one in self._answer.searches)
+        result = check_after(
+            model,
+            rung.scenario,
+            reductions=Reductions(symmetry=not is_asymmetric),
+            only=[shorten] if shorten else [],
+            shortest=bool(shorten),
+            workers=self.workers,
+            limits=replace(self.limits, states=states, seconds=self._seconds_left()),
+            report=self.on_progress,
+        )
+        if result.result == "interrupted":
+            raise KeyboardInterrupt
+        return result
+
+    def _seconds_left(self) -> float | None:
+        if self.limits.seconds is None:
+            return None
+        return max(round(self._began + self.limits.seconds - time.monotonic(), 1), 0)
+
+
+def _failure_in(result: Result, rung: Rung) -> Failure | None:
+    trace, is_shortest = result.trace, not result.reason
+    if trace and trace.violation:
+        return Failure(trace.violation.property, rung, trace, is_shortest)
+    if trace and result.dead_end:
+        return Failure(result.dead_end.goal, rung, trace, is_shortest)
+    return None
