@@ -24,7 +24,7 @@ from impl.cli.common import (
     output_options,
     show,
 )
-from impl.client_connection import Connection, encode, why_unreachable
+from impl.client.connection import Connection, encode, why_unreachable
 from impl.config.address import Address
 
 WARM_UP_S = 0.5

@@ -26,7 +26,7 @@ from impl.cli.common import (
     show,
     usage,
 )
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.config.address import Address, ConfigError, parse_members
 from impl.errors import Unavailable
 

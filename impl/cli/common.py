@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 import click
 
 from impl import errors
-from impl.client_failover import Failover, Unreachable
+from impl.client.failover import Failover, Unreachable
 from impl.config.address import Address, ConfigError
 from impl.config.settings import read_password
 from impl.health_conditions import printable

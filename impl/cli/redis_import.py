@@ -34,7 +34,7 @@ from impl.cli.common import (
     tls_context,
     usage,
 )
-from impl.client_connection import Connection, Word
+from impl.client.connection import Connection, Word
 from impl.config.address import Address, ConfigError, whole
 from impl.config.settings import read_password
 from impl.errors import CommandFailed, Unavailable

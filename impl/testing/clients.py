@@ -11,7 +11,7 @@ from random import Random
 import hiredis
 
 from impl.client import NOT_DONE, Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
-from impl.client_connection import encode
+from impl.client.connection import encode
 from impl.testing.linearizability import Operation, broken_keys, expected
 
 Words = tuple[bytes, ...]

@@ -19,7 +19,7 @@ from impl.client import (
     Unavailable,
     WatchTrimmed,
 )
-from impl.client_connection import Connection as ClientConnection
+from impl.client.connection import Connection as ClientConnection
 from impl.machine import Failure
 from impl.redis.change_stream import Watchers
 from impl.redis.command_actions import Admin, Local, Read, ReadChanges, Write

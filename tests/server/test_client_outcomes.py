@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from impl import client_connection as client_side
 from impl.client import Client, OutcomeUnknown, Transaction, Unavailable
+from impl.client import connection as client_side
 from impl.redis.command_actions import Admin
 from tests.support.redis_commands import Connection, Server
 from tests.support.small_limits import shrink_store_limits
@@ -65,7 +65,7 @@ class Nodes:
         """Whether the client has sent a write that was not rejected."""
 
     async def open(self, address: str, tls: object = None) -> client_side.Connection:
-        """Replace ``impl.client_connection.Connection.open``."""
+        """Replace ``impl.client.connection.Connection.open``."""
         if (self.faults or [self.then])[0] == "is down":
             del self.faults[:1]
             raise ConnectionRefusedError("connection refused")

@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
 from impl.cli.common import ClusterAccess, tls_context
-from impl.client_failover import Unreachable
+from impl.client.failover import Unreachable
 from impl.config.address import Address, ConfigError
 from impl.config.dev_certificates import make_development_certificates
 from impl.config.tls import Contexts, Files, Validity, names_member

@@ -8,7 +8,7 @@ from itertools import product
 
 import pytest
 
-from impl.client_connection import encode
+from impl.client.connection import encode
 from impl.redis.command_actions import Write, pack
 from impl.redis.commands.data import COMMANDS, Refused
 from impl.redis.commands.server import KNOWN

@@ -10,7 +10,7 @@ import asyncio
 from contextlib import ExitStack
 from unittest.mock import patch
 
-from impl.client_connection import encode
+from impl.client.connection import encode
 from impl.node.compaction import CompactionLimits
 from impl.node.limits import Limits
 from impl.node.requests import Done, NotDone

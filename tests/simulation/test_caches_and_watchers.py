@@ -7,7 +7,7 @@ import asyncio
 import hiredis
 import pytest
 
-from impl.client_connection import encode
+from impl.client.connection import encode
 from impl.store import revisions
 from tests.simulation.test_clock_faults import pipeline
 

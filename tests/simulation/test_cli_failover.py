@@ -12,7 +12,7 @@ from impl.backup.saved_snapshots import verify
 from impl.cli.common import ClusterAccess, NotReached, OutcomeUnknown, ask_any
 from impl.cli.snapshots import _fetch
 from impl.client import Client
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.config.address import Address
 from impl.testing import Operator, ServerNode
 

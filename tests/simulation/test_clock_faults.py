@@ -7,7 +7,7 @@ from contextlib import closing
 
 import pytest
 
-from impl.client_connection import Connection, encode
+from impl.client.connection import Connection, encode
 from impl.server.limits import ServerLimits
 from impl.store.limits import StoreLimits
 from impl.testing import agree, check_replicas

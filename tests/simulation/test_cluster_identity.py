@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from impl.client_connection import Connection, encode
+from impl.client.connection import Connection, encode
 from impl.testing import Operator, ServerNode, agree
 from tests.simulation.test_lost_data import (
     all_have,

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import pytest
 from msgspec import DecodeError
 
-from impl.client_connection import Connection, encode
+from impl.client.connection import Connection, encode
 from impl.machine import restore_at_once
 from impl.redis import session
 from impl.redis.command_actions import pack

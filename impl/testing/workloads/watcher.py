@@ -10,7 +10,7 @@ from typing import Any
 
 import hiredis
 
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.testing.clients import REPLY_S, NotExecuted, PlainClient, UnknownOutcome, result_of
 from impl.testing.situations import Situation, Situations
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 import hiredis
 
-from impl.client_connection import Connection, Word, cause_of, encode, why_unreachable
+from impl.client.connection import Connection, Word, cause_of, encode, why_unreachable
 from impl.errors import CommandFailed, OutcomeUnknown, Unavailable
 
 T = TypeVar("T")

@@ -23,17 +23,15 @@ from typing import Self, TypeVar, cast
 
 import hiredis
 
-from impl.client_connection import Connection, Word, encode, split_address
-from impl.client_failover import AVOID_S as AVOID_S
-from impl.client_failover import FIRST_PAUSE_S, LONGEST_PAUSE_S, Failover
-from impl.client_failover import NOT_DONE as NOT_DONE
-from impl.client_failover import OVER as OVER
-from impl.client_failover import SerialNumbers as SerialNumbers
-from impl.client_leases import ClientLeases
-from impl.errors import ClientError as ClientError
-from impl.errors import CommandFailed as CommandFailed
-from impl.errors import OutcomeUnknown as OutcomeUnknown
-from impl.errors import Unavailable as Unavailable
+from impl.client.connection import Connection, Word, encode, split_address
+from impl.client.failover import (
+    FIRST_PAUSE_S,
+    LONGEST_PAUSE_S,
+    Failover,
+    SerialNumbers,
+)
+from impl.client.leases import ClientLeases
+from impl.errors import ClientError, CommandFailed, Unavailable
 from impl.locks import LeaseStore, Locks
 
 T = TypeVar("T")

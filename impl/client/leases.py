@@ -16,7 +16,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from impl.client_connection import Word
+from impl.client.connection import Word
 from impl.errors import ClientError, Stopped
 from impl.locks import PLACE_S, LockRequest, may_enter
 

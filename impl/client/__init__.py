@@ -1,0 +1,41 @@
+"""The Python client of the key-value store.
+
+``client``      ``Client``: reads, exactly-once writes, transactions and watches
+``leases``      its locks, as keys of the store
+``failover``    retries at one node after the other; the command line uses it too
+``connection``  a pipelined connection to one node
+"""
+
+from impl.client.client import MAX_OUTSTANDING, Change, Client, Transaction, WatchTrimmed
+from impl.client.connection import Connection, Word, encode, split_address
+from impl.client.failover import (
+    AVOID_S,
+    FIRST_PAUSE_S,
+    LONGEST_PAUSE_S,
+    NOT_DONE,
+    OVER,
+    SerialNumbers,
+)
+from impl.errors import ClientError, CommandFailed, OutcomeUnknown, Unavailable
+
+__all__ = [
+    "AVOID_S",
+    "FIRST_PAUSE_S",
+    "LONGEST_PAUSE_S",
+    "MAX_OUTSTANDING",
+    "NOT_DONE",
+    "OVER",
+    "Change",
+    "Client",
+    "ClientError",
+    "CommandFailed",
+    "Connection",
+    "OutcomeUnknown",
+    "SerialNumbers",
+    "Transaction",
+    "Unavailable",
+    "WatchTrimmed",
+    "Word",
+    "encode",
+    "split_address",
+]
