@@ -5,11 +5,12 @@ This package only re-exports; ``docs/embedding.md`` is its manual.
 
 from checked_raft import _import_shadowing  # noqa: F401  # isort: skip
 from impl.client import Client, CommandFailed, WatchTrimmed
+from impl.client.blocking import BlockingClient
 from impl.config.address import ConfigError
-from impl.embedded_offline_backup import backup_directory, restore
-from impl.embedding.blocking import Blocking, BlockingClient, BlockingLease
+from impl.embedding.blocking import Blocking
 from impl.embedding.commands import command, now
 from impl.embedding.lifecycle import Status
+from impl.embedding.offline_backups import backup_directory, restore
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.errors import (
@@ -26,6 +27,7 @@ from impl.locks import Lease
 from impl.machine import Failure, Result, StateMachine
 from impl.replica import Replica
 from impl.storage.files import DirectoryInUse, StorageError
+from impl.threaded import BlockingLease
 
 __all__ = [
     "Blocking",

@@ -1,6 +1,7 @@
 """The Python client of the key-value store.
 
 ``client``      ``Client``: reads, exactly-once writes, transactions and watches
+``blocking``    the same without asyncio
 ``leases``      its locks, as keys of the store
 ``failover``    retries at one node after the other; the command line uses it too
 ``connection``  a pipelined connection to one node
@@ -14,7 +15,6 @@ from impl.client.failover import (
     LONGEST_PAUSE_S,
     NOT_DONE,
     OVER,
-    SerialNumbers,
 )
 from impl.errors import ClientError, CommandFailed, OutcomeUnknown, Unavailable
 
@@ -31,7 +31,6 @@ __all__ = [
     "CommandFailed",
     "Connection",
     "OutcomeUnknown",
-    "SerialNumbers",
     "Transaction",
     "Unavailable",
     "WatchTrimmed",

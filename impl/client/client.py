@@ -24,15 +24,11 @@ from typing import Self, TypeVar, cast
 import hiredis
 
 from impl.client.connection import Connection, Word, encode, split_address
-from impl.client.failover import (
-    FIRST_PAUSE_S,
-    LONGEST_PAUSE_S,
-    Failover,
-    SerialNumbers,
-)
+from impl.client.failover import FIRST_PAUSE_S, LONGEST_PAUSE_S, Failover
 from impl.client.leases import ClientLeases
 from impl.errors import ClientError, CommandFailed, Unavailable
 from impl.locks import LeaseStore, Locks
+from impl.serial_numbers import SerialNumbers
 
 T = TypeVar("T")
 _Request = Callable[[tuple[Word, ...]], tuple[bytes, int]]

@@ -9,7 +9,12 @@ For every embedded member, also that of ``impl.replica``:
 ``replay_marker``            finding the entry that a member cannot get past
 ``base_state_machine``       the state machine around the user's code, and freezing its state
 ``checksums``                comparing the copies while they run
-``backups``                  saving a running member (stopped: ``impl.embedded_offline_backup``)
+``backups``                  saving a running member
+``offline_backups``          saving a stopped one, and restoring
+
+For a ``Replica``:
+
+``guarded_machine``          the wrapper around the user's state machine
 
 For a replicated dataclass:
 

@@ -9,11 +9,11 @@ from impl.backup import restore as directories
 from impl.backup.saved_snapshots import new_file, verify
 from impl.config.address import ConfigError
 from impl.embedding.dataclass_state_machine import ObjectMachine
+from impl.embedding.guarded_machine import GuardedMachine
 from impl.embedding.options import settings_of
 from impl.embedding.schema import Schema
 from impl.machine import StateMachine
 from impl.membership.address_book import WithAddresses
-from impl.replica import GuardedMachine
 
 
 def backup_directory(kind: type | StateMachine, data_dir: Path | str, file: Path | str) -> None:
