@@ -178,7 +178,7 @@ class Application(ABC):
             try:
                 for chunk in self._chunks():
                     ready.append(chunk)
-                    yield len(chunk)
+                    yield len(chunk) or SLICE_BYTES  # an empty chunk has cost time too
             except Exception as error:
                 ready.append(error)
             ready.append(None)

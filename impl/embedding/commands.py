@@ -28,6 +28,7 @@ from impl.embedding.codec.containers import Row
 from impl.embedding.codec.delegated import decode_with
 from impl.embedding.codec.descriptions import describe
 from impl.embedding.codec.hints import codec_of
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.errors import TooLarge
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -38,8 +39,8 @@ IS_READING: ContextVar[bool] = ContextVar("IS_READING", default=False)
 MARK = "__checked_raft_command__"
 MAX_BYTES = 4 << 20
 """The limit for the arguments of one call, and for its result."""
-MAX_ARGUMENT_DEPTH = 128
-"""Half of the codec's limit, so that a command can store any argument inside other values."""
+MAX_ARGUMENT_DEPTH = 1000
+"""Less than the codec's limit, so that a command can store any argument inside other values."""
 
 Call = tuple[str, int, bytes]
 """The name of a command, the *form* of its arguments, and their encoding.
@@ -142,6 +143,9 @@ class Command:
         """Return a call with these arguments. Raises ``TypeError`` or ``TooLarge``."""
         if named or not self._least <= len(args) <= self.positional:
             args = self._bind(args, named)
+        return with_deep_stack(self._encode, args)
+
+    def _encode(self, args: tuple[Any, ...]) -> Call:
         packing, codecs, plain = Packing(), self.arguments.items, []
         try:
             for at, value in enumerate(args):
@@ -155,8 +159,9 @@ class Command:
 
     def encode_in_format_1(self, args: tuple[Any, ...]) -> Call:
         """Return a call in format 1. Raises ``Unreadable`` if that would change an argument."""
-        with suppress(Exception):
-            restored = self._decoders[len(args)](data := encode(args))
+        with suppress(Exception):  # of msgspec, or of the user's ``__post_init__``
+            data = with_deep_stack(encode, args)
+            restored = with_deep_stack(self._decoders[len(args)], data)
             before, after = (self.arguments.encode(a, ChecksumPacking()) for a in (args, restored))
             if before == after:
                 return self.name, len(args), data
@@ -174,15 +179,17 @@ class Command:
         """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
         if (decoder := self._decoders.get(form)) is not None:
             if is_format_1(form):
-                return tuple(decode_with(decoder, data))
+                return tuple(with_deep_stack(decode_with, decoder, data))
             try:
                 return decoder(data)
-            except ValidationError:
+            except (ValidationError, RecursionError):
                 pass  # only the codec decides that a call is unreadable
         return tuple(self.arguments.decode(data))
 
     def decode_result(self, form: int, data: bytes) -> Any:
-        return self._decode_old_result(data) if is_format_1(form) else self.result.decode(data)
+        if is_format_1(form):
+            return with_deep_stack(self._decode_old_result, data)
+        return self.result.decode(data)
 
     def run(self, target: object, args: tuple[Any, ...]) -> object:
         if len(args) <= self.positional:

@@ -19,6 +19,7 @@ from impl.embedding.base_state_machine import Application, Digest, describe, is_
 from impl.embedding.codec import descriptions
 from impl.embedding.codec.base import ChecksumPacking, Unreadable, parse
 from impl.embedding.codec.delegated import check_nothing_dropped
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command
 from impl.embedding.internal_state import Coordination
 from impl.embedding.schema import Schema
@@ -152,7 +153,7 @@ class ObjectMachine(Application):
         try:
             args = command.decode(form, data)
             if form > 0 and self._has_other_types(command, form):  # format 1
-                check_nothing_dropped(parse(data), parse(encode(args)))
+                with_deep_stack(_check_decoded_whole, data, args)
             value = command.run(target, args)
         except Unreadable as error:
             raise LookupError(
@@ -211,6 +212,10 @@ class ObjectMachine(Application):
         self.coordination, self.time_ms = head.coordination, head.time_ms
         self._sessions.unpack(*head.sessions)
         self.on_change()
+
+
+def _check_decoded_whole(data: bytes, args: tuple[Any, ...]) -> None:
+    check_nothing_dropped(parse(data), parse(encode(args)))
 
 
 def _is_excessive_request(error: BaseException) -> bool:

@@ -1,4 +1,4 @@
-"""The encoding of release e2fe87c8, which is msgspec's: it converts values to their annotation.
+"""The encoding of release 0.4, which is msgspec's: it converts values to their annotation.
 
 Its log entries are applied as that release applies them, and new ones are written while a member
 still runs it. Snapshots need no code here, because the codec (format 2) extends this format.
@@ -15,6 +15,7 @@ from msgspec.msgpack import Decoder, encode
 
 from impl.embedding.codec.base import Codec, Packing
 from impl.embedding.codec.delegated import version_of
+from impl.embedding.codec.recursion import with_deep_stack
 
 MAX_ATTRIBUTE_BYTES = 64 << 10
 UNSUPPORTED = TypeError, NameError, RecursionError
@@ -42,8 +43,8 @@ _cached_decoder = cache(Decoder)
 
 def encode_for_checksum(codec: Codec, value: Any, packing: Packing, levels: int) -> bytes:
     """Return what that release computes a checksum of: the value as it would be restored."""
-    codec.pack(value, packing, levels)  # for its budget
-    return encode(_cached_decoder(codec.hint).decode(encode(value)))
+    with_deep_stack(codec.pack, value, packing, levels)  # for its budget
+    return with_deep_stack(lambda: encode(_cached_decoder(codec.hint).decode(encode(value))))
 
 
 def pack_attribute(value: object) -> object:
@@ -51,6 +52,6 @@ def pack_attribute(value: object) -> object:
     try:
         if len(data := encode(value)) <= MAX_ATTRIBUTE_BYTES:
             return msgspec.Raw(data)
-    except Exception:
+    except Exception:  # the same handler as in that release, so that replies are equal
         return f"<{type(value).__name__}>"
     return str(value)[:1000]

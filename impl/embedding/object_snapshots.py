@@ -7,11 +7,12 @@ from contextvars import copy_context
 from typing import Any, TypeVar
 
 import msgspec
-from msgspec.msgpack import decode, encode
+from msgspec.msgpack import Decoder, encode
 
 from impl.embedding.base_state_machine import SLICE_BYTES
 from impl.embedding.codec.base import Packing, Unreadable, parse
-from impl.embedding.codec.pieces import header, unpack_in_steps
+from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import NOW_MS
 from impl.embedding.internal_state import Coordination
 from impl.embedding.schema import Schema
@@ -35,6 +36,9 @@ class Head(msgspec.Struct):
     """Required by readers of format 1."""
 
 
+_decode = Decoder(tuple[Head, dict[str, msgspec.Raw]]).decode
+
+
 def write(schema: Schema, state: object, head: Head, *, for_format_1: bool) -> Iterator[bytes]:
     """Yield the chunks of a snapshot. Raises ``TypeError`` if it would not restore the state."""
     schema.check_attributes(state)
@@ -47,7 +51,7 @@ def write(schema: Schema, state: object, head: Head, *, for_format_1: bool) -> I
         packing = Packing()
         for piece in _at_time(head.time_ms, schema.pieces(state, name, packing)):
             chunk += piece
-            if len(chunk) >= SLICE_BYTES:
+            if len(chunk) >= SLICE_BYTES or piece == PAUSE:
                 yield bytes(chunk)
                 chunk.clear()
         if for_format_1 and packing.needs_format_2:
@@ -60,7 +64,7 @@ def write(schema: Schema, state: object, head: Head, *, for_format_1: bool) -> I
 
 def read(schema: Schema, data: bytes) -> Generator[None, None, tuple[Head, Any]]:
     """Return the head and the object, in steps. Raises ``LookupError`` rather than lose data."""
-    head, fields = decode(data, type=tuple[Head, dict[str, msgspec.Raw]])
+    head, fields = with_deep_stack(_decode, data)
     for name in head.changed:
         if name not in schema.fields and name != FORMAT_2:
             raise LookupError(
@@ -74,7 +78,7 @@ def read(schema: Schema, data: bytes) -> Generator[None, None, tuple[Head, Any]]
 
 def _read_field(schema: Schema, state: object, name: str, data: msgspec.Raw) -> Iterator[None]:
     try:
-        value = yield from unpack_in_steps(schema.fields[name], parse(data))
+        value = yield from unpack_in_steps(schema.fields[name], with_deep_stack(parse, data))
     except Unreadable as error:
         raise LookupError(
             f"{schema.name}.{name} had another type when the snapshot was taken ({error.reason}): "

@@ -1,4 +1,8 @@
-"""The reply to a call: its result or its exception, in the format of the call."""
+"""The reply to a call: its result or its exception, in the format of the call.
+
+The command has run by now, and encoding runs code of the user's classes. So any exception here
+becomes a ``CommandRaised`` for the caller, and stops no member.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +14,7 @@ from msgspec.msgpack import encode
 
 from impl.embedding import format_1
 from impl.embedding.codec.base import (
-    MAX_DEPTH,
     CodecError,
-    Packing,
     Refused,
     Unreadable,
     parse,
@@ -24,6 +26,7 @@ from impl.embedding.codec.exceptions import (
     rebuild,
     unpack_attributes,
 )
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import MAX_BYTES, Command, is_format_1
 from impl.errors import CommandRaised
 
@@ -41,10 +44,7 @@ def of_value(command: Command, form: int, value: object) -> bytes:
     if value is None and command.returns_none:
         return NONE
     try:
-        if is_format_1(form):
-            data = encode(value)
-        else:
-            data = serialize(command.result.pack(value, Packing(), MAX_DEPTH))
+        data = with_deep_stack(encode, value) if is_format_1(form) else command.result.encode(value)
         if len(data) > MAX_BYTES:
             raise Refused(TOO_LARGE)
     except Exception as error:
@@ -64,7 +64,7 @@ def of_exception(title: str, form: int, error: BaseException) -> bytes:
             others = {name: format_1.pack_attribute(value) for name, value in vars(error).items()}
             data = encode((*names, args, others, note))
         else:
-            data = serialize((*names, text, pack_exception(error), note))
+            data = with_deep_stack(lambda: serialize((*names, text, pack_exception(error), note)))
         if len(data) > MAX_BYTES:
             raise Refused(TOO_LARGE)
     except Exception as why:
@@ -86,12 +86,12 @@ def unpack(command: Command, form: int, data: bytes) -> Any:
 
 
 def _exception_in(form: int, data: bytes) -> Exception:
-    module, name, text, attributes, note = parse(data)
+    module, name, text, attributes, note = with_deep_stack(parse, data)
     try:
         if is_format_1(form):  # it has the arguments in place of the text
             attributes["args"], text = tuple(text), ", ".join(map(str, text))
         else:
-            attributes = unpack_attributes(attributes)
+            attributes = with_deep_stack(unpack_attributes, attributes)
         error = rebuild(loaded_class(module, name, BaseException), attributes)
         is_same = sorted(_text_of(error)) == sorted(text)  # a set may be printed in another order
         if not (is_same or is_format_1(form)):

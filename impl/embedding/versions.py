@@ -14,6 +14,7 @@ import msgspec
 
 from impl.embedding.codec.base import Unreadable
 from impl.embedding.codec.descriptions import Description, check_readable
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Call, Command
 from impl.errors import Unavailable
 
@@ -27,7 +28,7 @@ def announcement_of(commands: Mapping[str, Command]) -> Announcement:
 
 
 def has_format_2(announcement: Announcement) -> bool:
-    """Return whether a member runs a later release of the library than e2fe87c8."""
+    """Return whether a member runs a later release of the library than 0.4."""
     return next(iter(announcement), "").startswith("{")
 
 
@@ -56,7 +57,7 @@ def readable_by_all(command: Command, call: Call, peers: Mapping[int, Announceme
             if command.name not in announcement:
                 raise Unreadable("it lacks the command")
             if not needs_format_1 and (theirs := _description_in(announcement, command)):
-                check_readable(command.arguments, args, theirs)
+                with_deep_stack(check_readable, command.arguments, args, theirs)
             elif announcement[command.name][: len(args)] != command.versions[: len(args)]:
                 raise Unreadable("its parameters differ")
             elif not has_format_2(announcement):

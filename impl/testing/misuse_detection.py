@@ -20,6 +20,7 @@ from typing import Any
 
 from impl.embedding import result_encoding
 from impl.embedding.codec.base import Packing
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Command
 from impl.embedding.dataclass_state_machine import ObjectMachine
 from impl.embedding.schema import Schema
@@ -96,7 +97,7 @@ class StrictMachine(ObjectMachine):
         with _other_time_zone(), _impure_calls(command) as calls:
             twin_reply = super().invoke(command, twin, form, data)
         reply = super().invoke(command, target, form, data)
-        call = f"{command.title}({', '.join(map(repr, args))})"
+        call = f"{command.title}({', '.join(with_deep_stack(repr, arg) for arg in args)})"
         if calls:
             self.report(
                 f"{call} is not deterministic: it calls {calls[0]}(); pass the value as an "
@@ -108,7 +109,7 @@ class StrictMachine(ObjectMachine):
             self.report(f"after {call}, {error}")
             return reply
         has_raised = reply.startswith(result_encoding.RAISED)
-        for loss in _aliases(target, self.schema.name, {}):
+        for loss in with_deep_stack(lambda: list(_aliases(target, self.schema.name, {}))):
             self.report(f"after {call}, a snapshot would lose {loss}")
         if fields := _changed(after, twin_after):
             self.report(f"{call} is not deterministic: two runs left different {fields}")

@@ -153,8 +153,35 @@ def changed(value, **attributes):
     return value
 
 
-def nested(depth):
-    return [nested(depth - 1)] if depth else []
+def nested(depth, wrap=lambda inner: [inner], innermost=list):
+    value = innermost()
+    for _ in range(depth):
+        value = wrap(value)
+    return value
+
+
+class Hidden:
+    """A descriptor that keeps a field in another attribute."""
+
+    def __get__(self, owner, kind):
+        return 0 if owner is None else owner._degrees
+
+    def __set__(self, owner, value):
+        owner._degrees = value
+
+
+@dataclass
+class Oven:
+    """Its field is a descriptor."""
+
+    degrees: int = Hidden()
+
+
+@dataclass
+class Section:
+    """The class of its field does not decide between the alternatives."""
+
+    parts: "list[Section] | list[str]"
 
 
 @pytest.mark.parametrize(
@@ -168,6 +195,8 @@ def nested(depth):
         (list[float | None], [1, 1.0, 2**60 + 1]),
         (list[Ping | Pong | None], [Pong(2), Ping()]),
         (Secret, Secret()),
+        (Oven, Oven(180)),
+        (Section, nested(40, lambda inner: Section([inner]), lambda: Section(["text"]))),
         (Any, nested(250)),
     ],
 )
@@ -192,7 +221,7 @@ def test_type_aliases_may_be_generic_and_contain_themselves():
         (Square, changed(Square(2), area=5), ".area: it would be lost"),
         (Secret, Secret(1), "._key: it would not come back identical"),
         (Ping, Ping(0), ": Expected `int` >= 1"),
-        (Any, nested(300), r"\[0\].*nested too deeply"),
+        (Any, nested(1200), r"\[0\].*nested too deeply"),
     ],
 )
 def test_a_refusal_has_the_path_to_the_offending_part(hint, value, text):

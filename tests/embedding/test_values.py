@@ -2,6 +2,7 @@
 
 import errno
 import json
+import sys
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import ConversionSyntax, Decimal, InvalidOperation
@@ -14,6 +15,9 @@ import pytest
 from checked_raft import CommandRaised, TooLarge, Unavailable, command, now
 from checked_raft.testing import Simulation
 from impl.embedding import versions
+from impl.embedding.codec.base import Packing, Refused
+from impl.embedding.codec.hints import codec_of
+from impl.embedding.codec.pieces import Splitter
 from tests.embedding.generated_types import Colour, picture
 from tests.embedding.sample_objects import till_version
 from tests.embedding.test_codec import Square, Taxed, nested
@@ -90,7 +94,7 @@ def test_arguments_results_and_restored_values_are_identical():
         with pytest.raises(TypeError, match=r"argument value\['x'\] of Store.put: a set would"):
             cluster.call(Store.put, {"x": {1}})
         with pytest.raises(TypeError, match="nested too deeply"):
-            cluster.call(Store.put, nested(130))
+            cluster.call(Store.put, nested(1000))
 
 
 def test_an_argument_that_is_no_longer_valid_stops_no_member():
@@ -148,7 +152,7 @@ def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
 
 @pytest.fixture
 def format_1(monkeypatch):
-    """Make members announce themselves as release e2fe87c8 does, until ``undo``."""
+    """Make members announce themselves as release 0.4 does, until ``undo``."""
     monkeypatch.setattr(
         versions, "announcement_of", lambda commands: {n: c.versions for n, c in commands.items()}
     )
@@ -279,3 +283,79 @@ def test_attributes_that_an_enclosing_object_rebuilds_are_kept():
         order.lines[0].note = "not rebuilt"
         with pytest.raises(TypeError, match=r"order\.lines\[0\]\.note .* would be lost"):
             cluster.call(Desk.put, order)
+
+
+def test_parent_pointers_of_many_objects_are_kept():
+    with Simulation(Desk, members=1, strict=False) as cluster:
+        cluster.call(Desk.put, Order([Line("tea") for _ in range(20_000)]))
+        cluster.wait(2)
+        assert not status(cluster, 1).problems
+        restart_from_snapshot(cluster, 1)
+        assert (
+            cluster.read(lambda d: sum(line.order is d.order for line in d.order.lines)) == 20_000
+        )
+
+
+def test_a_wrong_pointer_among_many_is_refused():
+    order = Order([Line("tea") for _ in range(9000)])
+    codec = codec_of(Order)
+    assert b"".join(Splitter(Packing()).pieces(codec, order)) == codec.encode(order)
+    order.lines[-1].order = None
+    with pytest.raises(Refused, match=r"^\.lines\[8999\]\.order: it would be lost"):
+        list(Splitter(Packing()).pieces(codec, order))
+
+
+def test_parent_pointers_are_kept_while_versions_differ():
+    @dataclass
+    class NewDesk(Desk):
+        @command
+        def put(self, order: Order, is_urgent: bool = False) -> None:
+            self.order = order
+
+    with Simulation(Desk) as cluster:
+        deploy(cluster, NewDesk, 3)
+        cluster.call(Desk.put, Order([Line("tea")]))
+        assert cluster.read(lambda desk: desk.order.lines[0].order is desk.order)
+
+
+@dataclass
+class Link:
+    """A linked list."""
+
+    rest: "Link | None"
+
+
+@dataclass
+class Cellar:
+    """Keeps deep values."""
+
+    values: list[Link | list[Any]] = field(default_factory=list)
+
+    @command
+    def put(self, value: Link | list[Any]) -> Link | list[Any]:
+        self.values.append(value)
+        return value
+
+
+def classes_in(value):
+    while value:
+        yield type(value)
+        value = value.rest if type(value) is Link else value[0]
+
+
+@pytest.mark.parametrize("is_upgrading", [False, True])
+def test_values_as_deep_as_the_recursion_limit_are_kept(is_upgrading, format_1):
+    values = [nested(999), nested(1000, Link, lambda: None), [nested(998, lambda rest: {0: rest})]]
+    if not is_upgrading:
+        format_1.undo()
+        values.append([nested(998, lambda rest: (rest,))])
+    limit = sys.getrecursionlimit()
+    with Simulation(Cellar, members=2, strict=not is_upgrading) as cluster:
+        results = [cluster.call(Cellar.put, value) for value in values]
+        cluster.wait(2)
+        assert not status(cluster, 2).problems
+        restart_from_snapshot(cluster, 2)
+        restored = cluster.run(2, lambda cellar: cellar.read(lambda s: s.values))
+    for value, result, copy in zip(values, results, restored, strict=True):
+        assert [*classes_in(value)] == [*classes_in(result)] == [*classes_in(copy)]
+    assert sys.getrecursionlimit() == limit

@@ -38,7 +38,8 @@ class Array(Codec):
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS:
             raise self.unreadable(plain)
-        items = plain if self.item.are_plain(plain) else map(self.item.unpack, plain)
+        unpack = self.item.unpack
+        items = plain if self.item.are_plain(plain) else [unpack(item) for item in plain]
         return self.classes[0](items)
 
     def children(self) -> Mapping[str, Codec]:
@@ -82,7 +83,7 @@ class Dictionary(Codec):
         if not self.key.are_plain(keys):
             keys = [self.key.unpack(key.plain if type(key) is Key else key) for key in keys]
         if not self.item.are_plain(items):
-            items = map(self.item.unpack, items)
+            items = [self.item.unpack(item) for item in items]
         return dict(zip(keys, items, strict=True))
 
     def children(self) -> Mapping[str, Codec]:

@@ -11,8 +11,9 @@ from zlib import crc32
 
 import msgspec
 
-from impl.embedding.codec.base import MAX_DEPTH, Codec, Packing, Refused, Unreadable, serialize
-from impl.embedding.codec.records import Record, mismatch
+from impl.embedding.codec.base import Codec, Packing, Refused, Unreadable, serialize
+from impl.embedding.codec.records import MARKS, Record, mismatch
+from impl.embedding.codec.recursion import MAX_DEPTH
 from impl.embedding.codec.scalars import Choice, Enumeration
 from impl.embedding.codec.unions import Anything, OneOf
 
@@ -99,7 +100,8 @@ def _problem(node: Node, codec: Codec, value: Any) -> str:
     if node.kind != codec.kind:
         return f"{node.name} cannot hold this {codec.name}"
     if isinstance(codec, Record):
-        return mismatch(_plain(codec, value), node.name, node.children, node.required)
+        outline = {**dict.fromkeys(codec.fields), MARKS: codec.marks(value)}
+        return mismatch(outline, node.name, node.children, node.required)
     if node.values is not None:
         plain = _plain(codec, value)
         is_mix = node.kind == "flag" and not plain & ~reduce(or_, map(int, node.values), 0)

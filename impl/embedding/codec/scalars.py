@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
@@ -28,6 +28,7 @@ class Scalar(Codec):
         self.hint = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
         self.classes, self.wire = (kind,), (wire or kind,)
+        self.plain_test = f"type(item) is {kind.__name__}"
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
@@ -44,12 +45,13 @@ class Scalar(Codec):
         except msgspec.ValidationError:
             raise self.unreadable(plain) from None
 
-    def are_plain(self, values: Iterable[Any]) -> bool:
-        return set(map(type, values)) == {self.hint}
-
 
 class Integer(Scalar):
     """An integer of at most 64 bits."""
+
+    def __init__(self) -> None:
+        super().__init__(int)
+        self.plain_test += f" and {MIN_INT} <= item <= {MAX_INT}"
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not int:
@@ -57,9 +59,6 @@ class Integer(Scalar):
         if not MIN_INT <= value <= MAX_INT:
             raise Refused("the int has more than 64 bits; use a Decimal")
         return value
-
-    def are_plain(self, values: Iterable[Any]) -> bool:
-        return super().are_plain(values) and min(values) >= MIN_INT and max(values) <= MAX_INT
 
 
 class Float(Scalar):
@@ -83,6 +82,10 @@ class Float(Scalar):
 class Text(Scalar):
     """A string that UTF-8 can encode."""
 
+    def __init__(self) -> None:
+        super().__init__(str)
+        self.plain_test += " and item.isascii()"
+
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not str:
             raise self.wrong_class(value)
@@ -92,9 +95,6 @@ class Text(Scalar):
             except UnicodeEncodeError:
                 raise Refused("the str has a lone surrogate; use bytes") from None
         return value
-
-    def are_plain(self, values: Iterable[Any]) -> bool:
-        return super().are_plain(values) and all(map(str.isascii, values))
 
 
 class Moment(Scalar):
@@ -107,6 +107,7 @@ class Moment(Scalar):
     def __init__(self, kind: type) -> None:
         super().__init__(kind)
         self.wire = (str, datetime) if kind is datetime else (str,)
+        self.plain_test = Codec.plain_test
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
@@ -126,9 +127,6 @@ class Moment(Scalar):
             return super().unpack(plain)
         local, fold, *words = plain.split("|", 3)
         return super().unpack(local).replace(fold=int(fold), tzinfo=_zone_of(words))
-
-    def are_plain(self, values: Iterable[Any]) -> bool:
-        return False
 
 
 def _name_of(zone: timezone) -> str:
@@ -169,9 +167,9 @@ SCALARS: dict[type, Codec] = {
     for codec in (
         Scalar(NoneType),
         Scalar(bool),
-        Integer(int),
+        Integer(),
         Float(float),
-        Text(str),
+        Text(),
         Scalar(bytes),
         Scalar(bytearray, bytes),
         Scalar(Decimal, str),
