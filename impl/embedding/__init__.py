@@ -26,6 +26,7 @@ For a replicated dataclass:
 ``internal_state``           leases, code versions and membership requests
 ``object_leases``            the locks' side of that state
 ``exactly_once_calls``       batching and retrying calls
+``kept_replies``             the replies that a retry may need
 ``result_encoding``          the values and exceptions that calls return
 ``codec``                    the encoding of all values; ``format_1`` is its predecessor
 """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple, cast
 from zlib import crc32
 
 from msgspec.msgpack import Decoder, encode
@@ -22,10 +22,11 @@ from impl.embedding.codec.delegated import check_nothing_dropped
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command
 from impl.embedding.internal_state import Coordination
+from impl.embedding.kept_replies import KeptReplies
 from impl.embedding.schema import Schema
 from impl.embedding.versions import Announcement, has_format_2
 from impl.errors import Unavailable
-from impl.machine import Result
+from impl.machine import Failure, Result
 from impl.store.sessions import Sessions
 
 SPARE_BYTES = 1 << 30
@@ -38,7 +39,19 @@ BUILTIN = {f".{name}": c for name, c in Schema(Coordination).commands.items()}
 for _name, _command in BUILTIN.items():
     _command.name = _name
 
-_decode_batch = Decoder(tuple[int, int, int, list[Call]]).decode
+
+class Batch(NamedTuple):
+    """A command in the log."""
+
+    session: int
+    serial: int
+    oldest: int
+    calls: list[Call]
+    runs_whole: bool = False
+    """Format 1 lacks this item, and ends a batch once its replies exceed ``MAX_BYTES``."""
+
+
+_decode_batch = Decoder(Batch).decode
 _decode_repeatable = Decoder(tuple[int, Call]).decode
 
 
@@ -76,6 +89,7 @@ class ObjectMachine(Application):
         ]
         self.version = f"{crc32(encode(signatures)):x}"
         self._sessions = Sessions()
+        self.replies = KeptReplies()
         self._ran_after: dict[str, int] = {}
         """For each command, the last check before it ran."""
         self._checked_index = 0
@@ -102,22 +116,34 @@ class ObjectMachine(Application):
         self.on_change()
         return replies
 
-    def _execute_batch(self, batch: bytes, refusal: str) -> Result:
-        if batch.startswith(REPEATABLE):
-            return self._run_builtin(*_decode_repeatable(batch[1:])[1])
-        self.unchecked_bytes += len(batch)
-        session, serial, oldest, calls = _decode_batch(batch)
+    def _execute_batch(self, data: bytes, refusal: str) -> Result:
+        if data.startswith(REPEATABLE):
+            return self._run_builtin(*_decode_repeatable(data[1:])[1])
+        self.unchecked_bytes += len(data)
+        session, serial, oldest, calls, runs_whole = batch = _decode_batch(data)
         if not session:
+            self.replies.keep_only(self._sessions)
             return self._sessions.open(self.time_ms)
-        run = partial(self._run, calls, refusal)
-        return self._sessions.call(self.time_ms, session, serial, oldest, run)
+        run = partial(self._run_whole, batch) if runs_whole else partial(self._run, calls)
+        result = self._sessions.call(self.time_ms, session, serial, oldest, partial(run, refusal))
+        if runs_whole and not isinstance(result, Failure):
+            return cast(Result, self.replies.get(session, serial, len(calls)))
+        return result
 
-    def _run(self, calls: list[Call], refusal: str) -> Result:
-        """Run a batch of command calls until their results reach the size limit of a reply.
+    def _run_whole(self, batch: Batch, refusal: str) -> None:
+        """Run all calls. Only the caller's member keeps the replies beyond ``MAX_BYTES``."""
+        replies = self._run(batch.calls, refusal)
+        done = len(replies)
+        while done < len(batch.calls):
+            further = self._run(batch.calls[done:], refusal)
+            done += len(further)
+            if batch.session == self.replies.own_session:
+                replies += further
+        self.replies.keep(batch.session, batch.serial, batch.oldest, replies)
 
-        The caller submits the remaining calls again.
-        """
-        replies: list[Result] = []
+    def _run(self, calls: list[Call], refusal: str) -> list[Any]:
+        """Run calls until their replies exceed ``MAX_BYTES``, and return these."""
+        replies = []
         commands, size, checksum = self.schema.commands, 0, self.results or 0
         for name, form, data in calls:
             if name in BUILTIN:
@@ -198,6 +224,7 @@ class ObjectMachine(Application):
 
     def _chunks(self) -> Iterator[bytes]:
         head = object_snapshots.Head(self.time_ms, self._sessions.pack(), self.coordination)
+        head.replies = self.replies.pack()
         return object_snapshots.write(
             self.schema, self.state, head, for_format_1=self.has_format_1_member
         )
@@ -211,6 +238,7 @@ class ObjectMachine(Application):
         head, self.state = yield from object_snapshots.read(self.schema, b"".join(chunks))
         self.coordination, self.time_ms = head.coordination, head.time_ms
         self._sessions.unpack(*head.sessions)
+        self.replies.unpack(head.replies)
         self.on_change()
 
 

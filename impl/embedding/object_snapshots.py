@@ -15,6 +15,7 @@ from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import NOW_MS
 from impl.embedding.internal_state import Coordination
+from impl.embedding.kept_replies import BySerial
 from impl.embedding.schema import Schema
 from impl.store.sessions import Packed
 
@@ -34,6 +35,7 @@ class Head(msgspec.Struct):
     """The fields that do not have their default, so that another version must not drop them."""
     nested: list[str] = []
     """Required by readers of format 1."""
+    replies: dict[int, BySerial] = {}
 
 
 _decode = Decoder(tuple[Head, dict[str, msgspec.Raw]]).decode

@@ -110,3 +110,23 @@ def till_version(number):
                     sale.note = ""
 
     return Till
+
+
+def press_version(margin):
+    """Return a class whose results have a field with this default."""
+
+    @dataclass
+    class Page:
+        number: int
+        blank: bytes = bytes(margin)
+
+    @dataclass
+    class Press:
+        printed: int = 0
+
+        @command
+        def print(self) -> Page:
+            self.printed += 1
+            return Page(self.printed)
+
+    return Press

@@ -26,6 +26,7 @@ from tests.embedding.sample_objects import (
     OutOfStock,
     RandomShop,
     Shop,
+    press_version,
     till_version,
 )
 
@@ -292,6 +293,52 @@ def test_a_rollback_works_once_the_new_data_is_removed_and_the_log_is_compacted(
         simulation.run(1, lambda till: till.compact())
         deploy(simulation, old, 1)
         assert simulation.read(lambda till: till.sales) == [old.SALE(old.CURRENCY.EUR)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("margins", [(0, 3 << 20), (3 << 20, 0)])
+def test_versions_whose_results_differ_in_size_run_the_same_calls(margins):
+    old, new = map(press_version, margins)
+    with Simulation(old, strict=False, snapshot_entries=1000) as simulation:
+        leader = simulation.leader
+        upgraded, other = sorted({1, 2, 3} - {leader})
+        deploy(simulation, new, upgraded)
+        pages = []
+        for member, kind in (leader, old), (upgraded, new), (other, old), (leader, old):
+            pages += simulation.run(
+                member,
+                lambda press, k=kind: asyncio.gather(*(press.call(k.print) for _ in range(7))),
+            )
+        assert [page.number for page in pages] == list(range(1, 29))
+        for member in 1, 2, 3:
+            assert simulation.run(member, lambda press: press.read(lambda s: s.printed)) == 28
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_kept", [True, False])
+def test_a_call_whose_entry_arrives_in_a_snapshot_runs_once(is_kept, monkeypatch):
+    if not is_kept:
+        monkeypatch.setattr("impl.embedding.kept_replies.MAX_KEPT_BYTES", 0)
+    with Simulation(Shop, strict=False) as simulation:
+        leader = simulation.leader
+        caller = leader % 3 + 1
+        simulation.run(caller, lambda shop: shop.call(Shop.add, "tea"))
+        cut = str(simulation._nodes[leader]), str(simulation._nodes[caller])
+        simulation._simulation.loop.cut = {cut}
+        call = simulation.spawn(caller, lambda shop: shop.call(Shop.add, "tea"))
+        simulation.run(leader, lambda shop: shop.until(lambda s: s.stock["tea"] == 2))
+        simulation.partition(caller)
+        for member in simulation.available:
+            simulation.run(member, lambda shop: shop.compact())
+        simulation.wait(10)
+        deploy(simulation, Shop, *simulation.available)
+        simulation.heal()
+        if is_kept:
+            assert simulation.result(call) == 2
+        else:
+            with pytest.raises(OutcomeUnknown, match="no longer kept"):
+                simulation.result(call)
+        assert simulation.read(lambda shop: shop.stock) == {"tea": 2}
 
 
 # --- Checksums ----------------------------------------------------------------------------------
