@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 import hiredis
 
 from impl.client.connection import Connection, Word, cause_of, encode, why_unreachable
-from impl.errors import CommandFailed, OutcomeUnknown, Unavailable
+from impl.errors import ClientError, CommandFailed, OutcomeUnknown, Unavailable
 
 T = TypeVar("T")
 
@@ -37,6 +37,53 @@ class Unreachable(Unavailable):
         listed = "; ".join(f"{address}: {cause}" for address, cause in causes.items())
         super().__init__(f"no endpoint is reachable ({listed or OVER})")
         self.causes = causes
+
+
+class _Failures:
+    """What the failed attempts of one request have shown."""
+
+    def __init__(self, is_write: bool) -> None:
+        self._is_write = is_write
+        self.causes: dict[str, str] = {}
+        """Why each address was of no use."""
+        self.refusals: dict[str, str] = {}
+        """The error reply from each address."""
+        self.leaders: list[str] = []
+        """The addresses that NOTLEADER replies have named."""
+        self.uncertainty = ""
+        """Why an attempt may have been executed; empty if none was."""
+
+    def add_lost_connection(self, address: str, error: OSError, *, was_sent: bool) -> None:
+        self.causes[address] = cause = why_unreachable(error)
+        if was_sent:
+            self.uncertainty = f"{address}: {cause}"
+
+    def add_error_reply(self, address: str, text: str) -> None:
+        """Note an error reply, or raise it if another attempt cannot help."""
+        code, _, rest = text.partition(" ")
+        if code == "SESSIONEXPIRED" and self._is_write and self.uncertainty:
+            raise OutcomeUnknown(text) from None
+        if code == "NOTLEADER" and len(self.leaders) < MAX_HOPS:
+            self.leaders.append(rest)
+            self.causes.pop(rest, None)
+            self.refusals.pop(rest, None)
+            self.causes[address] = "it is not the leader"
+        elif code in NOT_DONE:
+            self.refusals[address] = text
+        elif code == "UNKNOWN":
+            self.refusals[address] = self.uncertainty = text
+        else:
+            raise CommandFailed(text) from None
+
+    def outcome(self, *, is_closed: bool) -> ClientError:
+        """Return the exception for a request that is given up."""
+        if self.uncertainty and self._is_write:
+            return OutcomeUnknown(CLOSED if is_closed else self.uncertainty)
+        if is_closed:
+            return Unavailable(CLOSED)
+        if self.refusals:
+            return Unavailable(next(iter(self.refusals.values())))
+        return Unreachable(self.causes)
 
 
 class Failover:
@@ -96,58 +143,47 @@ class Failover:
         executed. Raises ``CommandFailed``, ``Unavailable``, or for a write ``OutcomeUnknown``.
         """
         deadline = _now() + (inf if self.timeout_s is None else self.timeout_s)
-        causes: dict[str, str] = {}  # by address
-        refusals: dict[str, str] = {}
-        leaders: list[str] = []
-        pause_s, hops, uncertainty = FIRST_PAUSE_S, MAX_HOPS, ""
+        failures, pause_s = _Failures(is_write), FIRST_PAUSE_S
         while not self.is_closed and (left_s := deadline - _now()) > 0:
-            tried = causes.keys() | refusals.keys() if self.timeout_s is None else ()
-            if not (untried := [a for a in (*leaders, *self._by_preference()) if a not in tried]):
+            if not (addresses := self._to_try(failures)):
                 break
             connection, was_sent = None, False
             try:
                 async with asyncio.timeout(min(left_s, self._attempt_s)) as limit:
-                    connection = await self._connected(untried, causes)
+                    connection = await self._connected(addresses, failures.causes)
                     if extra_s:
                         limit.reschedule(_now() + self._attempt_s + extra_s)
                     was_sent = connection.is_open
                     return await attempt(connection)
             except OSError as error:
                 if connection is not None:
-                    causes[connection.address] = cause = why_unreachable(error)
-                    uncertainty = f"{connection.address}: {cause}" if was_sent else uncertainty
-                    if isinstance(error, TimeoutError):
-                        self._avoid(connection.address)
+                    failures.add_lost_connection(connection.address, error, was_sent=was_sent)
+                    self._leave(connection, avoid=isinstance(error, TimeoutError))
             except hiredis.ReplyError as error:
                 text = cause_of(str(error))
-                code, _, rest = text.partition(" ")
                 if connection is None:  # the greeting was refused
                     raise CommandFailed(text) from None
-                if code == "SESSIONEXPIRED" and is_write and uncertainty:
-                    raise OutcomeUnknown(text) from None
-                if code == "NOTLEADER" and hops:
-                    leaders, hops = [rest], hops - 1
-                    causes.pop(rest, None), refusals.pop(rest, None)
-                    causes[connection.address] = "it is not the leader"
-                elif code in NOT_DONE or code == "UNKNOWN":
-                    refusals[connection.address] = text
-                else:
-                    raise CommandFailed(text) from None
-                uncertainty = text if code == "UNKNOWN" else uncertainty
-                if code == "DISKFULL":  # another node forwards to the leader
-                    self._avoid(connection.address)
-            if connection is not None:
-                connection.close()
-            if uncertainty and not is_repeatable:
+                failures.add_error_reply(connection.address, text)
+                self._leave(connection, avoid=text.startswith("DISKFULL"))  # any node can forward
+            if failures.uncertainty and not is_repeatable:
                 break
             if self.timeout_s is not None:
                 await asyncio.sleep(min(random.uniform(0, pause_s), max(0, deadline - _now())))
                 pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
-        if uncertainty and is_write:
-            raise OutcomeUnknown(CLOSED if self.is_closed else uncertainty)
-        if self.is_closed or refusals:
-            raise Unavailable(CLOSED if self.is_closed else next(iter(refusals.values())))
-        raise Unreachable(causes)
+        raise failures.outcome(is_closed=self.is_closed)
+
+    def _to_try(self, failures: _Failures) -> list[str]:
+        """Return the addresses for the next attempt, the most promising first."""
+        addresses = [*failures.leaders[-1:], *self._by_preference()]
+        if self.timeout_s is not None:
+            return addresses
+        tried = failures.causes.keys() | failures.refusals.keys()
+        return [address for address in addresses if address not in tried]
+
+    def _leave(self, connection: Connection, *, avoid: bool) -> None:
+        if avoid:
+            self._avoid(connection.address)
+        connection.close()
 
     def _avoid(self, address: str) -> None:
         self._avoided[address] = _now() + AVOID_S
