@@ -118,7 +118,7 @@ class GuardedMachine(Application):
         return None if self._due == self._failed else self._due
 
     def decide(
-        self, commands: Sequence[bytes], _version: int, _member: int, leads: bool
+        self, commands: Sequence[bytes], _version: int, _member: int, leads: bool, _time_ms: int = 0
     ) -> Sequence[bytes]:
         return list(decided(self._machine, commands)) if leads else commands
 

@@ -26,6 +26,7 @@ from impl.health_conditions import Problem
 from impl.machine import StateMachine
 from impl.member import TICK_S, Member, open_directory
 from impl.membership import recovery_commands
+from impl.membership.address_book import AddressBook, was_removed
 from impl.membership.change_commands import Refusal, wait_until
 from impl.membership.reachability import reaches_quorum
 from impl.node.node import Observer
@@ -33,6 +34,7 @@ from impl.node.requests import Answer, Done, Outcome, outcome_of
 from impl.storage.files import StorageError, WrongOwner
 from spec.log import last_index
 from spec.recovery.identity import numbers_in
+from spec.state import ServerId
 
 log = logging.getLogger(__name__)
 
@@ -88,6 +90,9 @@ class Host:
         self._cause: BaseException | None = None
         self._closing: asyncio.Task[None] | None = None
         self._requests = 0
+        self._has_joined = not self._settings.join
+        self._was_member_at = 0.0
+        self._is_removed = False
         self._opened: Member | None = None
 
     # --- Start ----------------------------------------------------------------------------------
@@ -149,6 +154,8 @@ class Host:
             self._failure, self._cause, self._closing = "", None, None
             raise
         self._loop, self._pid = asyncio.get_running_loop(), os.getpid()
+        member.peers.report = self._report
+        self._was_member_at = self.node.clock.now()
         member.run_in_background(self._tick_forever())
         return self
 
@@ -159,6 +166,7 @@ class Host:
 
     def _tick(self) -> None:
         self._comparison.tick()
+        self._stop_if_removed()
 
     def _problems(self) -> Iterator[Problem]:
         if problems := "; ".join(self._application.problems):
@@ -248,6 +256,7 @@ class Host:
     async def _catch_up(self) -> None:
         """Wait until this copy has every write that was acknowledged before the call."""
         if not isinstance(outcome := await self._ask(partial(self.node.read, ())), Done):
+            self._check_running()
             raise Unavailable(f"{getattr(outcome, 'code', 'UNKNOWN')} {outcome.reason}")
 
     async def backup(self, file: Path | str) -> None:
@@ -294,6 +303,26 @@ class Host:
             raise (OutcomeUnknown if code == "UNKNOWN" else ChangeRefused)(text) from None
 
     # --- End ------------------------------------------------------------------------------------
+
+    def _stop_if_removed(self) -> None:
+        """Stop once a leader has called this member removed for longer than a stale one could."""
+        node, settings = self.node, self._settings
+        members = numbers_in(node.server.configuration)
+        self._has_joined |= settings.member in members and last_index(node.server.log) > 0
+        if node.removed_by is None or not (members and self._has_joined):
+            self._was_member_at = node.clock.now()
+        elif node.clock.now() - self._was_member_at > 2 * settings.election_timeout_max:
+            self._is_removed = True
+            self._fail("it was removed from the cluster; to add it again, delete its data first")
+
+    def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
+        """Return the report for a peer: this member's problems, and if the peer was removed."""
+        is_removed = self.node.leads and was_removed(self.node.server, self._address_book(), peer)
+        return self._member.health.lasting(), is_removed
+
+    def _address_book(self) -> AddressBook:
+        """Return the replicated addresses of the members, if the state has them."""
+        return {}
 
     def _on_exception(self, reason: str, error: BaseException) -> None:
         self._cause = error

@@ -8,7 +8,7 @@ from itertools import count
 
 import pytest
 
-from checked_raft import ChangeRefused, CommandRaised
+from checked_raft import ChangeRefused, CommandRaised, Stopped, Unavailable
 from examples.replicated_counter import Counter
 from impl.testing import ReplicaCluster, simulate
 
@@ -125,3 +125,33 @@ def test_the_leader_removes_a_member_that_is_no_longer_listed():
         assert cluster.voters() == (1, 2)
 
     run_scenario(scenario, Counter)
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_a_removed_replica_raises_stopped(is_down):
+    async def scenario(cluster, *_):
+        one, two, three = cluster.nodes
+        for node in cluster.nodes:
+            await node.stop()
+        for node in one, two:
+            node.flags["members"] = node.flags["members"].rpartition(",")[0]
+            node.start()
+        await asyncio.sleep(2)
+        leader = cluster.by_role()[0]
+        if is_down:
+            await leader.call(lambda: leader.host.remove_member(3))
+        three.flags["join"] = "true"  # as is left over at a member that was added
+        three.start()
+        await asyncio.sleep(0.1)
+        removed.append(three.host)
+        await asyncio.sleep(2)
+        if not is_down:
+            await leader.call(lambda: leader.host.remove_member(3))
+        await asyncio.sleep(5)
+
+    removed = []
+    with pytest.raises(AssertionError, match="n3 has stopped: it was removed"):
+        run_scenario(scenario, Counter)
+    with pytest.raises(Stopped, match="was removed") as raised:
+        asyncio.run(removed[0].write(b"1"))
+    assert isinstance(raised.value, Unavailable)
