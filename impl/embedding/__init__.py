@@ -21,6 +21,7 @@ For a replicated dataclass:
 ``replicated``               the API; ``blocking`` is the same without asyncio
 ``commands``                 ``@command``, and calls in the log
 ``schema``                   the checks of the class
+``impure_defaults``          finding a default such as ``datetime.now()``
 ``dataclass_state_machine``  its state machine, with ``object_snapshots``
 ``versions``                 admitting calls while members run different code
 ``internal_state``           leases, code versions and membership requests

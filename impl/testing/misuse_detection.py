@@ -5,13 +5,10 @@ Every command runs twice: on the object, and on what its snapshot restores.
 
 from __future__ import annotations
 
-import ast
 import dataclasses
-import inspect
 import os
 import random
 import sys
-import textwrap
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -23,46 +20,13 @@ from impl.embedding.codec.base import Packing
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Command
 from impl.embedding.dataclass_state_machine import ObjectMachine
-from impl.embedding.schema import Schema
+from impl.embedding.impure_defaults import IMPURE
 from impl.errors import CommandRaised
 
-IMPURE = frozenset(
-    {
-        *(f"time.{name}{unit}" for name in ("time", "monotonic") for unit in ("", "_ns")),
-        *("time.perf_counter", "time.localtime", "posix.urandom", "posix.getpid", "posix.stat"),
-        *("io.open", "_io.open", "_socket.gethostname"),
-        *("datetime.now", "datetime.utcnow", "datetime.today", "date.today"),
-    }
-)
-"""Built-in functions whose results depend on the process."""
 EXEMPT = "logging", "importlib", "warnings", "zoneinfo"
 """Modules whose use of these does not reach the object."""
-IMPURE_DEFAULTS = frozenset({"now", "utcnow", "today", "uuid1", "uuid4", "getpid", "gethostname"})
-"""Functions that give each process another default when a class is defined."""
 ODD_TIME_ZONE = "ODD-11:17"
 """The local time zone during the second run of a command."""
-
-
-def check_defaults(schema: Schema) -> None:
-    """Raise ``TypeError`` for a default such as ``datetime.now()``, if the class has its source."""
-    try:
-        tree = ast.parse(textwrap.dedent(inspect.getsource(schema.kind)))
-    except (OSError, TypeError, SyntaxError):
-        return
-    defaults: list[ast.expr | None] = []
-    for node in ast.iter_child_nodes(tree.body[0]):
-        if isinstance(node, ast.AnnAssign) and ast.unparse(node.target) in schema.fields:
-            defaults.append(node.value)
-        elif isinstance(node, ast.FunctionDef) and node.name in schema.commands:
-            defaults += [*node.args.defaults, *node.args.kw_defaults]
-    for default in filter(None, defaults):
-        for node in ast.walk(default):
-            name = ast.unparse(node.func) if isinstance(node, ast.Call) else ""
-            if name in IMPURE or name.rpartition(".")[2] in IMPURE_DEFAULTS:
-                raise TypeError(
-                    f"the default {ast.unparse(default)} in {schema.name} differs between "
-                    "processes: use a constant, or None"
-                )
 
 
 class StrictMachine(ObjectMachine):

@@ -7,11 +7,12 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
+from impl.embedding.impure_defaults import impure_default
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.embedding.schema import Schema
 from impl.testing.clusters import Cluster
-from impl.testing.misuse_detection import StrictMachine, check_defaults
+from impl.testing.misuse_detection import StrictMachine
 from impl.testing.nodes import EmbeddedNode
 from impl.testing.simulation import simulate
 
@@ -86,8 +87,8 @@ class Simulation(Generic[S]):
         **options: Unpack[Options],
     ) -> None:
         schema = Schema(kind)
-        if strict:
-            check_defaults(schema)
+        if strict and (mistake := impure_default(schema.kind)):
+            raise TypeError(mistake)
         self._kind, self._size, self._seed, self._is_strict = kind, members, seed, strict
         self._options: dict[str, Any] = {**SETTINGS, **options}
         self._versions: set[type] = {kind}

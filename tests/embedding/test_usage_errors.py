@@ -181,9 +181,11 @@ class Dated(Shop):
     at: datetime = datetime.now()  # noqa: RUF009
 
 
-def test_a_default_that_differs_between_processes_is_reported():
+def test_a_default_that_differs_between_processes_is_reported(caplog):
     with pytest.raises(TypeError, match=r"default datetime.now\(\) in Dated differs"):
         Simulation(Dated)
+    Replicated(make_dataclass("Heir", [], bases=(Dated,)), **PLACE)
+    assert "default datetime.now() in Dated differs" in caplog.text
 
 
 def run(machine, examples):
