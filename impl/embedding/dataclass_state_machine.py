@@ -8,6 +8,7 @@ Renewals of leases do no harm if they are repeated, and are commands of their ow
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dis import opname
 from functools import partial
 from typing import Any, NamedTuple, cast
 from zlib import crc32
@@ -187,7 +188,7 @@ class ObjectMachine(Application):
                 "run that version"
             ) from None
         except BaseException as error:
-            if is_local(error) and not _is_excessive_request(error):
+            if is_local(error) and not (_is_excessive_request(error) or _is_deliberate(error)):
                 raise
             return result_encoding.of_exception(command.title, form, error)
         return result_encoding.of_value(command, form, value)
@@ -244,6 +245,16 @@ class ObjectMachine(Application):
 
 def _check_decoded_whole(data: bytes, args: tuple[Any, ...]) -> None:
     check_nothing_dropped(parse(data), parse(encode(args)))
+
+
+def _is_deliberate(error: BaseException) -> bool:
+    """Return whether an ``OSError`` comes from a ``raise`` statement, and not from the system."""
+    traceback = error.__traceback__
+    if not isinstance(error, OSError) or isinstance(error.__context__, OSError) or not traceback:
+        return False
+    while traceback.tb_next is not None:
+        traceback = traceback.tb_next
+    return opname[traceback.tb_frame.f_code.co_code[traceback.tb_lasti]] == "RAISE_VARARGS"
 
 
 def _is_excessive_request(error: BaseException) -> bool:

@@ -78,6 +78,6 @@ class Schema:
         """Yield the encoding of one field. Raises ``TypeError`` if it could not be restored."""
         try:
             yield from Splitter(packing, encode).pieces(self.fields[name], getattr(state, name))
-        except Exception as error:
-            why = error if isinstance(error, Refused) else f": {error}"
+        except Exception as error:  # also of a property, or for lack of memory
+            why = error if isinstance(error, Refused) else f": {error!r}"
             raise TypeError(f"a snapshot cannot keep {self.name}.{name}{why}") from None

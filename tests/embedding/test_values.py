@@ -74,6 +74,10 @@ class Store:
         return len([None] * count)
 
     @command
+    def log(self) -> None:
+        Path("/dev/full").write_text("called")
+
+    @command
     def fail(self, name: str) -> None:
         raise EXCEPTIONS[name]()
 
@@ -129,6 +133,13 @@ def test_a_member_that_is_short_of_memory_stops_and_names_the_entry(monkeypatch)
     with Simulation(Store, members=1) as cluster:
         cluster.spawn(1, lambda store: store.call(Store.allocate, 10**18))
         with pytest.raises(AssertionError, match=r"MemoryError.*skip_entries=\[\d+\]"):
+            cluster.wait(2)
+
+
+def test_a_member_whose_disk_fails_a_command_stops():
+    with Simulation(Store, members=1, strict=False) as cluster:
+        cluster.spawn(1, lambda store: store.call(Store.log))
+        with pytest.raises(AssertionError, match="No space left on device"):
             cluster.wait(2)
 
 
@@ -220,6 +231,7 @@ EXCEPTIONS = {
     "classes": lambda: KeyError(Colour.red, Square(2), (1, {2})),
     "unicode": lambda: UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid start byte"),
     "file": lambda: FileNotFoundError(errno.ENOENT, "missing", "name"),
+    "quota": lambda: OSError(errno.ENOSPC, "the volume is full"),
     "json": lambda: json.JSONDecodeError("bad", "{", 1),
     "attribute": lambda: AttributeError("no x", name="x", obj=object()),
     "nested": lambda: RuntimeError(KeyError(Decimal(1))),
