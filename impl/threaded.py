@@ -128,7 +128,11 @@ class Threaded:
     def lock(
         self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractContextManager[BlockingLease]:
-        """Acquire a lock for the block. Raises ``LockLost`` at the end if it was lost."""
+        """Wait for a lock, and hold it for the block: ``with shop.lock(name) as lease``.
+
+        The arguments are those of ``Replicated.lock``. A thread cannot be cancelled: if the lease
+        is lost, ``lease.check()``, ``lease.sleep()`` and the end of the block raise ``LockLost``.
+        """
         return _Block(self, make_lock_request(name, 1, ttl_s), timeout_s)
 
     def semaphore(

@@ -65,10 +65,15 @@ class _Session(SerialNumbers):
 
 
 class Client(Locks):
-    """A cluster client. Use it in ``async with``; the tasks of one event loop can share it.
+    """A client of the key-value store. Use it in ``async with``, from the tasks of one event loop.
 
     ``addresses`` lists some of the nodes as ``host:port``; a malformed one raises ``ValueError``.
     ``timeout_s`` limits a request including its retries, and ``attempt_s`` limits each attempt.
+    Each connection uses ``tls``, authenticates with ``password``, and selects ``database``.
+
+    Reads are linearizable, and a write that is retried is executed only once. A request raises
+    ``CommandFailed`` if it is invalid, ``Unavailable`` if it was not executed and never will be,
+    and ``OutcomeUnknown`` if it is executed at most once, now or later.
     """
 
     def __init__(
@@ -118,6 +123,7 @@ class Client(Locks):
 
     @property
     def is_closed(self) -> bool:
+        """Whether ``close`` was called, or ``async with`` has ended."""
         return self._is_closed
 
     def _lease_store(self) -> LeaseStore:

@@ -18,7 +18,11 @@ P = ParamSpec("P")
 
 
 class Blocking(Threaded, Generic[S]):
-    """A ``Replicated`` whose methods block. It starts at once, and any thread may use it."""
+    """A ``Replicated`` whose methods block, with the same arguments and exceptions.
+
+    It starts at once, in a thread of its own, and any thread may use it. It stops at ``close()``,
+    at the end of a ``with`` block, or when the process exits. A forked child cannot use it.
+    """
 
     def __init__(
         self,
@@ -71,7 +75,7 @@ class Blocking(Threaded, Generic[S]):
         self._run(self._inner.compact)
 
     def serve_forever(self) -> None:
-        """Wait until the member is closed. Raises ``Stopped`` if it fails."""
+        """Wait until the member is closed. Raises ``Stopped`` if it fails or is removed."""
         self._run(self._inner.serve_forever)
 
     def status(self) -> Status:

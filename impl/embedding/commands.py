@@ -71,7 +71,11 @@ def command(*, shrinks: bool) -> Callable[[F], F]: ...
 def command(method: F | None = None, /, *, shrinks: bool = False) -> F | Callable[[F], F]:
     """Mark a method that may change the object. It remains an ordinary method for unit tests.
 
-    A command that ``shrinks`` the object is accepted even when that exceeds ``max_bytes``.
+    Every member runs it, and again after a restart. So it must be deterministic, and have no effect
+    outside of the object. Its parameters and its result need type annotations. An exception reaches
+    the caller, and undoes nothing.
+
+    With ``@command(shrinks=True)`` it is accepted even when the object exceeds ``max_bytes``.
     """
 
     def mark(method: F) -> F:

@@ -49,16 +49,23 @@ class Status:
     """What one member knows about itself and the cluster."""
 
     member: int
+    """This member's number."""
     leader: int | None
+    """The leader's number, if this member knows one."""
     members: tuple[int, ...]
+    """The numbers of all members."""
     unreachable: tuple[int, ...]
+    """The members that this one cannot connect to."""
     term: int
+    """The latest Raft term that this member has seen."""
     applied_index: int
+    """The last log entry that this copy has applied."""
     checked_index: int
     """The last log entry at which a majority had the same checksum as this copy."""
     size: int
     """The encoded size of the object at the last check, in bytes."""
     problems: tuple[str, ...]
+    """What needs an operator's attention, as one message each."""
     stopped: str
     """Why this member has stopped; empty while it runs."""
 
@@ -247,7 +254,7 @@ class Host:
         )
 
     async def serve_forever(self) -> None:
-        """Wait until the member is closed. Raises ``Stopped`` if it fails."""
+        """Wait until the member is closed. Raises ``Stopped`` if it fails or is removed."""
         self._check_usable()
         await self._ended.wait()
         if self._failure:
@@ -260,7 +267,11 @@ class Host:
             raise Unavailable(f"{getattr(outcome, 'code', 'UNKNOWN')} {outcome.reason}")
 
     async def backup(self, file: Path | str) -> None:
-        """Save the state, with every acknowledged write, to a new file for ``restore``."""
+        """Save the state, with every acknowledged write, to a new file for ``restore``.
+
+        Raises ``Unavailable`` without a majority, and ``StorageError`` or ``OSError`` if the file
+        cannot be written.
+        """
         self._check_usable()
         await self._catch_up()
         await save_member(self._member, self._application.KIND, Path(file))

@@ -127,6 +127,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         return self._stack.enter_context(Simulation(self.kind))
 
     def teardown(self) -> None:
+        """Stop the cluster; after the last example, fail if a command has never succeeded."""
         self._stack.close()
         coverage, error = self._coverage, sys.exception()
         if error is None:
@@ -149,15 +150,18 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
 
     @rule(member=st.sampled_from(MEMBERS), how=st.sampled_from(["crash", "partition"]))
     def inject_fault(self, member: int, how: str) -> None:
+        """End the previous fault, and then crash a member or partition it off."""
         self._recover()
         getattr(self.simulation, how)(member)
 
     @rule(after_ms=st.integers(0, 10))
     def crash_leader_in_next_call(self, after_ms: int) -> None:
+        """Have the leader crash this long after the next call has begun."""
         self._crashes_after_ms = after_ms
 
     @rule(seconds=st.sampled_from([0.1, 1, 5]))
     def let_time_pass(self, seconds: float) -> None:
+        """Advance the simulated time."""
         self.simulation.wait(seconds)
 
     def call(self, method: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
