@@ -62,6 +62,13 @@ ILL_TYPED = [
     *((), (1,), [], {}, {"a": 1}, {1}, OrderedDict(), defaultdict(int), bytearray(), object()),
     *(datetime.min, time(tzinfo=OwnZone()), type("Name", (str,), {})("red")),
 ]
+DATACLASS_STYLES = [
+    (False, None),
+    (True, None),
+    (True, lambda self: None),
+    (False, lambda self: vars(self).update(derived=type(self.a).__name__)),
+]
+"""Whether it has slots, and its ``__post_init__``."""
 _serials = count()
 
 
@@ -105,7 +112,9 @@ def _types(draw, depth, is_hashable, is_well_typed):
         return kind, st.builds(kind, first, second)
     default = draw(second)
     members = [("a", a), ("b", b, field(default_factory=lambda: default))]
-    kind = make_dataclass(name, members, frozen=True, slots=draw(st.booleans()))
+    has_slots, post_init = draw(st.sampled_from(DATACLASS_STYLES))
+    methods = {"__post_init__": post_init} if post_init else {}
+    kind = make_dataclass(name, members, frozen=True, slots=has_slots, namespace=methods)
     return kind, st.builds(kind, first) | st.builds(kind, first, second)
 
 

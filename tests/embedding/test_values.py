@@ -360,7 +360,7 @@ def test_values_as_deep_as_the_recursion_limit_are_kept(is_upgrading, format_1):
     values = [nested(999), nested(1000, Link, lambda: None), [nested(998, lambda rest: {0: rest})]]
     if not is_upgrading:
         format_1.undo()
-        values.append([nested(998, lambda rest: (rest,))])
+        values.append([nested(499, lambda rest: (rest,))])
     limit = sys.getrecursionlimit()
     with Simulation(Cellar, members=2, strict=not is_upgrading) as cluster:
         results = [cluster.call(Cellar.put, value) for value in values]

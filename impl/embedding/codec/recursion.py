@@ -11,7 +11,7 @@ R = TypeVar("R")
 Arguments = TypeVarTuple("Arguments")
 
 MAX_DEPTH = 1200
-"""How deep containers and dataclasses may be nested."""
+"""How deep arrays and maps may be nested. Some releases of Python 3.12 allow C code only 1,500."""
 FRAMES_PER_LEVEL = 6
 """More than any codec, or ``copy.deepcopy``, needs."""
 
