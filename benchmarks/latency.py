@@ -21,7 +21,7 @@ from unittest.mock import patch
 from benchmarks.checker import replace_between
 from checked_raft import command
 from checked_raft.testing import Simulation
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.testing import Operator, ServerNode, network, simulate
 from impl.testing.clusters import Cluster
 

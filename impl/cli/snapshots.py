@@ -23,7 +23,7 @@ from impl.cli.common import (
     show,
     usage,
 )
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.config.address import Address, ConfigError, parse_member, parse_members
 from impl.config.settings import parse_cluster
 from impl.server.offline_backup import restore, save_directory

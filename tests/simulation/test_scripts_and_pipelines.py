@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from impl.client_connection import Connection
+from impl.client.connection import Connection
 from impl.redis import entry_preparation
 from impl.redis.prepared_batches import PreparedBatch
 from impl.redis.script_workers import QUICK_S, TIMED_OUT
