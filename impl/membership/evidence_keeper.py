@@ -42,6 +42,8 @@ class EvidenceKeeper:
         """The state that the evidence describes."""
         self._expected: tuple[Snapshot, Evidence] | None = None
         """The snapshot that is being received, with the evidence of its sender."""
+        self._current: tuple[object, object] = None, None
+        """The last log and evidence whose openings were found to be up to date."""
 
     def note_history(self) -> None:
         """Bring the summary of the log up to date. Call it before a snapshot hides entries."""
@@ -63,7 +65,12 @@ class EvidenceKeeper:
 
     def note_opening(self) -> None:
         """Bring the openings up to date. That is cheap enough to do for each message."""
-        if not are_current(self._node.server.log, self.evidence.openings):
+        log, evidence = self._node.server.log, self.evidence
+        if log is self._current[0] and evidence is self._current[1]:
+            return
+        if are_current(log, evidence.openings):
+            self._current = log, evidence
+        else:
             self.note_history()
 
     def note_own_mark(self) -> None:

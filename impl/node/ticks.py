@@ -24,7 +24,7 @@ class Ticks:
         if (
             self.core.leads
             and self.time.can_stamp(self.core.server.configuration)
-            and not len(self.writes)
+            and not self.writes.queue
         ):
             due = self.machine.next_due()
             if due is not None and due <= self.time.now_ms():

@@ -142,8 +142,10 @@ class Link:
 
     def flush(self) -> None:
         """Write all queued frames at once."""
+        if not self._queue:
+            return
         connection = self.connection
-        if connection is not None and self._queue and not connection.transport.is_closing():
+        if connection is not None and not connection.transport.is_closing():
             connection.transport.write(b"".join(self._queue))
             self._sent_at = self._peers.now()
         self._queue.clear()

@@ -54,6 +54,8 @@ class Entries(Sequence[T_co], Generic[T_co]):
         """Return one item, or a slice with step 1."""
         if type(at) is int and at >= self._in_chunks:  # the common case
             return self._tail[at - self._in_chunks]
+        if at == -1 and self._tail:
+            return self._tail[-1]
         positions = range(self._length)[at]
         if isinstance(positions, range):
             assert positions.step == 1, "a log is read forwards, without gaps"
