@@ -20,9 +20,14 @@ COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
 """What each client sends as the fault begins, and again as it ends."""
 
 
+def can_check(system: System) -> bool:
+    """Return whether any one follower can be spared, for commits and for the cluster clock."""
+    return len(system.voters()) >= 3 and not system.injector.wrong_clocks
+
+
 async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
     """Inject a fault into a follower of a healed cluster. All other nodes must stay prompt."""
-    if len(system.voters()) < 3 or system.injector.wrong_clocks:
+    if not can_check(system):  # a procedure may have changed the members meanwhile
         return
     await promptness.check_prompt(system.loop, system.voters())
     leader, random = system.node("leader"), Random(variant)

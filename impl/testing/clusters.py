@@ -218,7 +218,7 @@ class Operator(Cluster[ServerNode]):
 
     async def add(self, *, as_learner: bool = False) -> ServerNode:
         """Start a new node, and add it to the cluster."""
-        new, address = self._start_new()
+        new, address = self.start_new()
         if as_learner:
             await self._change(("LEARN", address), lambda: self._is_learner(new))
         else:
@@ -239,12 +239,13 @@ class Operator(Cluster[ServerNode]):
 
     async def replace(self, old: ServerNode) -> None:
         """Replace a voter by a new node, and stop it."""
-        new, address = self._start_new()
+        new, address = self.start_new()
         await self._change(("REPLACE", str(old.member), address), lambda: self._is_removed(old))
         self.joining.remove(new)
         await self._retire(old)
 
-    def _start_new(self) -> tuple[ServerNode, str]:
+    def start_new(self) -> tuple[ServerNode, str]:
+        """Start a node that waits to be added; return it, with its ``number=address``."""
         new = self.prepare(max(node.member for node in (*self.nodes, *self.removed)) + 1)
         self.ports.append(new.clients)
         self.joining.add(new)

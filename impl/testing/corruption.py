@@ -12,6 +12,7 @@ from random import Random
 from impl.member import TICK_S, open_directory
 from impl.storage.application_marker import bind_directory
 from impl.storage.files import DirectoryInUse
+from impl.storage.journal import requires_identity
 from impl.storage.snapshots import Reference
 from impl.testing.background import until
 from impl.testing.final_checks import RECOVERY_S
@@ -67,7 +68,12 @@ def _check_second_process_is_refused(node: ServerNode) -> None:
 async def _check_wrong_directory_is_refused(node: ServerNode, random: Random) -> None:
     """Check that a node does not start on an intact directory that is not meant for it."""
     flags, watermark = node.flags.copy(), node.data / "store" / "watermark"
-    match mistake := random.choice(["application", "format", "cluster", "type of file"]):
+    mistakes = ["application", "format", "cluster", "type of file"]
+    if requires_identity(watermark):
+        mistakes.append("cluster ID")
+    match mistake := random.choice(mistakes):
+        case "cluster ID":
+            node.flags["cluster_id"] = 16 * "0"
         case "application":
             bind_directory(other := node.place / "other", "Replica")
             shutil.copytree(other, node.data, dirs_exist_ok=True)

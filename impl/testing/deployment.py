@@ -81,9 +81,10 @@ class Installer:
             node.flags["members"] = node.flags["members"].split(",")[-1]
 
     def _pin_cluster_id(self, node: Node) -> None:
-        node.flags.pop("cluster_id", None)
         if self._cluster_id and "cluster" not in node.flags and node in self._operator.nodes:
-            node.flags["cluster_id"] = self._cluster_id
+            node.flags.setdefault("cluster_id", self._cluster_id)
+        elif node.flags.get("cluster_id") == self._cluster_id:
+            del node.flags["cluster_id"]
 
     def _choose_version(self, node: ServerNode) -> None:
         is_earlier = self._earlier_starts[node] > 0

@@ -126,9 +126,36 @@ async def _start_fenced(system: System, node: ServerNode) -> None:
     assert node.raft.fence is not None, f"a stale copy is not fenced: {node}"
 
 
+async def fail_addition(system: System, _node: ServerNode, _random: Random) -> None:
+    """Add a node that cannot store its identity, and then dies as it catches up.
+
+    The leader must give up both times, and keep its members.
+    """
+    leader, voters = system.node("leader"), system.operator.voters()
+    new, place = system.operator.start_new()
+    await asyncio.sleep(0)
+    system.note(f"{new} is added with a full disk")
+    new.disk.is_full = True
+    await expect_refusal(leader, f"MEMBER ADD {place}")
+    new.disk.is_full = False
+    await leader.ask("RAFT", "MEMBER", "LEARN", place, "DRYRUN")
+    system.note(f"{new} is added with a hung disk, and is killed")
+    new.disk.hangs = True
+    adding = asyncio.create_task(expect_refusal(leader, f"MEMBER ADD {place}"))
+    await asyncio.sleep(EVIDENCE_S)
+    await expect_refusal(leader, f"MEMBER ADD {place}")
+    new.kill()
+    await adding
+    assert system.operator.voters() == voters, f"a failed addition changes the voters: of {new}"
+    new.disk.hangs = False
+    system.operator.joining.remove(new)
+    await system.operator.remove(new)
+
+
 ACCIDENTS: dict[str, Callable[[System, ServerNode, Random], Awaitable[None]]] = {
     "move": move,
     "lost journal": lose_journal,
     "bit rot": rot_snapshot,
+    "failed addition": fail_addition,
     "rollback": roll_back_all_but_one,
 }

@@ -52,6 +52,11 @@ class Endpoint(Protocol):
     now: Callable[[], float]
     on_refused: Callable[[RejectReason], None]
 
-    def greeting(self, peer: ServerId) -> bytes: ...
-    def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer: ...
-    def frame_of(self, offer: Offer, version: int) -> bytes: ...
+    def greeting(self, peer: ServerId) -> bytes:
+        """Return the first frame to a peer."""
+
+    def offer_to(self, peer: ServerId, *, is_twin: bool = False) -> Offer:
+        """Return this node's offer to a peer."""
+
+    def frame_of(self, offer: Offer, version: int) -> bytes:
+        """Encode an offer for a peer of this wire version."""

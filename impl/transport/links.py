@@ -50,9 +50,14 @@ class LinkOwner(Endpoint, Protocol):
     on_connected: Callable[[ServerId], None]
     on_disconnected: Callable[[ServerId], None]
 
-    def health(self, peer: ServerId) -> Health | None: ...
-    def on_offer(self, peer: ServerId) -> None: ...
-    def recheck_duplicates(self, peer: ServerId) -> None: ...
+    def health(self, peer: ServerId) -> Health | None:
+        """Return the periodic report to a peer, if this node makes any."""
+
+    def on_offer(self, peer: ServerId) -> None:
+        """Handle the arrival of a peer's offer."""
+
+    def recheck_duplicates(self, peer: ServerId) -> None:
+        """Close a peer's connections that are newly, or no longer, from a duplicate."""
 
 
 class Link:

@@ -77,7 +77,7 @@ def test_written_and_generated_bugs_apply_to_the_sources():
 def test_a_cluster_is_repaired_after_an_accident(accident):
     with replay(StoreMachine) as state:
         state.start(size=3, seed=0)
-        state.repair(accident=accident, node=2, seed=0)
+        state.repair_members(accident=accident, node=2, seed=0)
 
 
 @pytest.mark.slow
