@@ -3,7 +3,7 @@
 A batch costs the same messages and fsyncs whatever it contains. Its round consists of time on the
 network, which batches can share, and *service time* on disks and CPUs, which they cannot. So:
 
-* The next batch follows after the service time. If it left sooner, it would only queue elsewhere.
+* The next batch follows after about the service time. Any sooner, it would only queue elsewhere.
 * If the network is a small part of the round, the next batch waits for the answer to the last.
 * After an answer, it waits up to the service time for clients that usually send again at once.
   Otherwise the clients would split into groups, each of which waits while another is served.
@@ -23,6 +23,8 @@ NEAR_S = 0.0015
 """With less time on the network, overlapping rounds are not worth their CPU time."""
 NEAR_SHARE = 0.25
 """Nor are they if the network takes less than this share of a round."""
+SPACING = 0.8
+"""The interval between batches, in service times. Below 1, a delay fades instead of recurring."""
 BATCHES_PER_ROUND = 12
 """At most this many batches overlap, which adds a 24th of a round to the mean latency."""
 FULL_BATCH = 128
@@ -90,7 +92,8 @@ class Pacer:
         """Return how long to wait behind an unanswered batch of this age."""
         if self.is_near:
             return self._max_wait_s
-        return max(self.service_s, self._round_trips.network_s / BATCHES_PER_ROUND) - age_s
+        shortest_s = max(MIN_WAIT_S, self._round_trips.network_s / BATCHES_PER_ROUND)
+        return max(shortest_s, SPACING * self.service_s) - age_s
 
     def end_wait(self) -> None:
         """Make the next batch due."""
