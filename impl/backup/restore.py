@@ -84,16 +84,21 @@ def stopped(directory: Path, scratch: Path | None = None) -> Iterator[tuple[Owne
 
 
 def save_directory(
-    directory: Path, file: IO[bytes], machine: StateMachine, application: str
+    directory: Path,
+    file: IO[bytes],
+    machine: StateMachine,
+    application: str,
+    before_entry: Callable[[int], None] = lambda index: None,
 ) -> None:
     """Write the state in a stopped node's directory to a file. Raises ``StorageError``.
 
     ``machine`` is a new state machine of the ``application`` that has written the directory.
+    ``before_entry`` gets the index of each log entry before the machine applies it.
     """
     path = Path(file.name)
     check(directory, application)
     with stopped(directory, path.parent) as (owner, storage):
-        covers = replay(storage, owner, machine)
+        covers = replay(storage, owner, machine, before_entry)
     # In a cluster of several nodes, one clock does not prove that the log's time is ahead.
     is_alone = numbers_in(covers.configuration) == (owner.server_id,)
     now_ms = time.time_ns() // 1_000_000
@@ -114,7 +119,12 @@ def save_directory(
         shutil.copyfileobj(contents, file)
 
 
-def replay(storage: SqliteStorage, owner: Owner, machine: StateMachine) -> Snapshot:
+def replay(
+    storage: SqliteStorage,
+    owner: Owner,
+    machine: StateMachine,
+    before_entry: Callable[[int], None] = lambda index: None,
+) -> Snapshot:
     """Apply *all* entries in a directory to a new machine; return what its state covers.
 
     A directory does not record which of its last entries were committed. They include every write
@@ -125,8 +135,9 @@ def replay(storage: SqliteStorage, owner: Owner, machine: StateMachine) -> Snaps
         raise StorageError("there is nothing to save: the log in the data directory is empty")
     if stored.snapshot is not None:
         restore_at_once(machine, storage.snapshot_chunks(stored.snapshot.data))
-    for entry in stored.entries:
+    for index, entry in enumerate(stored.entries, stored.first_index):
         if isinstance(entry.payload, Command):
+            before_entry(index)
             machine.apply(*commands_in(entry.payload))
     server = stored.recovered(owner.server_id)
     return Snapshot(

@@ -82,8 +82,8 @@ class ObjectMachine(Application):
         self.is_serving = False
         self.on_change: Callable[[], None] = lambda: None
         self.on_release: Callable[[str], None] = lambda lock: None
-        self.members: Callable[[], Iterable[int]] = lambda: self.coordination.commands
-        """Returns the current members, which only the host knows."""
+        self.members: Callable[[], Iterable[int]] = lambda: ()
+        """Returns the current members, which only the host knows. An offline backup has none."""
         signatures = [
             (name, command.description, descriptions.describe(command.result))
             for name, command in sorted(schema.commands.items())

@@ -23,6 +23,7 @@ from checked_raft import Blocking, LockLost, Replica, Replicated, Stopped, Stora
 from examples.replicated_counter import Counter
 from impl.__main__ import main as raftctl
 from tests.embedding.sample_objects import OutOfStock, RandomShop, Shop
+from tests.embedding.test_values import Store
 from tests.support.doc_runner import ROOT, blocks
 from tests.support.processes import PATIENCE_S, eventually, free_port
 
@@ -152,6 +153,20 @@ def test_backups_of_running_and_stopped_members_can_be_restored(place, tmp_path)
         checked_raft.restore(tmp_path / str(count), **new)
         with Blocking(Shop, **new) as shop:
             assert shop.read(lambda s: s.stock) == {"tea": count}
+
+
+def test_a_former_member_of_format_1_does_not_prevent_an_offline_backup(place, tmp_path):
+    async def run():
+        async with Replicated(Store, **place) as store:
+            await store._caller.builtin("announce", 2, {"put": [0]})
+            await store.call(Store.put, [(1, 2)])
+
+    asyncio.run(run())
+    checked_raft.backup_directory(Store, place["data_dir"], tmp_path / "file")
+    new = place | {"data_dir": tmp_path / "new", "cluster": "new"}
+    checked_raft.restore(tmp_path / "file", **new)
+    with Blocking(Store, **new) as store:
+        assert store.read(lambda s: s.values) == [[(1, 2)]]
 
 
 @pytest.mark.parametrize("compacts", [False, True])
@@ -385,13 +400,18 @@ if not shop.read(lambda s: s.stock):
 """
 
 
-def test_an_operator_skips_a_command_that_never_returns(launch, place, caplog):
+def test_an_operator_skips_a_command_that_never_returns(launch, place, caplog, tmp_path):
     for _ in "at first", "after a restart":
         process = launch(HANGING.format(place=place | {"data_dir": "data"}), "program.py")
         eventually(process.lines, "it hangs")
         process.kill()
         process.wait()
     index = int((place["data_dir"] / "applying").read_text())
+    checked_raft.backup_directory(Shop, place["data_dir"], tmp_path / "file", skip_entries=[index])
+    new = place | {"data_dir": tmp_path / "new", "cluster": "new"}
+    checked_raft.restore(tmp_path / "file", **new)
+    with Blocking(Shop, **new) as shop:
+        assert shop.read(lambda s: s.stock) == {"tea": 1}
     with Blocking(Shop, **place, skip_entries=[index]) as shop:
         assert f"skip_entries=[{index}]" in caplog.text
         assert shop.call(Shop.add, "tea") == 2
