@@ -247,8 +247,8 @@ def test_a_false_hint_does_not_lengthen_a_counterexample():
 
 
 def test_the_search_for_a_shorter_counterexample_after_a_false_hint_has_a_budget(monkeypatch):
-    monkeypatch.setattr("model_check.counterexamples.SHORTENING_STATES", 1)
-    monkeypatch.setattr("model_check.counterexamples.SHORTENING_FACTOR", 0)
+    monkeypatch.setattr("model_check.attempts.counterexamples.SHORTENING_STATES", 1)
+    monkeypatch.setattr("model_check.attempts.counterexamples.SHORTENING_FACTOR", 0)
     result = check(Misled())
     assert (result.exit_code, result.trace.length) == (12, 3)
     assert f"{SHORTER}: the search without the reduction obsolete was given up" in str(result)

@@ -193,7 +193,7 @@ def test_selecting_all_properties_leaves_nothing_out():
 
 
 def test_a_property_that_a_layer_drops_without_saying_so_is_listed(monkeypatch):
-    monkeypatch.setattr("model_check.request.Request.goals_of", lambda *_: [])
+    monkeypatch.setattr("model_check.attempts.request.Request.goals_of", lambda *_: [])
     assert "not checked: can_finish" in str(check(Counter()))
 
 

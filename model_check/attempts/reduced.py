@@ -1,0 +1,182 @@
+"""One search with reductions, combined with the layers that its request needs."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from functools import cache
+from typing import TYPE_CHECKING
+
+from model_check.attempts.request import Request
+from model_check.attempts.verdict import Verdict
+from model_check.core.errors import CheckerFault, ModelError
+from model_check.core.invariants import PropertyChecker
+from model_check.core.reductions import Reductions
+from model_check.core.search import Search
+from model_check.core.search_loop import Extension
+from model_check.core.state_space import StateSpace
+from model_check.core.transitions import Transitions
+from model_check.liveness.goals import GoalChecker
+from model_check.model import AnyModel, Eventually
+from model_check.reporting.limits import (
+    STOP_ERRORS,
+    ending,
+)
+from model_check.reporting.result import DeadEnd, Possible, Result
+from model_check.reporting.trace import Trace
+from model_check.runs.trace_reconstruction import trace_to
+from model_check.scale.worker_process import CheckingWorker
+from model_check.soundness.purity import RepeatingSteps, reject_mutated_values
+from model_check.soundness.side_conditions import SideConditions
+
+if TYPE_CHECKING:
+    from model_check.scale.checkpoint import Checkpoints
+
+
+class Attempt:
+    """One search with reductions, followed by checks of their soundness and of the goals."""
+
+    search: Search
+
+    def __init__(self, model: AnyModel, reductions: Reductions, request: Request) -> None:
+        self._model, self._request, self._monitor = model, request, request.monitor
+        self._goals = [g for g in request.goals_of(model) if not isinstance(g, Eventually)]
+        table = RepeatingSteps(model, with_facts=request.with_facts)
+        self._transitions = Transitions(table, reductions, [goal.permits for goal in self._goals])
+        self._monitor.watch(self._transitions)
+        self._conditions = SideConditions(self._transitions, self._monitor)
+        self._worker = CheckingWorker(self._conditions, self._monitor)
+        self._goal_results: list[tuple[Possible, DeadEnd | None]] = []
+        self._is_verified = False
+        """Whether the side conditions of the finished search are known to hold."""
+
+    def run(self, checkpoints: Checkpoints | None, *, by_rank: bool) -> Result:
+        """Run the search. Its result is not final if it has shown a reduction to be unsound."""
+        request, transitions = self._request, self._transitions
+        checker = PropertyChecker(
+            self._model,
+            transitions,
+            self._conditions.renamings(),
+            only=request.only,
+            with_facts=request.with_facts,
+        )
+        with ExitStack() as stack:
+            space = self._state_space(stack)
+            self.search = Search(space, checker, self._monitor, by_rank=by_rank)
+            saver = (
+                checkpoints.saver(self._model, self.search, self._monitor) if checkpoints else None
+            )
+            is_parallel = request.workers > 1 and type(space) is StateSpace
+            worker = stack.enter_context(self._worker) if is_parallel else None
+            layers = self._conditions, space, worker, saver, *request.extensions, self._monitor
+            self.search.extensions += [one for one in layers if isinstance(one, Extension)]
+            try:
+                with saver.resumed() if saver else ExitStack():
+                    if not space.counters.states:
+                        self.search.start()
+                    self.search.run()
+                verdict = self._conclude()
+            except STOP_ERRORS as error:
+                verdict = self._stopped(error)
+            reject_mutated_values(transitions.table.numbering)
+            if saver and verdict.is_unfinished:
+                verdict = replace(verdict, reason=verdict.reason + saver.how_to_resume())
+            elif saver:
+                saver.clear()
+            return self._result(verdict)
+
+    def _result(self, verdict: Verdict) -> Result:
+        conditions = self._conditions
+        result = verdict.as_result(
+            self._model, self._transitions.reductions, self.search.statistics(), self._monitor
+        )
+        sampled = *conditions.sampled(self.search), *result.sampled_side_conditions
+        return replace(
+            result,
+            side_conditions=conditions.counts(),
+            sampled_side_conditions=sampled,
+            equivariance_evaluations=conditions.symmetry.evaluations,
+            sharing=self._monitor.progress.sharing,
+            economy=self._monitor.progress.economy,
+        )
+
+    def _state_space(self, stack: ExitStack) -> StateSpace:
+        transitions, monitor = self._transitions, self._monitor
+        if self._request.expand:
+            return stack.enter_context(self._request.expand(transitions, monitor))
+        if monitor.limits.memory_bytes:
+            from model_check.scale.spill import SpillingStateSpace
+
+            return SpillingStateSpace(transitions, monitor)
+        return StateSpace(transitions, subsumes=transitions.reductions.domination)
+
+    def _conclude(self) -> Verdict:
+        """Return the verdict of a search that no limit has stopped."""
+        search, failures = self.search, self._transitions.failures
+        check_goals = cache(self._check_goals)
+        if not self._worker.confirms(search, meanwhile=check_goals):
+            search.run()
+            if search.finding:
+                return self._violation()
+            self._monitor.announce("verifying the side conditions of the reductions")
+            self._conditions.verify_all(search)
+        if not failures:
+            self._is_verified = True
+            check_goals()
+        return self._refutation() if failures else Verdict.on_goals(self._goal_results)
+
+    def _check_goals(self) -> None:
+        """Check the goals, and keep each result as soon as it is known."""
+        goals = GoalChecker(self._model, self.search, self._conditions.symmetry, self._monitor)
+        self._goal_results.clear()
+        for result in goals.check(self._goals):
+            self._goal_results.append(result)
+
+    def _stopped(self, error: BaseException) -> Verdict:
+        """Return the verdict of a search that a limit or Ctrl-C has ended, with what it found."""
+        search, (result, reason) = self.search, ending(error)
+        if not (search.finding or isinstance(error, KeyboardInterrupt | MemoryError)):
+            with suppress(*STOP_ERRORS):
+                if not self._worker.check_rest(search):
+                    reason += ", before the last states were checked"
+        verdict = Verdict(result=result, reason=reason)
+        if search.finding and (trace := self._counterexample()):
+            return replace(verdict, trace=trace)
+        goals = Verdict.on_goals(self._goal_results)
+        if goals.trace and self._is_verified and not self._transitions.failures:
+            return replace(goals, result=result, reason=reason)
+        return replace(verdict, last=search.last_states(), unconfirmed=goals.trace)
+
+    def _counterexample(self) -> Trace | None:
+        """Return the run of the model to the violation that the search has found, if it has one."""
+        search, finding = self.search, self.search.finding
+        assert finding
+        return trace_to(self._model, search.space, finding.node, search.violated(), finding.depth)
+
+    def _violation(self) -> Verdict:
+        """Return the verdict for a violation: a counterexample, an unsound reduction, or both.
+
+        A false hint may have led to an unreachable state, or have hidden a shorter run.
+        """
+        search, prop, trace = self.search, self.search.violated(), self._counterexample()
+        problem = search.error
+        if not (trace and (problem or search.counters.by_rank)):
+            try:
+                self._conditions.verify_all(search)
+            except ModelError as error:  # the violation may be its cause
+                if not trace:
+                    raise
+                problem = error
+        if self._transitions.failures:
+            return replace(self._refutation(), trace=trace)
+        if trace and problem:
+            return Verdict(result="stopped", reason=str(problem), trace=trace)
+        if trace:
+            return Verdict(result="violated", trace=trace)
+        if prop.reads_parts():
+            raise prop.wrong_part()
+        raise CheckerFault(f"the violation of {prop.name} does not replay")
+
+    def _refutation(self) -> Verdict:
+        refuted = self._conditions.describe(self._model, self.search.space)
+        return Verdict(result="refuted", refuted=(refuted,))

@@ -1,0 +1,119 @@
+"""Repeat a search with reductions until its result is final.
+
+* A model with shortcuts is explored again without them if anything was found.
+* A result never rests on a reduction that the model does not allow: if a side condition fails, the
+  model is explored again without that reduction.
+* A counterexample found by rank need not be shortest, so the model is explored again breadth first.
+
+A limit or Ctrl-C may end any attempt. A counterexample that is known by then is still the verdict.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from model_check.attempts.counterexamples import Counterexamples, Shortening
+from model_check.attempts.reduced import Attempt
+from model_check.attempts.request import Request
+from model_check.attempts.unreduced import check_unreduced
+from model_check.attempts.verdict import merge_goals
+from model_check.core.reductions import NONE, Reductions
+from model_check.model import AnyModel, Eventually
+from model_check.reporting.limits import (
+    STOP_ERRORS,
+    ending,
+)
+from model_check.reporting.result import Refuted, Result
+
+if TYPE_CHECKING:
+    from model_check.scale.checkpoint import Checkpoints
+
+AGAIN = "exploring again"
+"""The prefix of the progress message that announces another attempt."""
+WITHOUT_HINTS = Reductions(obsolete=False, symmetry=False)
+"""The reductions that assume nothing about a model, and keep every tuple of process states."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What an attempt explores, and how."""
+
+    model: AnyModel
+    reductions: Reductions
+    request: Request
+    by_rank: bool = True
+    """Whether to order the search by ``Model.rank``, and not breadth first."""
+    why: str = ""
+    """Why it follows an earlier attempt."""
+    refuted: tuple[Refuted, ...] = ()
+    """The reductions that earlier attempts have shown to be unsound."""
+
+
+def check_reduced(plan: Plan, checkpoints: Checkpoints | None) -> Result:
+    """Run attempts until a result is final. Only the first one saves checkpoints."""
+    monitor = plan.request.monitor
+    result, was_by_rank = _attempt(plan, checkpoints)
+    found = Counterexamples(result)
+    try:
+        while following := _next_plan(plan, result, found.best, was_by_rank=was_by_rank):
+            plan = following
+            if found.best and not plan.request.shortest:
+                result = replace(result, result="stopped", reason="none was searched for")
+                break
+            monitor.announce(f"{AGAIN} {plan.why}")
+            result, was_by_rank = _attempt(plan, None)
+            found.add(result)
+    except STOP_ERRORS as error:  # outside a search, which reports its own
+        ended, reason = ending(error)
+        result = replace(result, result=ended, reason=reason)
+    return replace(found.final(result), refuted=plan.refuted, seconds=monitor.elapsed())
+
+
+def _next_plan(
+    plan: Plan, result: Result, best: Result | None, *, was_by_rank: bool
+) -> Plan | None:
+    """Return the attempt that must follow, if any. ``best`` has the best counterexample so far."""
+    if result.result == "interrupted":
+        return None
+
+    misses_witness = result.result == "exhausted" and result.missing_witnesses
+    full = plan.model.without_shortcuts()
+    if full and (result.trace or result.refuted or misses_witness):
+        why = "without the model's shortcuts, which may have caused what was found"
+        return replace(plan, model=full, by_rank=not result.trace, why=why)
+
+    if result.refuted:
+        name = result.refuted[0].failure.reduction
+        request = plan.request
+        if best:
+            request = replace(request, extensions=[Shortening(best.states, name)])
+        return Plan(
+            plan.model,
+            plan.reductions.without(name),
+            request,
+            by_rank=not best,
+            why=f"without the reduction {name}, which this model does not allow",
+            refuted=plan.refuted + result.refuted,
+        )
+
+    if result.trace and was_by_rank:
+        return replace(plan, by_rank=False, why="for a shortest counterexample")
+    return None
+
+
+def _attempt(plan: Plan, checkpoints: Checkpoints | None) -> tuple[Result, bool]:
+    """Run one search. Return its result, and whether it was ordered by ``Model.rank``."""
+    model, request = plan.model, plan.request
+    needs_scale = checkpoints or request.expand or request.monitor.limits.memory_bytes
+    if plan.reductions != NONE or needs_scale:
+        attempt = Attempt(model, plan.reductions, request)
+        return attempt.run(checkpoints, by_rank=plan.by_rank), attempt.search.space.counters.by_rank
+    # Without reductions the search of ``unreduced`` is faster, and needs a quarter of the memory.
+    result = check_unreduced(model, replace(request, with_goals=False))
+    goals = [g.name for g in request.goals_of(model) if not isinstance(g, Eventually)]
+    if result.result == "exhausted" and goals:
+        request = replace(request, only=goals, with_facts=False)
+        more = Attempt(model, WITHOUT_HINTS, request).run(None, by_rank=False)
+        result = merge_goals(result, more)
+    return result, False
