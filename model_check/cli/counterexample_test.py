@@ -14,7 +14,7 @@ from model_check.explorer.trace_loading import BadTrace, follow
 from model_check.raft.flags import Parser, add_bounds
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import title_of
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 
 TEST = '''\
 """A regression test from a counterexample. It passes once this run is impossible or harmless."""
@@ -60,7 +60,7 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     add_refinement(parser)
     options = parser.parse_args(shlex.split(flags))
     model = unreduced_model(options)
-    paths = [Path(model, initial) for initial in model.initial_states()]
+    paths = [Stepper(model, initial) for initial in model.initial_states()]
     for path in paths:
         with suppress(BadTrace):
             follow(path, steps)

@@ -28,7 +28,7 @@ from types import MappingProxyType
 from model_check.core.errors import ModelError
 from model_check.model import AnyModel
 from model_check.reporting.trace_step import which
-from model_check.runs.stepper import Choice, Path
+from model_check.runs.stepper import Choice, Stepper
 
 EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
 
@@ -89,7 +89,7 @@ def parse(name: str, text: str, others: Mapping[str, Scenario] = MappingProxyTyp
     )
 
 
-def play(scenario: Scenario, begin: Callable[[str], Path]) -> tuple[Path, list[int]]:
+def play(scenario: Scenario, begin: Callable[[str], Stepper]) -> tuple[Stepper, list[int]]:
     """Play a scenario. Return the run, and the index of each event among the enabled steps."""
     path = begin(scenario.setup)
     taken = []

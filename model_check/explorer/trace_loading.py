@@ -6,14 +6,14 @@ import json
 import re
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Sequence
-from pathlib import Path as File
+from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 from model_check.core.errors import ModelError
 from model_check.core.values import show
 from model_check.reporting.trace_step import title_of
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 
 NUMBERED = re.compile(r"^\s*(?:\d+\.|·)\s+(\S.*)$", re.MULTILINE)
 EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>', re.DOTALL)
@@ -23,7 +23,7 @@ class BadTrace(ModelError):
     """A file contains no trace, or a trace of another model."""
 
 
-def text_of(file: File) -> str:
+def text_of(file: Path) -> str:
     """Return the text of a file. Raises ``BadTrace``."""
     try:
         with file.open("rb") as stream:
@@ -35,7 +35,7 @@ def text_of(file: File) -> str:
         raise BadTrace(f"{file} is not a trace file: it is not UTF-8 text") from None
 
 
-def read(file: File) -> tuple[str | None, list[str]]:
+def read(file: Path) -> tuple[str | None, list[str]]:
     """Return the flags of a trace file, if it has them, and the titles of its steps."""
     text = text_of(file)
     steps: list[str] | None
@@ -69,7 +69,7 @@ def _steps_in(text: str) -> tuple[str | None, list[str]]:
     return found.get("setup"), [step["title"] for step in steps]
 
 
-def follow(path: Path, steps: Sequence[str]) -> tuple[int, ...]:
+def follow(path: Stepper, steps: Sequence[str]) -> tuple[int, ...]:
     """Take the steps, and return the index of each among the enabled ones. Raises ``BadTrace``."""
     taken = []
     for at, step in enumerate(steps, start=1):

@@ -69,9 +69,9 @@ class Labels:
                 edges, [causes, states.rows[states.before[edges], positions]], self._sending
             )
 
-    def _sending(self, cause: int, leaf: int) -> Label:
-        position, _, lines = self._graph.leaves.all[leaf]
-        contents, accepted = [*lines], []
+    def _sending(self, cause: int, component: int) -> Label:
+        position, _, buffers = self._graph.components.all[component]
+        contents, accepted = [*buffers], []
         for target, message in self._causes[cause][4]:
             channel = self._graph.channels[position][target]
             if channel.capacity is None or len(contents[target]) < channel.capacity:
@@ -81,14 +81,16 @@ class Labels:
 
     def _label_rejecting(self) -> None:
         graph, states = self._graph, self._states
-        links = sorted({graph.lines.all[line][:2] for _, line in graph.rejected})
+        links = sorted({graph.buffers.all[buffer][:2] for _, buffer in graph.rejected})
         positions = sorted({position for link in links for position in link})
 
         def rejecting(*row: int) -> Label:
-            leaves, rejected = dict(zip(positions, row, strict=True)), list[Envelope]()
+            components, rejected = dict(zip(positions, row, strict=True)), list[Envelope]()
             for source, target in links:
-                line = graph.lines[source, target, graph.leaves.all[leaves[source]][2][target]]
-                messages = graph.rejected.get((leaves[target], line), ())
+                buffer = graph.buffers[
+                    source, target, graph.components.all[components[source]][2][target]
+                ]
+                messages = graph.rejected.get((components[target], buffer), ())
                 rejected += [(source, target, message) for message in messages]
             return Label(LOST, rejected=tuple(rejected))
 

@@ -12,7 +12,7 @@ from model_check.core.values import same
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.stepper import Path, properties_to_check
+from model_check.runs.stepper import Stepper, properties_to_check
 
 MOST_INSERTED = 2
 """The number of actions that may be inserted before one step."""
@@ -25,7 +25,7 @@ def confirmed_in(model: AnyModel, trace: Trace) -> Trace | None:
     every = [*properties_to_check(model), *model.witnesses()]
     properties = [prop for prop in every if prop.name == trace.violation.property.name]
     for initial in model.initial_states() if properties else ():
-        path = Path(model, initial, properties)
+        path = Stepper(model, initial, properties)
         for step in trace.steps:
             if not path.violation:
                 path = _after_imitating(path, step)
@@ -34,7 +34,7 @@ def confirmed_in(model: AnyModel, trace: Trace) -> Trace | None:
     return None
 
 
-def _after_imitating(path: Path, step: TraceStep) -> Path:
+def _after_imitating(path: Stepper, step: TraceStep) -> Stepper:
     """Take a step so that it sends and records the same; failing that, take it if it is enabled."""
     queue = deque([path])
     while queue:

@@ -28,7 +28,7 @@ from model_check.model import AnyModel, Omission
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.json_values import matches, to_json
-from model_check.runs.stepper import Path, scope_of_runs
+from model_check.runs.stepper import Stepper, scope_of_runs
 
 PROCESS_KEYS = "node", "process", "thread"
 STEP_KEYS = "step", "event", "action", "msg", "message"
@@ -59,7 +59,7 @@ class Validation:
 
     def __init__(self, model: AnyModel) -> None:
         self.model = model
-        self.paths = [Path(model, initial) for initial in model.initial_states()]
+        self.paths = [Stepper(model, initial) for initial in model.initial_states()]
         """The runs that match so far. If they all violate a property, validation has ended."""
         self.steps = 0
         self.unchecked: dict[str, None] = {}
@@ -111,7 +111,7 @@ class Validation:
             return
         if not line.process and not line.step:
             raise _unrecognised_line(line)
-        found: dict[Content, Path] = {}
+        found: dict[Content, Stepper] = {}
         for (path, step), expected in zip(candidates, compared, strict=True):
             if _first_mismatch(self.model, line, expected) is None:
                 longer = path.after(step)
@@ -144,7 +144,7 @@ class Validation:
         model, choose = self.model, random.Random(0).choice
         names = {name for kind in model.kinds() for name in (kind, kind.removeprefix("deliver "))}
         for _ in range(WALKS):
-            path = Path(model, choose([*model.initial_states()]), properties=[])
+            path = Stepper(model, choose([*model.initial_states()]), properties=[])
             while len(path.steps) < WALK_LENGTH and (steps := [s for s, _ in path.choices()]):
                 names |= {n for s in steps for n in _step_names(model, s) if isinstance(n, str)}
                 path.take(choose([step for step in steps if step.moves] or steps))

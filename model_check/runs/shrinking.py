@@ -11,7 +11,7 @@ from model_check.core.values import same
 from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 
 
 def replay_steps(
@@ -19,9 +19,9 @@ def replay_steps(
     prop: Property | None,
     initial: tuple[Any, ...],
     steps: Iterable[TraceStep],
-) -> Path:
+) -> Stepper:
     """Replay steps. Raise ``CheckerFault`` if an outcome differs from the original."""
-    walk = Path(model, initial, [prop] if prop else [])
+    walk = Stepper(model, initial, [prop] if prop else [])
     for step in steps:
         again = walk.again(step)
         if not again or not same(again, step):
@@ -40,7 +40,7 @@ def not_arrived(trace: Trace) -> list[Sent]:
     return [Sent(*envelope) for *envelope, has_arrived in network.arriving() if not has_arrived]
 
 
-def minimised(walk: Path) -> Trace:
+def minimised(walk: Stepper) -> Trace:
     """Return a shortened walk that violates the same property.
 
     The result is minimal: no single step can be left out.
@@ -59,10 +59,10 @@ def minimised(walk: Path) -> Trace:
             size //= 2
 
 
-def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
+def _without_some(walk: Stepper, prop: Property, size: int) -> Stepper | None:
     """Return the walk without ``size`` consecutive steps, if it still violates the property."""
     for first in range(len(walk.steps) - size, -1, -1):
-        shorter = Path(walk.model, walk.initial, [prop])
+        shorter = Stepper(walk.model, walk.initial, [prop])
         for step in (*walk.steps[:first], *walk.steps[first + size :]):
             if again := shorter.again(step):
                 shorter.take(again)
@@ -71,10 +71,10 @@ def _without_some(walk: Path, prop: Property, size: int) -> Path | None:
     return None
 
 
-def without_needless_sends(walk: Path) -> Trace:
+def without_needless_sends(walk: Stepper) -> Trace:
     """Minimise a violation that has the fewest state-changing steps: only other steps can go."""
     assert walk.violation is not None, "only a violation is minimised"
-    kept, steps = Path(walk.model, walk.initial, [walk.violation.property]), walk.steps
+    kept, steps = Stepper(walk.model, walk.initial, [walk.violation.property]), walk.steps
     while not kept.violation:
         at = len(kept.steps)
         if not steps[at].moves and (shorter := _continued(kept.copy(), steps[at + 1 :])):
@@ -84,7 +84,7 @@ def without_needless_sends(walk: Path) -> Trace:
     return kept.trace() if steps is walk.steps else without_needless_sends(kept)
 
 
-def _continued(walk: Path, steps: Iterable[TraceStep]) -> Path | None:
+def _continued(walk: Stepper, steps: Iterable[TraceStep]) -> Stepper | None:
     """Take the enabled steps up to a violation; give up at a state-changing one that is not."""
     for step in steps:
         if again := walk.again(step):

@@ -20,7 +20,7 @@ from model_check.reporting.scope import Scope
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.shrinking import minimised
-from model_check.runs.stepper import Path, properties_to_check, scope_of_runs
+from model_check.runs.stepper import Stepper, properties_to_check, scope_of_runs
 
 DELIVERIES = 0.8
 """The probability that a walk delivers a message, if there is one, instead of taking an action."""
@@ -46,7 +46,7 @@ class Simulation:
     """Why the walks show little or nothing about the model, if so."""
 
 
-def choose(path: Path, rng: random.Random) -> TraceStep | None:
+def choose(path: Stepper, rng: random.Random) -> TraceStep | None:
     """Return a random enabled step, or ``None`` if there is none.
 
     A step without an effect is returned only after ``ATTEMPTS`` tries to find another.
@@ -61,7 +61,7 @@ def choose(path: Path, rng: random.Random) -> TraceStep | None:
     return found or next((choice.step for choice in path.choices()), None)
 
 
-def _any_steps(path: Path, rng: random.Random) -> list[TraceStep]:
+def _any_steps(path: Stepper, rng: random.Random) -> list[TraceStep]:
     """Return the outcomes of one randomly chosen action or delivery."""
     model, process = path.model, rng.choice(path.model.processes)
     inbox = [(q, message) for q, to, message, _ in path.network.arriving() if to == process]
@@ -93,7 +93,7 @@ def simulate(
     initial = [tuple(states) for states in model.initial_states()]
     while walks < runs and trace is None:
         rng = random.Random(f"{seed}/{walks}")
-        walk = Path(model, initial[0] if len(initial) == 1 else rng.choice(initial), properties)
+        walk = Stepper(model, initial[0] if len(initial) == 1 else rng.choice(initial), properties)
         seen: set[str] = set()
         while len(walk.steps) < depth and not walk.violation:
             step = choose(walk, rng)
@@ -128,7 +128,9 @@ def _warning(properties: Sequence[Property], moves: int) -> str:
     return "" if properties else "no property was checked, only that no step raises an exception"
 
 
-def _reached(witnesses: Sequence[Witness], walk: Path, step: TraceStep, seen: set[str]) -> set[str]:
+def _reached(
+    witnesses: Sequence[Witness], walk: Stepper, step: TraceStep, seen: set[str]
+) -> set[str]:
     """Return the reachability checks (witnesses) that this step or state newly satisfies."""
     found = set()
     for witness in witnesses:

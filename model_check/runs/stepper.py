@@ -44,7 +44,7 @@ class Choice(NamedTuple):
     """Whether its message has arrived before."""
 
 
-class Path:
+class Stepper:
     """The states along one run, and the messages that may still arrive."""
 
     def __init__(

@@ -17,7 +17,7 @@ from model_check.model import AnyModel
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import TraceStep
 from model_check.runs.step_evaluation import violation_in_step
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 
 
 def trace_to(
@@ -36,7 +36,7 @@ def trace_to(
     tuples = [space.renamings_of(number) for number in space.path_to(node)]
     number_of, last = space.transitions.table.numbering.find, len(tuples) - 1
     tried, checked = set[Content](), [prop] if prop else []
-    stack: list[Iterator[Path]] = [(Path(model, s, checked) for s in model.initial_states())]
+    stack: list[Iterator[Stepper]] = [(Stepper(model, s, checked) for s in model.initial_states())]
     taken: list[list[TraceStep]] = []
     """The steps at each depth. A path holds only its own, so that a copy of it stays small."""
     while stack:
@@ -59,7 +59,7 @@ def trace_to(
     return None
 
 
-def _saturate(path: Path, prop: Property | None) -> None:
+def _saturate(path: Stepper, prop: Property | None) -> None:
     """Take send-only steps until they add nothing, or the property is violated."""
     length = None
     while length != len(path.steps):
@@ -72,9 +72,9 @@ def _saturate(path: Path, prop: Property | None) -> None:
                 return
 
 
-def _trimmed(path: Path, prop: Property | None) -> Trace:
+def _trimmed(path: Stepper, prop: Property | None) -> Trace:
     """Replay a run without the send-only steps that nothing depends on."""
-    replayed = Path(path.model, path.initial, path.properties)
+    replayed = Stepper(path.model, path.initial, path.properties)
     for step in _needed(path, prop):
         replayed.take(step)
     if prop and not replayed.violation:
@@ -82,7 +82,7 @@ def _trimmed(path: Path, prop: Property | None) -> Trace:
     return replayed.trace()
 
 
-def _needed(path: Path, prop: Property | None) -> tuple[TraceStep, ...]:
+def _needed(path: Stepper, prop: Property | None) -> tuple[TraceStep, ...]:
     """Return the steps that change a state or cause the violation, and those they depend on."""
     origin, steps = dict[Content, int](), path.steps
     for i, step in enumerate(steps):
@@ -95,7 +95,7 @@ def _needed(path: Path, prop: Property | None) -> tuple[TraceStep, ...]:
         now = next(path.global_states(prop))
         values = next(v for v in now.combinations(prop.over) if prop.verdict(*v) is False)
         facts = [v for q, v in zip(prop.over, values, strict=True) if isinstance(q, AnyFact)]
-        initial = Path(path.model, path.initial, []).facts
+        initial = Stepper(path.model, path.initial, []).facts
         needed |= {origin[Content((fact,))] for fact in facts if Content(fact) not in initial}
     for i, step in reversed([*enumerate(steps)]):
         if i in needed and step.source is not None:

@@ -1,7 +1,7 @@
 """The graph of all states of a model, which ``kernel`` builds: read ``kernel.h`` first.
 
-The kernel asks once for the steps of each leaf and line. This module computes them from the model,
-including their effect on the messages in flight.
+The kernel asks once for the steps of each component and buffer. This module computes them from the
+model, including their effect on the messages in flight.
 """
 
 from __future__ import annotations
@@ -36,15 +36,15 @@ from model_check.runs.step_evaluation import steps_of
 from model_check.unreduced.edge_labels import LabelledStep, LabelledSteps
 from model_check.unreduced.kernel import ffi, lib
 
-Lines = tuple[Numbers, ...]
+Buffers = tuple[Numbers, ...]
 """The messages in flight from one process to each."""
 Arrival = tuple[int, int, int]
-"""A sender, a message, and the line that remains after it has arrived."""
-Row = tuple[int, list[int]]
+"""A sender, a message, and the buffer that remains after it has arrived."""
+Answer = tuple[int, list[int]]
 """A number of transitions, and a ``struct step`` of four numbers for each that has an effect."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-LINES, SAME_LINE = lib.LINES, lib.SAME_LINE
+BUFFERS, SAME_BUFFER = lib.BUFFERS, lib.SAME_BUFFER
 FLAGS, CHANGES_PROCESS, CONTINUES = lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUES
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
@@ -69,42 +69,42 @@ class Graph(Native):
             any(one.loses for q, one in enumerate(row) if q != p)
             for p, row in enumerate(self.channels)
         ]
-        self.leaves = Numbered[tuple[int, int, Lines]]()
-        self.lines = Numbered[tuple[int, int, Numbers]]((0, 0, ()))
+        self.components = Numbered[tuple[int, int, Buffers]]()
+        self.buffers = Numbered[tuple[int, int, Numbers]]((0, 0, ()))
         """The contents of channels, with their source and target; the first is an empty channel."""
         self.unchecked: list[tuple[int, int, AnyOutcome | str]] = []
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
         self.rejected: dict[tuple[int, int], list[int]] = {}
-        """By leaf and incoming lossy channel: the deliverable messages that enable no step."""
+        """By component and incoming lossy channel: the deliverable messages that enable no step."""
         self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
         self._parts, self._has_edges = array("I"), with_edges
         self._arrivals: dict[int, list[Arrival]] = {}
-        self._repeated: dict[tuple[int, Arrival], Row] = {}
-        """The steps for a message that stays in its channel; they are the same for every line."""
+        self._repeated: dict[tuple[int, Arrival], Answer] = {}
+        """The steps for a message that stays in its channel; they are the same for every buffer."""
         self.serve(self.struct.steps, self._steps_of)
-        self.serve(self.struct.leaves, self._with_line)
+        self.serve(self.struct.components, self._with_buffer)
         self.serve(self.struct.unions, self._union)
         assign(self.struct.first, np.zeros(1))
 
         initial = [*model.initial_states()]
-        begins = [self.first_leaves(states) for states in initial]
+        begins = [self.first_components(states) for states in initial]
         self.struct.processes, self.struct.kinds = len(begins[0]), address(self.steps.kind_of_cause)
         self.states = Rows(len(begins[0]) + 1, self.struct.states)
-        """Each state is a row: one leaf per process, and its set of facts."""
-        for states, leaves in zip(initial, begins, strict=True):
+        """Each state is a row: one component per process, and its set of facts."""
+        for states, components in zip(initial, begins, strict=True):
             facts = self.steps.sets[tuple(self.steps.initial_facts(states))]
-            self.call(lib.add_initial_leaves, [*leaves, facts])
+            self.call(lib.add_initial_components, [*components, facts])
         self._apply_constraint()
 
-    def first_leaves(self, states: Sequence[Any]) -> list[int]:
+    def first_components(self, states: Sequence[Any]) -> list[int]:
         """Return a number for each process's initial state with the messages that it has sent."""
-        sent: list[Lines] = [((),) * len(states)] * len(states)
+        sent: list[Buffers] = [((),) * len(states)] * len(states)
         for source, target, message in initial_messages(self.model, states):
             p, q = self.processes.index(source), self.processes.index(target)
             send = q, self.steps.number("a message", message)
             sent[p] = self._after_sending(p, sent[p], [send]) or ()
         return [
-            self.leaf(position, self.steps.number("a state", state), sent[position])
+            self.component(position, self.steps.number("a state", state), sent[position])
             for position, state in enumerate(states)
         ]
 
@@ -115,13 +115,15 @@ class Graph(Native):
         rows = self.states.all().take(states, axis=0)
         messages = np.zeros(len(rows), np.uint32)
         if with_messages:
-            leaves = np.flatnonzero(np.bincount(rows[:, :-1].reshape(-1)))
-            lines = Numbered[tuple[int, Lines]]()
-            sent = np.zeros(len(self.leaves), np.uint32)
-            sent[leaves] = [lines[self.leaves.all[leaf][::2]] for leaf in leaves.tolist()]
+            components = np.flatnonzero(np.bincount(rows[:, :-1].reshape(-1)))
+            buffers = Numbered[tuple[int, Buffers]]()
+            sent = np.zeros(len(self.components), np.uint32)
+            sent[components] = [
+                buffers[self.components.all[component][::2]] for component in components.tolist()
+            ]
             networks = sent.take(rows[:, :-1])
             which, first = distinct(networks)
-            tokens = [self._tokens(*line) for line in lines.all]
+            tokens = [self._tokens(*buffer) for buffer in buffers.all]
             sets = (sum(map(tokens.__getitem__, row), ()) for row in networks[first].tolist())
             messages = np.array([*map(self.steps.sets.__getitem__, sets)])[which]
         return np.column_stack([self._processes_of(rows), rows[:, -1], messages])
@@ -132,16 +134,16 @@ class Graph(Native):
 
     def _processes_of(self, rows: Words) -> Words:
         parts = np.frombuffer(self._parts, np.uint32)
-        first: Words = rows[:, :-1] * (LINES + self.struct.processes)
+        first: Words = rows[:, :-1] * (BUFFERS + self.struct.processes)
         return parts.take(first + int(lib.STATE))
 
-    def _tokens(self, position: int, sent: Lines) -> Numbers:
+    def _tokens(self, position: int, sent: Buffers) -> Numbers:
         """Return the numbers of the messages in flight from the process at a position."""
         links = zip(self.channels[position], self.processes, sent, strict=True)
         return tuple(
             self.steps.numbering.of(one)
-            for channel, to, line in links
-            for one in listed(channel, (self.processes[position], to), self.values_of(line))
+            for channel, to, buffer in links
+            for one in listed(channel, (self.processes[position], to), self.values_of(buffer))
         )
 
     def values_of(self, tokens: Iterable[int]) -> list[Any]:
@@ -245,93 +247,110 @@ class Graph(Native):
 
     # --- Kernel callbacks -------------------------------------------------------------------------
 
-    def _steps_of(self, leaf: int, line: int) -> list[int]:
+    def _steps_of(self, component: int, buffer: int) -> list[int]:
         known = len(kinds := self.steps.kind_of_cause)
-        count, row = self.row(leaf, line)
+        count, encoded = self.answer(component, buffer)
         if len(kinds) > known:
             self.struct.kinds = address(kinds)
-        return [count, len(row) // 4, *row]
+        return [count, len(encoded) // 4, *encoded]
 
-    def _with_line(self, leaf: int, line: int) -> list[int]:
-        position, state, sent = self.leaves.all[leaf]
-        _, target, content = self.lines.all[line]
-        return [self.leaf(position, state, _with(sent, target, content))]
+    def _with_buffer(self, component: int, buffer: int) -> list[int]:
+        position, state, sent = self.components.all[component]
+        _, target, content = self.buffers.all[buffer]
+        return [self.component(position, state, _with(sent, target, content))]
 
     def _union(self, facts: int, more: int) -> list[int]:
         return [self.steps.sets[(*sorted({*self.tokens_of(facts), *self.tokens_of(more)}),)]]
 
-    def leaf(self, position: int, state: int, sent: Lines) -> int:
+    def component(self, position: int, state: int, sent: Buffers) -> int:
         """Intern a process state together with the messages in flight from it."""
-        new = len(self.leaves)
-        if (number := self.leaves[position, state, sent]) == new:
+        new = len(self.components)
+        if (number := self.components[position, state, sent]) == new:
             self._parts.extend([state, number, *[0] * len(sent)])
             self.struct.parts = address(self._parts)
             if any(sent):
-                first = number * (LINES + len(sent))
+                first = number * (BUFFERS + len(sent))
                 for target, content in enumerate(sent):
                     if content:
-                        self._parts[first + LINES + target] = self.lines[position, target, content]
+                        self._parts[first + BUFFERS + target] = self.buffers[
+                            position, target, content
+                        ]
                 if self._loses[position]:
                     lossless = self._lossless(position, sent)
-                    self._parts[first + lib.WITHOUT] = self.leaf(position, state, lossless)
+                    self._parts[first + lib.WITHOUT] = self.component(position, state, lossless)
         return number
 
-    def _lossless(self, position: int, sent: Lines) -> Lines:
+    def _lossless(self, position: int, sent: Buffers) -> Buffers:
         """Return the messages in flight that cannot be lost."""
         channels = self.channels[position]
-        return tuple(() if channels[to].loses else line for to, line in enumerate(sent))
+        return tuple(() if channels[to].loses else buffer for to, buffer in enumerate(sent))
 
     # --- The steps of a process -------------------------------------------------------------------
 
-    def row(self, leaf: int, line: int) -> Row:
+    def answer(self, component: int, buffer: int, /) -> Answer:
         """Return a process's steps for one incoming channel, or else its actions and losses."""
-        if not line:
-            return self._own_steps(leaf)
-        row: list[int] = []
+        if not buffer:
+            return self._own_steps(component)
+        encoded: list[int] = []
         total, repeated = 0, self._repeated
-        for arrival in self._arrivals.get(line) or self._arrivals_from(line):
-            count, steps = repeated.get((leaf, arrival)) or self._deliveries(leaf, arrival)
+        for arrival in self._arrivals.get(buffer) or self._arrivals_from(buffer):
+            count, steps = repeated.get((component, arrival)) or self._deliveries(
+                component, arrival
+            )
             total += count
-            row += steps
+            encoded += steps
             if not count and self._has_edges:
-                self._reject(leaf, line, arrival[1])
-        return total, row
+                self._reject(component, buffer, arrival[1])
+        return total, encoded
 
-    def _own_steps(self, leaf: int) -> Row:
+    def _own_steps(self, component: int) -> Answer:
         """Return the actions of a process, and the losses of the messages that it has sent."""
-        position, state, sent = self.leaves.all[leaf]
-        count, row = self._effects(leaf, self.steps.of_actions(position, state), SAME_LINE)
+        position, state, sent = self.components.all[component]
+        count, encoded = self._effects(
+            component, self.steps.of_actions(position, state), SAME_BUFFER
+        )
         for target, content in enumerate(sent):
             for rest in losses(self.channels[position][target], content) if content else ():
-                row += self.leaf(position, state, _with(sent, target, rest)), SAME_LINE, 0, LOST
+                encoded += (
+                    self.component(position, state, _with(sent, target, rest)),
+                    SAME_BUFFER,
+                    0,
+                    LOST,
+                )
                 count += 1
-        return count, row
+        return count, encoded
 
-    def _arrivals_from(self, line: int) -> list[Arrival]:
-        source, target, content = self.lines.all[line]
-        self._arrivals[line] = [
-            (source, message, SAME_LINE if rest == content else self.lines[source, target, rest])
+    def _arrivals_from(self, buffer: int) -> list[Arrival]:
+        source, target, content = self.buffers.all[buffer]
+        self._arrivals[buffer] = [
+            (
+                source,
+                message,
+                SAME_BUFFER if rest == content else self.buffers[source, target, rest],
+            )
             for message, rest in arrivals(self.channels[source][target], content)
         ]
-        return self._arrivals[line]
+        return self._arrivals[buffer]
 
-    def _deliveries(self, leaf: int, arrival: Arrival) -> Row:
+    def _deliveries(self, component: int, arrival: Arrival) -> Answer:
         """Return the steps of a process that receives a message."""
-        (position, state, _), (source, message, rest) = self.leaves.all[leaf], arrival
-        row = self._effects(leaf, self.steps.of_delivery(position, state, source, message), rest)
-        if rest == SAME_LINE:
-            self._repeated[leaf, arrival] = row
-        return row
+        (position, state, _), (source, message, rest) = self.components.all[component], arrival
+        encoded = self._effects(
+            component, self.steps.of_delivery(position, state, source, message), rest
+        )
+        if rest == SAME_BUFFER:
+            self._repeated[component, arrival] = encoded
+        return encoded
 
-    def _reject(self, leaf: int, line: int, message: int) -> None:
-        source, target, _ = self.lines.all[line]
+    def _reject(self, component: int, buffer: int, message: int) -> None:
+        source, target, _ = self.buffers.all[buffer]
         if self.channels[source][target].loses:
-            self.rejected.setdefault((leaf, line), []).append(message)
+            self.rejected.setdefault((component, buffer), []).append(message)
 
-    def _effects(self, leaf: int, steps: list[LabelledStep], rest: int) -> Row:
+    def _effects(self, component: int, steps: list[LabelledStep], rest: int) -> Answer:
         """Return the steps that are not blocked; ``rest`` is what they leave in their channel."""
-        row: list[int] = []
-        (position, _, sent), count = self.leaves.all[leaf], 0
+        encoded: list[int] = []
+        (position, _, sent), count = self.components.all[component], 0
         for step in steps:
             _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
             after = self._after_sending(position, sent, sends) if sends else sent
@@ -341,7 +360,7 @@ class Graph(Native):
                 self.unchecked.append((self.struct.expanding, step.cause, step.unchecked))
                 step.unchecked = None
             count, flags = count + 1, moves * CHANGES_PROCESS
-            stays = not moves and rest == SAME_LINE
+            stays = not moves and rest == SAME_BUFFER
             may_be_lost = source is not None and self.channels[source][position].loses
             if self._checks_deadlock and not may_be_lost and self.steps.about(source, event)[1]:
                 certain = self._lossless(position, sent) if stays else ()
@@ -349,21 +368,21 @@ class Graph(Native):
                 flags |= lib.CONTINUES_IF_NEW_FACT if is_idle else CONTINUES
             if not stays or flags or step.facts or after != sent or self._has_edges:
                 cause = step.cause << FLAGS | flags
-                row += self.leaf(position, step.after, after), rest, step.facts, cause
-        return count, row
+                encoded += self.component(position, step.after, after), rest, step.facts, cause
+        return count, encoded
 
     def _after_sending(
-        self, position: int, sent: Lines, sends: Iterable[tuple[int, int]]
-    ) -> Lines | None:
+        self, position: int, sent: Buffers, sends: Iterable[tuple[int, int]]
+    ) -> Buffers | None:
         """Return the messages in flight from a process after a step; ``None`` if blocked."""
         for target, message in sends:
-            line = with_sent(self.channels[position][target], sent[target], message)
-            if line is None:
+            buffer = with_sent(self.channels[position][target], sent[target], message)
+            if buffer is None:
                 return None
-            sent = _with(sent, target, line)
+            sent = _with(sent, target, buffer)
         return sent
 
 
-def _with(sent: Lines, target: int, line: Numbers) -> Lines:
+def _with(sent: Buffers, target: int, buffer: Numbers) -> Buffers:
     """Replace the contents of the channel to one process."""
-    return (*sent[:target], line, *sent[target + 1 :])
+    return (*sent[:target], buffer, *sent[target + 1 :])

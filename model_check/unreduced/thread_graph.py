@@ -19,7 +19,7 @@ from model_check.core.errors import FAULTS, ModelError, definition_of
 from model_check.core.model import AnyOutcome, Outcome
 from model_check.core.values import PLAIN
 from model_check.soundness.purity import repeats
-from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Graph, Row
+from model_check.unreduced.graph import CHANGES_PROCESS, CONTINUES, FLAGS, Answer, Graph
 
 NO_ARGUMENTS: AnyOutcome = Outcome(state=None)
 """The outcome that action properties see for a thread's step."""
@@ -31,7 +31,7 @@ class Interleaving(Graph):
     model: Threads
     _positions = 0
 
-    def first_leaves(self, states: Sequence[Any]) -> list[int]:
+    def first_components(self, states: Sequence[Any]) -> list[int]:
         """Return the interned parts of an initial state: each thread's state, and the memory."""
         (shared,) = states
         if not isinstance(shared, Shared) or self._positions not in (0, len(shared.threads) + 1):
@@ -60,26 +60,26 @@ class Interleaving(Graph):
     def lose_all(self, poll: Callable[[], None]) -> None:
         """Do nothing: shared memory loses nothing."""
 
-    def row(self, leaf: int, line: int) -> Row:
+    def answer(self, component: int, memory_number: int, /) -> Answer:
         """Return the steps of a thread, given its state and the memory."""
-        row: list[int] = []
+        encoded: list[int] = []
         steps, number, expanding = self.steps, self.steps.number, self.struct.expanding
-        own, thread = divmod(leaf, self._positions)
-        state, memory = steps.values[own], steps.values[line]
+        own, thread = divmod(component, self._positions)
+        state, memory = steps.values[own], steps.values[memory_number]
         for choice in self.model.choices(thread, state, memory):
             key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
             turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
             result = self._step(turn, kind, thread, state, memory, choice)
-            after, left, checked = own, line, result
+            after, left, checked = own, memory_number, result
             if type(result) is not str:
                 after = own if result[0] is state else number("a state", result[0])
-                left = line if result[1] is memory else number("the memory", result[1])
+                left = memory_number if result[1] is memory else number("the memory", result[1])
                 checked = NO_ARGUMENTS
-                if after == own and left == line:
+                if after == own and left == memory_number:
                     cause = steps.cause(kind, (0, None, turn, 0, (), False)) << FLAGS
             self.unchecked.append((expanding, cause >> FLAGS, checked))
-            row += after, left, 0, cause
-        return len(row) // 4, row
+            encoded += after, left, 0, cause
+        return len(encoded) // 4, encoded
 
     def _turn(self, key: tuple[int, object], turn: Turn) -> tuple[int, str, int]:
         number = self.steps.number("a choice", turn)

@@ -6,7 +6,7 @@ message is lost. A goal says what *can* happen; random election timeouts make it
 wrong rule can make it impossible: a server that refuses every vote, an index that is never
 decremented, an entry that is never sent again.
 
-``Progress`` values are ordered, and a goal is reached at or above the value that it requires.
+``Milestone`` values are ordered, and a goal is reached at or above the value that it requires.
 ``Headroom`` reports what the checker's bounds still allow. Sections are those of the extended Raft
 paper, "D" those of Ongaro's dissertation.
 """
@@ -48,7 +48,7 @@ Live = Sequence[Server]
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Progress:
+class Milestone:
     """How far a cluster has come: ``term`` has a leader, and entries are committed to ``index``."""
 
     term: Term
@@ -76,9 +76,9 @@ class Goal:
     paper: str
     thesis: str
     events: tuple[type, ...]
-    asked: Callable[[Live, Headroom], Progress | None]
+    asked: Callable[[Live, Headroom], Milestone | None]
     """Returns the progress that must be reachable from these states, if any."""
-    reached: Callable[[Live], Progress | None]
+    reached: Callable[[Live], Milestone | None]
     """Returns the progress that these states have reached."""
     view: Callable[[Server], Server]
     """Projects a server onto the fields that the goal reads."""
@@ -87,7 +87,7 @@ class Goal:
 # --- A leader can be elected --------------------------------------------------------------------
 
 
-def election_asked(live: Live, headroom: Headroom) -> Progress | None:
+def election_asked(live: Live, headroom: Headroom) -> Milestone | None:
     """Return the term in which a leader must be electable: the one after the highest.
 
     Nothing is required while the highest term has a leader, so the rules may prefer one candidate.
@@ -102,13 +102,13 @@ def election_asked(live: Live, headroom: Headroom) -> Progress | None:
     term = Term(max(server.current_term for server in deciding) + 1)
     is_needed = _leader_of_highest_term(deciding) is None
     is_possible = headroom.for_term(term) and is_quorum_up(live)
-    return Progress(term, Index(0)) if is_needed and is_possible else None
+    return Milestone(term, Index(0)) if is_needed and is_possible else None
 
 
-def election_reached(live: Live) -> Progress | None:
+def election_reached(live: Live) -> Milestone | None:
     """Return the highest term that has a leader."""
     terms = [server.current_term for server in live if isinstance(server.role, Leader)]
-    return Progress(max(terms), Index(0)) if terms else None
+    return Milestone(max(terms), Index(0)) if terms else None
 
 
 def election_view(server: Server) -> Server:
@@ -137,7 +137,7 @@ def elects_alone(server: Server) -> bool:
 # --- A leader can commit ------------------------------------------------------------------------
 
 
-def commit_asked(live: Live, headroom: Headroom) -> Progress | None:
+def commit_asked(live: Live, headroom: Headroom) -> Milestone | None:
     """Return the index up to which the leader of the highest term must be able to commit.
 
     Messages may have to be repeated, but no election, crash or membership request is needed. Where
@@ -156,13 +156,13 @@ def commit_asked(live: Live, headroom: Headroom) -> Progress | None:
         return None
     end = last_index(leader.log)
     if headroom.for_entry(leader):
-        return Progress(leader.current_term, Index(end + 1))
+        return Milestone(leader.current_term, Index(end + 1))
     if last_term(leader.log) == leader.current_term:
-        return Progress(leader.current_term, end)
+        return Milestone(leader.current_term, end)
     return None
 
 
-def commit_reached(live: Live) -> Progress | None:
+def commit_reached(live: Live) -> Milestone | None:
     """Return the last index of the highest term's leader, if all members that are up have committed
     it.
 
@@ -172,10 +172,10 @@ def commit_reached(live: Live) -> Progress | None:
     leader = _leader_of_highest_term(live)
     if leader is not None:
         done = all(_has_committed(leader, server) for server in _members_up(leader, live))
-        return Progress(leader.current_term, last_index(leader.log)) if done else None
+        return Milestone(leader.current_term, last_index(leader.log)) if done else None
     term = max(server.current_term for server in live)
     reached = [
-        Progress(term, last_index(server.log))
+        Milestone(term, last_index(server.log))
         for server in live
         if server.current_term == term
         and is_no_member(server)

@@ -64,7 +64,7 @@ class Applied:
     entry: Entry
 
 
-def holds(log: Log, commit: Committed | Applied) -> bool:
+def contains(log: Log, commit: Committed | Applied) -> bool:
     """Return whether the log has the committed entry at its index, or a snapshot that covers it."""
     if commit.index <= base_index(log):
         return agrees_at(log, commit.index, commit.entry.term)

@@ -34,7 +34,7 @@ from model_check import (
 )
 from model_check.channels.network import ChannelState
 from model_check.core.values import Numbering
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 from model_check.soundness.purity import reject_mutated_values
 from tests.support.checker_imports import UNREDUCED, main, simulate
 from tests.support.doc_runner import ROOT
@@ -256,7 +256,7 @@ def arrivals(channel, model_class=BurstSender, **options):
 
 def shortest_paths(model):
     """Yield a shortest path to every state, by breadth-first search with the stepper."""
-    paths, visited = [Path(model)], set()
+    paths, visited = [Stepper(model)], set()
     while paths:
         here = paths.pop(0)
         state = tuple(here.states), tuple(here.network.arriving())
@@ -321,7 +321,7 @@ def test_a_full_channel_drops_the_message_or_blocks_the_sender():
     assert arrivals(Channel(in_order=True, repeats=False, capacity=1)) == {(), (1,)}
     blocking = Channel(in_order=True, loses=False, repeats=False, capacity=2)
     assert arrivals(blocking) == {()}
-    assert Path(BurstSender(blocking)).choices() == []
+    assert Stepper(BurstSender(blocking)).choices() == []
     assert arrivals(blocking, sends=(1, 2)) == {(), (1,), (1, 2)}
 
 

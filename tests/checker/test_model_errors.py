@@ -12,7 +12,7 @@ from model_check import AnyFact, AnyState, Goal, Limits, Model, ModelError, Outc
 from model_check.core.errors import CheckerFault
 from model_check.diagrams.page import page_of
 from model_check.reporting.trace import as_json
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 from tests.support.checker_imports import simulate
 
 
@@ -131,9 +131,9 @@ def test_an_optional_crash_does_not_hide_a_deadlock():
     found = check(optional)
     assert (found.exit_code, found.trace.steps) == (12, ())
     assert simulate(optional, runs=1, depth=1, seed=1).trace.steps == ()
-    assert Path(optional).violations.keys() == {"no_deadlock"}
+    assert Stepper(optional).violations.keys() == {"no_deadlock"}
     assert check(WaitsForCrash()).exit_code == 0
-    assert not Path(WaitsForCrash()).violations
+    assert not Stepper(WaitsForCrash()).violations
 
 
 def test_result_holds_is_false_for_a_vacuous_model():

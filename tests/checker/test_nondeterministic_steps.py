@@ -21,7 +21,7 @@ from model_check import (
     small,
 )
 from model_check.reporting.trace_step import title_of
-from model_check.runs.stepper import Path
+from model_check.runs.stepper import Stepper
 from model_check.scale.checkpoint import Checkpoints
 from tests.support.checker_imports import UNREDUCED, simulate
 from tests.support.reference_search import Reference
@@ -142,7 +142,7 @@ def test_a_message_whose_delivery_has_no_outcome_stays_in_the_channel(in_order):
             return states == ("done", 0)
 
     assert check(SelectiveReceiver()).result == ("violated" if in_order else "exhausted")
-    path = Path(SelectiveReceiver())
+    path = Stepper(SelectiveReceiver())
     path.take(path.choices()[0].step)
     assert [step.message for step, _ in path.choices()] == ([] if in_order else [2])
     assert ("no_deadlock" in path.violations) == in_order

@@ -28,7 +28,7 @@ from model_check.raft.servers import RULES
 from model_check.raft.setup import FEATURES
 from model_check.raft.variant.climb import Climb
 from model_check.raft.variant.ladder import EXTENSIONS, SMALL, Need, Rung, bounds, ladder
-from model_check.runs.stepper import Path as Run
+from model_check.runs.stepper import Stepper
 from tests.support.doc_runner import ROOT
 
 VARIANTS = {
@@ -118,7 +118,7 @@ def test_a_scenario_exposes_bugs_that_need_five_servers_and_three_terms(name):
 def test_every_extension_has_rungs_and_raft_allows_their_scenarios():
     assert EXTENSIONS.keys() == set(FEATURES)
     for rung in (rung for rung in ladder(FEATURES, "server") if rung.scenario):
-        run = Run(RaftModel(rung.setup), properties=[])
+        run = Stepper(RaftModel(rung.setup), properties=[])
         play(parse("", rung.scenario), lambda _, run=run: run)
         assert run.steps
 

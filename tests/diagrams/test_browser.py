@@ -20,8 +20,8 @@ from impl.cli.local_cluster_page import LocalPage
 from model_check.cli.explore import begin_run
 from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import play, scenarios
-from model_check.explorer.server import Explorer, Server
-from model_check.runs.stepper import Path
+from model_check.explorer.server import Explorer, PageServer
+from model_check.runs.stepper import Stepper
 from tests.diagrams.test_trace_export import Odd
 from tests.support.processes import free_port
 
@@ -59,7 +59,7 @@ def browser(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def address():
-    server = Server(Explorer(begin_run))
+    server = PageServer(Explorer(begin_run))
     thread = Thread(target=server.serve_forever)
     thread.start()
     yield server.url
@@ -202,7 +202,7 @@ def test_long_names_and_long_runs_fit_the_screen_and_the_printed_page(browser, t
         def name_of(self, process):
             return f"{process}_{'long' * 20}"
 
-    path = Path(Long())
+    path = Stepper(Long())
     for number in range(130):
         path.take(path.choices()[number % 7].step)
     write(path.trace(), tmp_path / "long.html")

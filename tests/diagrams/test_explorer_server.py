@@ -12,14 +12,14 @@ import pytest
 from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.model_imports import is_edited
 from model_check.core.errors import ModelError
-from model_check.explorer.server import Explorer, ReloadingExplorer, Server
+from model_check.explorer.server import Explorer, PageServer, ReloadingExplorer
 from tests.server.test_trace_validation import record_run
 from tests.support.doc_runner import ROOT
 
 
 @pytest.fixture(scope="module")
 def server():
-    server = Server(Explorer(begin_run, "--servers 3 --terms 2"))
+    server = PageServer(Explorer(begin_run, "--servers 3 --terms 2"))
     thread = Thread(target=server.serve_forever)
     thread.start()
     yield server

@@ -11,7 +11,7 @@ from spec.invariants import FIGURE_3
 from spec.properties.base import Step, Tier, common_indices, identical_through
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS
-from spec.properties.history_variables import Applied, Committed, Elected, holds, leads_on
+from spec.properties.history_variables import Applied, Committed, Elected, contains, leads_on
 from tests.checker.test_mutants import KILLED_ALONE
 
 TOPICS = {
@@ -33,7 +33,7 @@ DEFINITIONS = (
     Committed,
     Applied,
     Step,
-    holds,
+    contains,
     leads_on,
     identical_through,
     common_indices,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from operator import or_, sub
-from pathlib import Path as File
+from pathlib import Path
 
 from impl.trace_recording import RULES
 from model_check.core.errors import ModelError
@@ -32,7 +32,7 @@ from model_check.raft.replay.recorded_cluster_model import (
 )
 from model_check.reporting.scope import Scope
 from model_check.reporting.trace_step import TraceStep, Violation
-from model_check.runs.stepper import Path, scope_of_runs
+from model_check.runs.stepper import Stepper, scope_of_runs
 from spec.events import Receive
 from spec.extensions.snapshot import compacted, snapshot_up_to
 from spec.log import base_index
@@ -57,7 +57,7 @@ class ReplayResult:
     """The first event that no rule explains."""
     violation: Violation | None = None
     """The first violation."""
-    path: Path | None = None
+    path: Stepper | None = None
     """The last steps, if there is a violation or an unexplained event."""
     other_rules: tuple[int, ...] = ()
     """The versions of the rules, other than the current one, under which records were made."""
@@ -70,7 +70,7 @@ class ReplayResult:
 
 
 def replay(
-    directories: Sequence[File], report: Callable[[int], None] = lambda events: None
+    directories: Sequence[Path], report: Callable[[int], None] = lambda events: None
 ) -> ReplayResult:
     """Replay the records in these directories, up to the first violation or unexplained event.
 
@@ -171,7 +171,7 @@ def _is_about(violation: Violation, gone: Set[ServerId]) -> bool:
     return bool(gone) and any(violation.property.verdict(*one) is not False for one in others)
 
 
-def last_steps(directories: Sequence[File]) -> Path:
+def last_steps(directories: Sequence[Path]) -> Stepper:
     """Return the last recorded steps as a run that can be continued.
 
     The run ends at the last visible change, since heartbeats may have followed for hours.
@@ -221,10 +221,10 @@ class Window:
         duplicate._steps = deque(self._steps)
         return duplicate
 
-    def path(self) -> Path:
+    def path(self) -> Stepper:
         """Return the last steps as a checked run of a model, with committed entries compacted."""
         servers = shortened(self._before)
-        path = Path(model := RecordedCluster(self._name, servers))
+        path = Stepper(model := RecordedCluster(self._name, servers))
         steps = [trace_step(model, step.before, step.event) for step in self._steps]
         for source, target, message in _initially_in_flight(steps):
             path.network.send(source, [(target, message)])

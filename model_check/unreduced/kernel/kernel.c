@@ -8,7 +8,7 @@
 enum { AT_ONCE = 32 }; /* this many states are expanded together, so that cache misses overlap */
 
 struct step {
-    id leaf, line; /* after the step */
+    id component, buffer; /* after the step */
     id facts;      /* the facts that it records */
     id cause;
 };
@@ -17,7 +17,7 @@ struct step {
 struct successor {
     uint64_t hash;
     id cause;
-    id row[]; /* leaves and facts, padded so that the next successor is aligned */
+    id row[]; /* components and facts, padded so that the next successor is aligned */
 };
 
 static inline size_t successor_words(const struct graph *g)
@@ -35,39 +35,39 @@ static inline struct visit *visit_of(const struct graph *g, id state)
     return (struct visit *)g->visits.at + state;
 }
 
-static inline id part_of(const struct graph *g, id leaf, size_t part)
+static inline id part_of(const struct graph *g, id component, size_t part)
 {
-    return g->parts[leaf * (LINES + g->processes) + part];
+    return g->parts[component * (BUFFERS + g->processes) + part];
 }
 
 /* --- The successors of one state -------------------------------------------------------------- */
 
-/* Append to the batch the successors by steps of `p` that read `line` from `q`. Return the union of
+/* Append to the batch the successors by steps of `p` that read `buffer` from `q`. Return the union of
    their causes. */
-static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q, id line)
+static inline id emit_steps(struct graph *g, const id *from, size_t p, size_t q, id buffer)
 {
     size_t n = g->processes;
-    struct slot row = recall(&g->steps, g->has_memory ? from[p] * n + p : from[p], line);
+    struct slot row = recall(&g->steps, g->has_memory ? from[p] * n + p : from[p], buffer);
     const struct step *step = (const void *)(g->steps.answers.at + row.offset + 1);
     id flags = 0, listed = g->steps.answers.at[row.offset];
     g->counters.transitions += row.value;
     for (id i = 0; i < listed; i++, step++) {
-        id rest = step->line == SAME_LINE ? line : step->line;
+        id rest = step->buffer == SAME_BUFFER ? buffer : step->buffer;
         id facts = step->facts ? recall(&g->unions, from[n], step->facts).value : from[n];
         bool continues = step->cause & CONTINUES_IF_NEW_FACT && facts != from[n];
         flags |= step->cause | continues * CONTINUES;
         g->counters.moves += step->cause & CHANGES_PROCESS;
-        if (step->leaf == from[p] && rest == line && facts == from[n] && !g->has_edges)
+        if (step->component == from[p] && rest == buffer && facts == from[n] && !g->has_edges)
             continue;
         id other = g->has_memory  ? rest
-                   : rest == line ? from[q]
-                                  : recall(&g->leaves, from[q], rest).value;
+                   : rest == buffer ? from[q]
+                                  : recall(&g->components, from[q], rest).value;
         struct successor *next = (struct successor *)append(&g->batch, successor_words(g));
         id *to = next->row;
         for (size_t position = 0; position < n; position++)
             to[position] = from[position];
         to[q] = other;
-        to[p] = step->leaf;
+        to[p] = step->component;
         to[n] = facts;
         next->cause = step->cause;
     }
@@ -86,10 +86,10 @@ static void emit_successors(struct graph *g, id state)
         id sources[n], count = 0;
         for (size_t q = 0; q < n; q++) { /* without a branch, which could not be predicted */
             sources[count] = q;
-            count += (part_of(g, from[q], LINES + p) != 0) | (p == q);
+            count += (part_of(g, from[q], BUFFERS + p) != 0) | (p == q);
         }
         for (id i = 0; i < count; i++)
-            flags |= emit_steps(g, from, p, sources[i], part_of(g, from[sources[i]], LINES + p));
+            flags |= emit_steps(g, from, p, sources[i], part_of(g, from[sources[i]], BUFFERS + p));
     }
     if (!(flags & CONTINUES))
         push(&g->ends, state);
@@ -201,10 +201,10 @@ static void lose_all(struct graph *g)
 }
 
 /* Add an initial state, which is its own parent. */
-API int add_initial_leaves(struct graph *g, const id *leaves)
+API int add_initial_components(struct graph *g, const id *components)
 {
     CATCH_FAILURE();
-    reach(g, g->states.count, hash_of(leaves, g->states.width), leaves, 0);
+    reach(g, g->states.count, hash_of(components, g->states.width), components, 0);
     return 0;
 }
 

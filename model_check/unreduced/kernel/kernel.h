@@ -2,12 +2,12 @@
  * The graph of all states, for models to which the reductions do not apply. Python reads these
  * declarations too.
  *
- * A *leaf* is the state of a process with the messages in flight from it, and a *line* is the
- * contents of one channel. A state has a leaf for each process, and a set of facts. A step reads
- * the leaf of its process and at most one incoming line; it changes that leaf, that line and the
- * facts. So the steps of a leaf for one line can be memoised.
+ * A *component* is the state of a process with the messages in flight from it, and a *buffer* is
+ * the contents of one channel. A state has a component for each process, and a set of facts. A step
+ * reads the component of its process and at most one incoming buffer; it changes these two and the
+ * facts. So the steps of a component for one buffer can be memoised.
  *
- * Threads have no lines. The last leaf is their memory, which a step uses instead of a line.
+ * Threads have no buffers. The last component is their memory, which a step reads instead.
  */
 
 /* The flags of a step, in the lowest bits of its cause. */
@@ -18,10 +18,10 @@ enum {
     FLAGS = 3                  /* the number of these bits */
 };
 
-enum { SAME_LINE = 0xFFFFFFFF }; /* the line after a step that leaves its line unchanged */
+enum { SAME_BUFFER = 0xFFFFFFFF }; /* the buffer after a step that does not change its buffer */
 
-/* The parts of a leaf: its process state, the leaf after all losses, and a line to each process. */
-enum { STATE, WITHOUT, LINES };
+/* The parts of a component: its process state, itself after all losses, and its buffers. */
+enum { STATE, WITHOUT, BUFFERS };
 
 /* A shortest path to a state, by the steps that change a process. */
 struct visit {
@@ -35,14 +35,14 @@ struct graph {
     _Bool is_losing;  /* are states added in which all messages are lost that can be? */
     struct counters counters;
 
-    const uint32_t *parts; /* [leaf] -> what it consists of */
+    const uint32_t *parts; /* [component] -> what it consists of */
     const uint32_t *kinds; /* [cause] -> its kind */
-    struct memo steps;     /* (leaf, line to it) -> its transitions; then how many are listed, and a
-                              `struct step` for each. Those without any effect need not be. */
-    struct memo leaves;    /* (leaf, line) -> the leaf with this line */
+    struct memo steps;     /* (component, buffer to it) -> its transitions; then how many are listed,
+                              and a `struct step` for each. Those without effect need not be. */
+    struct memo components; /* (component, buffer) -> the component with this buffer */
     struct memo unions;    /* (facts, more facts) -> all of them */
 
-    struct rows states;   /* leaves, and facts */
+    struct rows states;   /* components, and facts */
     struct array visits;  /* [state] -> `struct visit` */
     struct array queue;   /* all states up to the present level; those before `expanded` are done */
     struct array later;   /* the states of the next level */
@@ -56,5 +56,5 @@ struct graph {
     size_t lost;               /* the number of states whose last edge has been redirected */
 };
 
-int add_initial_leaves(struct graph *g, const uint32_t *leaves);
+int add_initial_components(struct graph *g, const uint32_t *components);
 int expand_states(struct graph *g, size_t end);
