@@ -28,7 +28,8 @@ class Counterexamples:
         """Keep the counterexample of an attempt, unless an earlier one is better."""
         self._unconfirmed = result.unconfirmed or self._unconfirmed
         if result.trace and (full := result.model.without_shortcuts()):
-            self._unconfirmed, trace = result.trace, confirmed_in(full, result.trace)
+            self._unconfirmed = result.trace
+            trace = confirmed_in(full, result.trace)
             if trace is None:
                 return
             result = replace(result, model=full, trace=trace, depth=trace.length)

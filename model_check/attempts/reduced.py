@@ -39,7 +39,9 @@ class Attempt:
     search: Search
 
     def __init__(self, model: AnyModel, reductions: Reductions, request: Request) -> None:
-        self._model, self._request, self._monitor = model, request, request.monitor
+        self._model = model
+        self._request = request
+        self._monitor = request.monitor
         self._goals = [g for g in request.goals_of(model) if not isinstance(g, Eventually)]
         table = RepeatingSteps(model, with_facts=request.with_facts)
         self._transitions = Transitions(table, reductions, [goal.permits for goal in self._goals])
@@ -52,7 +54,8 @@ class Attempt:
 
     def run(self, checkpoints: Checkpoints | None, *, by_rank: bool) -> Result:
         """Run the search. Its result is not final if it has shown a reduction to be unsound."""
-        request, transitions = self._request, self._transitions
+        request = self._request
+        transitions = self._transitions
         checker = PropertyChecker(
             self._model,
             transitions,
@@ -101,7 +104,8 @@ class Attempt:
         )
 
     def _state_space(self, stack: ExitStack) -> StateSpace:
-        transitions, monitor = self._transitions, self._monitor
+        transitions = self._transitions
+        monitor = self._monitor
         if self._request.expand:
             return stack.enter_context(self._request.expand(transitions, monitor))
         if monitor.limits.memory_bytes:
@@ -112,7 +116,8 @@ class Attempt:
 
     def _conclude(self) -> Verdict:
         """Return the verdict of a search that no limit has stopped."""
-        search, failures = self.search, self._transitions.failures
+        search = self.search
+        failures = self._transitions.failures
         check_goals = cache(self._check_goals)
         if not self._worker.confirms(search, meanwhile=check_goals):
             search.run()
@@ -134,7 +139,8 @@ class Attempt:
 
     def _stopped(self, error: BaseException) -> Verdict:
         """Return the verdict of a search that a limit or Ctrl-C has ended, with what it found."""
-        search, (result, reason) = self.search, ending(error)
+        search = self.search
+        result, reason = ending(error)
         if not (search.finding or isinstance(error, KeyboardInterrupt | MemoryError)):
             with suppress(*STOP_ERRORS):
                 if not self._worker.check_rest(search):
@@ -149,7 +155,8 @@ class Attempt:
 
     def _counterexample(self) -> Trace | None:
         """Return the run of the model to the violation that the search has found, if it has one."""
-        search, finding = self.search, self.search.finding
+        search = self.search
+        finding = self.search.finding
         assert finding
         return trace_to(self._model, search.space, finding.node, search.violated(), finding.depth)
 
@@ -158,7 +165,9 @@ class Attempt:
 
         A false hint may have led to an unreachable state, or have hidden a shorter run.
         """
-        search, prop, trace = self.search, self.search.violated(), self._counterexample()
+        search = self.search
+        prop = self.search.violated()
+        trace = self._counterexample()
         problem = search.error
         if not (trace and (problem or search.counters.by_rank)):
             try:

@@ -104,7 +104,8 @@ def _next_plan(
 
 def _attempt(plan: Plan, checkpoints: Checkpoints | None) -> tuple[Result, bool]:
     """Run one search. Return its result, and whether it was ordered by ``Model.rank``."""
-    model, request = plan.model, plan.request
+    model = plan.model
+    request = plan.request
     needs_scale = checkpoints or request.expand or request.monitor.limits.memory_bytes
     if plan.reductions != NONE or needs_scale:
         attempt = Attempt(model, plan.reductions, request)

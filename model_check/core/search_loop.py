@@ -94,8 +94,11 @@ class Loop(ABC):
         self, table: Steps, counters: Any, checker: PropertyChecker, stopwatch: Stopwatch
     ) -> None:
         """Prepare a search; ``counters`` is the kernel's ``struct counters``."""
-        self.table, self.counters, self.checker = table, counters, checker
-        self.stopwatch, self.extensions = stopwatch, list[Extension]()
+        self.table = table
+        self.counters = counters
+        self.checker = checker
+        self.stopwatch = stopwatch
+        self.extensions = list[Extension]()
         self.finding: Finding | None = None
         self.is_between_chunks = False
         self._is_checking = False
@@ -118,7 +121,8 @@ class Loop(ABC):
 
     def is_finished(self) -> bool:
         """Return whether the queue is empty, or no better violation can be found."""
-        counters, finding = self.counters, self.finding
+        counters = self.counters
+        finding = self.finding
         if finding and (counters.by_rank or counters.level > finding.depth):
             return True
         return not counters.queued
@@ -170,7 +174,9 @@ class Loop(ABC):
         return self.checker.properties[self.finding.order]
 
     def statistics(self) -> Statistics:
-        counters, kinds, facts = self.counters, self.table.kinds, self.facts()
+        counters = self.counters
+        kinds = self.table.kinds
+        facts = self.facts()
         coverage = (
             Coverage(
                 kind=kind,

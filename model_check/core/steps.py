@@ -27,12 +27,15 @@ class Steps:
     """The interned values of one search, and the number of evaluated steps of each kind."""
 
     def __init__(self, model: AnyCoreModel, *, with_facts: bool = True) -> None:
-        self.model, self.with_facts, self.processes = model, with_facts, tuple(model.processes)
+        self.model = model
+        self.with_facts = with_facts
+        self.processes = tuple(model.processes)
         self.position = {process: p for p, process in enumerate(self.processes)}
         self.numbering = Numbering[Any]()
         self.values = self.numbering.all
         """States, messages, facts and actions, by number."""
-        self.count, self.by_kind = 0, defaultdict(int, dict.fromkeys(model.kinds(), 0))
+        self.count = 0
+        self.by_kind = defaultdict(int, dict.fromkeys(model.kinds(), 0))
         self.kinds: dict[str, int] = {}
         """The numbers under which a kernel counts the kinds of steps."""
 
@@ -85,7 +88,8 @@ class Steps:
     ) -> list[Effect]:
         """Evaluate an action, or a message from ``source``. Without a kind it is not counted."""
         found: list[Effect] = []
-        before, number = self.values[state], self.number
+        before = self.values[state]
+        number = self.number
         call = self.call_of(p, before, source, event)
         result = outcomes_of(self.processes, *call) if kind is None else self.outcomes(kind, *call)
         if isinstance(result, str):
@@ -93,7 +97,8 @@ class Steps:
         try:
             for outcome in result:
                 after = state if outcome.state is before else number("a state", outcome.state)
-                sends, facts = [], []
+                sends = []
+                facts = []
                 for target, message in outcome.sends:
                     sends.append((self.position[target], number("a message", message)))
                 if outcome.facts and self.with_facts:

@@ -163,7 +163,8 @@ def _have_same_parts(one: Any, other: Any) -> bool:
         case _:
             names = attributes_in(one)
     for name in names:
-        left, right = getattr(one, name, None), getattr(other, name, None)
+        left = getattr(one, name, None)
+        right = getattr(other, name, None)
         if _are_equal(left, right):
             if not same(left, right):
                 return False

@@ -87,7 +87,8 @@ class LabelledSteps(RepeatingSteps):
         self, position: int, state: int, source: int | None, event: int
     ) -> list[LabelledStep]:
         found: list[LabelledStep] = []
-        kind, value = self.about(source, event)[0], self.values[event]
+        kind = self.about(source, event)[0]
+        value = self.values[event]
         for after, sends, facts, outcome in self.effects(position, state, source, value, kind):
             moves = after != state or type(outcome) is str
             cause = position, source, event, len(found), tuple(sends), moves

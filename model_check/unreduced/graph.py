@@ -44,7 +44,8 @@ Answer = tuple[int, list[int]]
 """A number of transitions, and a ``struct step`` of four numbers for each that has an effect."""
 LOST = 0
 """The cause of an edge that is not a step: a lost message, or stuttering."""
-BUFFERS, SAME_BUFFER = lib.BUFFERS, lib.SAME_BUFFER
+BUFFERS = lib.BUFFERS
+SAME_BUFFER = lib.SAME_BUFFER
 FLAGS, CHANGES_PROCESS, CONTINUES = lib.FLAGS, lib.CHANGES_PROCESS, lib.CONTINUES
 """Cached, because they are used for each step and attribute access on ``lib`` is slow."""
 LOST_AT_ONCE = 1 << 16
@@ -59,7 +60,8 @@ class Graph(Native):
         """Begin in the initial states."""
         super().__init__(ffi.new("struct graph *", {"has_edges": with_edges}))
         self.counters = self.struct.counters
-        self.model, self.processes = model, tuple(model.processes)
+        self.model = model
+        self.processes = tuple(model.processes)
         self.steps = LabelledSteps(model, with_facts=with_facts)
         links = product(self.processes, repeat=2)
         every = (channel_of(model, *link) if link[0] != link[1] else Channel() for link in links)
@@ -76,8 +78,10 @@ class Graph(Native):
         """Steps that are enabled for the first time: the state, the cause and the outcome."""
         self.rejected: dict[tuple[int, int], list[int]] = {}
         """By component and incoming lossy channel: the deliverable messages that enable no step."""
-        self._checks_deadlock, self._has_constraint = checks_deadlock(model), has_constraint(model)
-        self._parts, self._has_edges = array("I"), with_edges
+        self._checks_deadlock = checks_deadlock(model)
+        self._has_constraint = has_constraint(model)
+        self._parts = array("I")
+        self._has_edges = with_edges
         self._arrivals: dict[int, list[Arrival]] = {}
         self._repeated: dict[tuple[int, Arrival], Answer] = {}
         """The steps for a message that stays in its channel; they are the same for every buffer."""
@@ -88,7 +92,8 @@ class Graph(Native):
 
         initial = [*model.initial_states()]
         begins = [self.first_components(states) for states in initial]
-        self.struct.processes, self.struct.kinds = len(begins[0]), address(self.steps.kind_of_cause)
+        self.struct.processes = len(begins[0])
+        self.struct.kinds = address(self.steps.kind_of_cause)
         self.states = Rows(len(begins[0]) + 1, self.struct.states)
         """Each state is a row: one component per process, and its set of facts."""
         for states, components in zip(initial, begins, strict=True):
@@ -100,7 +105,8 @@ class Graph(Native):
         """Return a number for each process's initial state with the messages that it has sent."""
         sent: list[Buffers] = [((),) * len(states)] * len(states)
         for source, target, message in initial_messages(self.model, states):
-            p, q = self.processes.index(source), self.processes.index(target)
+            p = self.processes.index(source)
+            q = self.processes.index(target)
             send = q, self.steps.number("a message", message)
             sent[p] = self._after_sending(p, sent[p], [send]) or ()
         return [
@@ -166,7 +172,8 @@ class Graph(Native):
 
     def path_to(self, state: int) -> Trace:
         """Return a shortest run to this state."""
-        edges, visits = [], self.visits()
+        edges = []
+        visits = self.visits()
         while (before := int(visits["parent"][state])) != state:
             edges.append((before, int(visits["cause"][state])))
             state = before
@@ -292,7 +299,8 @@ class Graph(Native):
         if not buffer:
             return self._own_steps(component)
         encoded: list[int] = []
-        total, repeated = 0, self._repeated
+        total = 0
+        repeated = self._repeated
         for arrival in self._arrivals.get(buffer) or self._arrivals_from(buffer):
             count, steps = repeated.get((component, arrival)) or self._deliveries(
                 component, arrival
@@ -334,7 +342,8 @@ class Graph(Native):
 
     def _deliveries(self, component: int, arrival: Arrival) -> Answer:
         """Return the steps of a process that receives a message."""
-        (position, state, _), (source, message, rest) = self.components.all[component], arrival
+        position, state, _ = self.components.all[component]
+        source, message, rest = arrival
         encoded = self._effects(
             component, self.steps.of_delivery(position, state, source, message), rest
         )
@@ -350,7 +359,8 @@ class Graph(Native):
     def _effects(self, component: int, steps: list[LabelledStep], rest: int) -> Answer:
         """Return the steps that are not blocked; ``rest`` is what they leave in their channel."""
         encoded: list[int] = []
-        (position, _, sent), count = self.components.all[component], 0
+        position, _, sent = self.components.all[component]
+        count = 0
         for step in steps:
             _, source, event, _, sends, moves = self.steps.causes.all[step.cause]
             after = self._after_sending(position, sent, sends) if sends else sent

@@ -151,8 +151,10 @@ class UnreducedSearch(Loop):
 
     def _check_ends(self) -> None:
         """Report a deadlock if message loss can end a run in a state that ``may_end`` rejects."""
-        graph, tally = self.graph, self.checker.tallies.get(NO_DEADLOCK.name)
-        ends, graph.struct.ends.count = view(graph.struct.ends).copy(), 0
+        graph = self.graph
+        tally = self.checker.tallies.get(NO_DEADLOCK.name)
+        ends = view(graph.struct.ends).copy()
+        graph.struct.ends.count = 0
         if tally:
             tally.count(np.full(self.counters.expanded - self._expanded, HOLDS))
             for state in ends[distinct(graph.processes_in(ends))[1]].tolist():
@@ -165,7 +167,9 @@ class UnreducedSearch(Loop):
     def trace(self) -> Trace:
         """Return the steps to the nearest violation; none of them can be left out."""
         assert self.finding
-        graph, prop, (*_, state, cause) = self.graph, self.violated(), self.finding
+        graph = self.graph
+        prop = self.violated()
+        *_, state, cause = self.finding
         self.checker.tallies[prop.name].holds = False
         path = graph.path_to(state)
         if prop is NO_DEADLOCK:
@@ -177,7 +181,8 @@ class UnreducedSearch(Loop):
 
     def _violation_in_messages(self, prop: Property, state: int, path: Trace) -> Violation:
         """Describe a violation in a state, with the lost messages, which are not steps."""
-        graph, (*_, facts, messages) = self.graph, self._rows_of(np.array([state]))[0].tolist()
+        graph = self.graph
+        *_, facts, messages = self._rows_of(np.array([state]))[0].tolist()
         sets = (graph.values_of(graph.tokens_of(number)) for number in (facts, messages))
         now = Now(dict(zip(graph.processes, path.final, strict=True)), *sets)
         violation = violation_in_state(self.model, prop, now)

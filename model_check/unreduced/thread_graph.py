@@ -37,7 +37,8 @@ class Interleaving(Graph):
         if not isinstance(shared, Shared) or self._positions not in (0, len(shared.threads) + 1):
             error = ModelError("begin() must list Shared values with the same number of threads")
             raise error.at(definition_of(self.model.begin))
-        self._positions, self.struct.has_memory = len(shared.threads) + 1, True
+        self._positions = len(shared.threads) + 1
+        self.struct.has_memory = True
         self._turns: dict[tuple[int, object], tuple[int, str, int]] = {}
         """By thread and choice: the ``Turn``, its kind, and its cause and flags if it moves."""
         return [self.steps.number("a state", s) for s in (*shared.threads, shared.memory)]
@@ -63,14 +64,19 @@ class Interleaving(Graph):
     def answer(self, component: int, memory_number: int, /) -> Answer:
         """Return the steps of a thread, given its state and the memory."""
         encoded: list[int] = []
-        steps, number, expanding = self.steps, self.steps.number, self.struct.expanding
+        steps = self.steps
+        number = self.steps.number
+        expanding = self.struct.expanding
         own, thread = divmod(component, self._positions)
-        state, memory = steps.values[own], steps.values[memory_number]
+        state = steps.values[own]
+        memory = steps.values[memory_number]
         for choice in self.model.choices(thread, state, memory):
             key = thread, choice if type(choice) in PLAIN else (number("a choice", choice),)
             turn, kind, cause = self._turns.get(key) or self._turn(key, Turn(thread, choice))
             result = self._step(turn, kind, thread, state, memory, choice)
-            after, left, checked = own, memory_number, result
+            after = own
+            left = memory_number
+            checked = result
             if type(result) is not str:
                 after = own if result[0] is state else number("a state", result[0])
                 left = memory_number if result[1] is memory else number("the memory", result[1])

@@ -147,7 +147,7 @@ def example(seed: int) -> dict:
 # --- Symbolic values that equal concrete ones ---------------------------------------------------
 
 
-def stands_for(value, real):
+def stands_for(value, real):  # noqa: C901 (one case for each kind)
     """Return the formula that a symbolic value stands for a concrete one."""
     kind = type(value)
     if kind is Num:

@@ -67,6 +67,18 @@ def abstract_actions(
     before: Server, event: Event, after: Server, effects: Effects, adapter: StepAdapter
 ) -> Iterator[Call]:
     """Yield the abstract actions that change the server, in order, with their arguments."""
+    yield from _event_actions(before, event, after, effects, adapter)
+    elected = any(isinstance(effect, BecameLeader) for effect in effects)
+    if elected:
+        yield act.become_leader, (before.server_id, _votes(before, event, after))
+    if elected or _leads(before, after):
+        yield from _leader_actions(before, after, effects, adapter)
+
+
+def _event_actions(
+    before: Server, event: Event, after: Server, effects: Effects, adapter: StepAdapter
+) -> Iterator[Call]:
+    """Yield the actions that react to the event itself."""
     n = before.server_id
     match event:
         case Receive(message=message):
@@ -91,12 +103,7 @@ def abstract_actions(
             if isinstance(before.role, Leader) and after.durable_index != before.durable_index:
                 yield act.save_entries, (n, index)
         case _:
-            pass  # a leader's own actions follow below
-    elected = any(isinstance(effect, BecameLeader) for effect in effects)
-    if elected:
-        yield act.become_leader, (n, _votes(before, event, after))
-    if elected or _leads(before, after):
-        yield from _leader_actions(before, after, effects, adapter)
+            pass  # a leader's own actions are those of _leader_actions
 
 
 def _leads(before: Server, after: Server) -> bool:
@@ -136,17 +143,7 @@ def _message_actions(
             if isinstance(before.role, Candidate) and was_counted:
                 yield act.receive_vote, (n, source)
         case AppendEntries():
-            if any(isinstance(a, AppendEntriesSuccess) for a in answers):
-                stored = [effect for effect in effects if isinstance(effect, PersistEntries)]
-                if stored:
-                    conflict = stored[0].first_index
-                    yield act.store_entries, (n, adapter.request(message), conflict)
-                else:
-                    yield act.keep_entries, (n, adapter.request(message))
-            elif isinstance(before.role, Candidate) and isinstance(after.role, Follower):
-                yield act.restart, (n, before.commit_index)
-            if any(isinstance(a, AppendEntriesSuccess | AppendEntriesMismatch) for a in answers):
-                yield from adapter.heard(message)
+            yield from _append_actions(before, message, after, effects, adapter)
         case AppendEntriesSuccess():
             same_term = before.current_term == after.current_term
             if isinstance(before.role, Leader) and same_term and source in before.role.match_index:
@@ -168,6 +165,25 @@ def _message_actions(
                 yield compaction.install_and_discard_log, (n, request)
         case _:
             pass
+
+
+def _append_actions(
+    before: Server, message: AppendEntries, after: Server, effects: Effects, adapter: StepAdapter
+) -> Iterator[Call]:
+    """Yield the actions of a server that receives AppendEntries."""
+    n = before.server_id
+    answers = [effect.message for effect in effects if isinstance(effect, Send)]
+    if any(isinstance(a, AppendEntriesSuccess) for a in answers):
+        stored = [effect for effect in effects if isinstance(effect, PersistEntries)]
+        if stored:
+            conflict = stored[0].first_index
+            yield act.store_entries, (n, adapter.request(message), conflict)
+        else:
+            yield act.keep_entries, (n, adapter.request(message))
+    elif isinstance(before.role, Candidate) and isinstance(after.role, Follower):
+        yield act.restart, (n, before.commit_index)
+    if any(isinstance(a, AppendEntriesSuccess | AppendEntriesMismatch) for a in answers):
+        yield from adapter.heard(message)
 
 
 def _leader_actions(

@@ -205,7 +205,7 @@ class Translator:
         """Translate an expression."""
         return ast.copy_location(self._expression(node), node)
 
-    def _expression(self, node: ast.expr) -> ast.expr:
+    def _expression(self, node: ast.expr) -> ast.expr:  # noqa: C901 (one case for each kind)
         value_of = self.expression
         match node:
             case ast.Name():
