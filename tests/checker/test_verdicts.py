@@ -45,7 +45,7 @@ class UnreducedStairs(Stairs):
     ("model", "where"),
     [
         (Stairs(), "soundness.side_conditions.RelevanceCheck"),
-        (Stairs(), "checker.GoalChecker.check"),
+        (Stairs(), "attempts.reduced.GoalChecker.check"),
         (UnreducedStairs(), "unreduced.search.deadlock_in"),
     ],
     ids=["exploring", "checking goals", "unreduced"],
