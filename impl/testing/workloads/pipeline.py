@@ -10,7 +10,7 @@ from typing import cast
 from impl.client.connection import Connection, encode
 from impl.redis.fair_scheduling import LARGE
 from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
-from impl.testing.workloads.scripts import evaluation
+from impl.testing.workloads.scripts import ContendedCounter, evaluation
 
 PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
 """Its reply is too long for the log, so the leader postpones it and all that follows it."""
@@ -59,6 +59,8 @@ class Pipeline:
         self._lengths: dict[int, int] = {}
         self._reads: dict[int, bytes] = {}
         """For a number, what its append and the read behind that have returned."""
+        self._counter = ContendedCounter(port, key + b":count")
+        """Its increments compete with the pipeline for the leader's next entry."""
         self._port = port
         self._connection: Connection | None = None
         self._connecting = asyncio.Lock()
@@ -71,6 +73,12 @@ class Pipeline:
 
     async def send(self, count: int = 1) -> None:
         """Send so many more appends and some reads in one write, and record the replies."""
+        if count > 1:
+            await asyncio.gather(self._send(count), self._counter.race())
+        else:  # a scenario that sends step by step controls all requests
+            await self._send(count)
+
+    async def _send(self, count: int) -> None:
         with suppress(OSError):
             async with asyncio.timeout(2 * REPLY_S):
                 async with self._connecting:
@@ -106,6 +114,7 @@ class Pipeline:
 
     def check(self, value: bytes) -> None:
         """Check that each command took effect at most once, in order, and as its reply says."""
+        self._counter.check()
         numbers = _numbers_in(value)
         assert numbers == sorted(set(numbers)), f"pipelined writes are out of order: {numbers}"
         lost, executed = self.acknowledged - set(numbers), self.refused & set(numbers)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
+from contextlib import closing, suppress
 from itertools import count
 from random import Random
 
-from impl.testing.clients import PlainClient, Words, steps
+from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome, Words, steps
 from impl.testing.situations import Situation, Situations
 
 SCRIPTS = {
@@ -24,6 +26,8 @@ SCRIPTS = {
         return redis.call('DEL', KEYS[1])""",
 }
 """Each script does what its command does, provided that scripts are atomic."""
+DELAYS_S = 0.003, 0.01, 0.001, 0.03
+"""How long a script follows the write with which it races."""
 NO_CHANGE = b"DEL", b"never set"
 """A write that makes the reads behind it in a pipeline go through the log."""
 
@@ -38,6 +42,35 @@ def evaluation(words: Words, number: int) -> Words:
     if number % 2:  # the key is undeclared
         return b"EVAL", source.replace(b"KEYS[1]", b"ARGV[#ARGV]"), b"0", *arguments, key
     return b"EVAL", source, b"1", key, *arguments
+
+
+class ContendedCounter:
+    """A counter that a script increments while a plain increment is still on its way."""
+
+    def __init__(self, port: int, key: bytes) -> None:
+        self._port = port
+        self._key = key
+        self._races = count()
+        self._results: list[object] = []
+
+    async def race(self) -> None:
+        """Increment the counter in both ways, a moment apart."""
+        number, plain = next(self._races), (b"INCR", self._key)
+        delay_s = DELAYS_S[number % len(DELAYS_S)]
+        await asyncio.gather(self._send(plain, 0), self._send(evaluation(plain, number), delay_s))
+
+    async def _send(self, words: Words, delay_s: float) -> None:
+        await asyncio.sleep(delay_s)
+        client = PlainClient([self._port], Random(0))
+        with closing(client), suppress(NotExecuted, UnknownOutcome):
+            self._results.append(await client.send([words]))
+
+    def check(self) -> None:
+        """Check that no two increments have returned the same number."""
+        results = self._results
+        assert len(set(results)) == len(results), (
+            f"an increment of {self._key!r} is lost: {results}"
+        )
 
 
 class ScriptClient(PlainClient):
