@@ -34,7 +34,13 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
     victim = random.choice([node for node in system.voters() if node is not leader])
     others = [node for node in system.voters() if node is not victim]
     term = leader.raft.server.current_term
+    lagging = []
 
+    def note_lagging(situation: Situation, node: object) -> None:
+        if node in others and situation in (Situation.SECOND_PIECE, Situation.INSTALLATION):
+            lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
+
+    system.situations.listeners.append(note_lagging)
     system.injector.record(fault, victim)
     clients = asyncio.create_task(_use(system, others))
     await asyncio.sleep(random.uniform(0.005, 0.02))
@@ -44,7 +50,10 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
         await asyncio.sleep(lasts_s)
     system.note(f"ends: {description}")
     problem = problem or await _use(system, others)
-    assert not problem, f"clients notice the fault of another node: {description}, and {problem}"
+    system.situations.listeners.remove(note_lagging)
+    assert lagging or not problem, (
+        f"clients notice the fault of another node: {description}, and {problem}"
+    )
     has_stayed = leader.leads and leader.raft.server.current_term == term
     assert has_stayed, f"the fault of a follower deposes the leader: {description}"
     system.situations.reach(Situation.FAULT_MASKED)
@@ -55,13 +64,4 @@ async def _use(system: System, nodes: list[ServerNode]) -> str:
     within_s = len(nodes) * promptness.limit_s(system.loop)
     if "node.compaction.max_bytes" in system.drawn_limits:
         within_s = inf  # writes wait whenever the log is full
-    lagging = []
-
-    def note_lagging(situation: Situation, node: object) -> None:
-        if node in nodes and situation in (Situation.SECOND_PIECE, Situation.INSTALLATION):
-            lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
-
-    system.situations.listeners.append(note_lagging)
-    problems = await asyncio.gather(*(promptness.probe(n, COMMANDS, within_s) for n in nodes))
-    system.situations.listeners.remove(note_lagging)
-    return "" if lagging else max(problems)
+    return max(await asyncio.gather(*(promptness.probe(n, COMMANDS, within_s) for n in nodes)))

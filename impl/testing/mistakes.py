@@ -118,6 +118,7 @@ async def add_stuck_node(system: System, selector: NodeSelector) -> None:
     new = operator.prepare(max(each.member for each in (*operator.nodes, *operator.removed)) + 1)
     operator.joining.add(new)
     operator.ports.append(new.clients)
+    new.flags["members"] = operator.members()  # so that it has an identity before its disk is full
     new.start()
     await asyncio.sleep(CONTACT_S)
     system.note(f"{new} is added with a full disk")

@@ -40,6 +40,13 @@ async def transfer(system: System, selector: NodeSelector) -> None:
     await system.operator.transfer(system.node(selector))
 
 
+async def compact(node: ServerNode) -> None:
+    """Ask for several snapshots in a row, until the node refuses one."""
+    for _ in range(4):
+        if not isinstance(await node.ask("RAFT", "COMPACT"), bytes):
+            return
+
+
 async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
     """Wipe a node once all voters are ready, and wait until it is ready again."""
     node, voters, injector = system.node(selector), system.voters(), system.injector

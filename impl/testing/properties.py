@@ -17,6 +17,7 @@ from typing import Annotated, Any, get_args, get_origin, get_type_hints
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Loop
 from spec.events import Receive
+from spec.log import last_index
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.history_variables import Applied, Committed, Elected, Fact, facts
@@ -200,7 +201,7 @@ class Monitor:
 def _cluster_of(node: Node) -> ClusterId | None:
     """Return a node's cluster ID; an empty one for a cluster that is older than its ID."""
     identity = node.process.admission.identity
-    lacks_id = identity.cluster is None and identity.server_id is not None
+    lacks_id = identity.cluster is None and last_index(node.raft.server.log) > 0
     return frozenset() if identity.is_upgraded or lacks_id else identity.cluster
 
 

@@ -67,8 +67,15 @@ async def listen_in_place_of(node: Node, random: Random) -> AsyncIterator[None]:
 
     listening = loop.create_server(Listener, address.host, address.port)
     server = await loop.create_task(listening, context=machine.context())
+
+    def give_way(_node: Node) -> None:
+        node.before_start = [each for each in node.before_start if each is not give_way]
+        server.close()
+
+    node.before_start.append(give_way)  # the end of another fault may start the node early
     yield
-    server.close()
+    if give_way in node.before_start:
+        give_way(node)
 
 
 def _openings(hello: Hello, random: Random) -> list[bytes]:

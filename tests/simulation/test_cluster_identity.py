@@ -90,6 +90,7 @@ def test_removed_members_that_restart_empty_do_not_disturb_the_cluster(
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("seed", [1, 2])
 def test_disks_can_be_replaced_one_by_one_when_waiting_for_readyz(run_scenario, size, seed) -> None:

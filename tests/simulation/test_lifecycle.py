@@ -54,6 +54,7 @@ def test_init_needs_all_members_works_once_and_gives_each_a_vote(run_scenario) -
     run_scenario(scenario)
 
 
+@pytest.mark.slow
 def test_a_late_member_is_not_said_to_have_lost_data(run_scenario) -> None:
     async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
         wipe(n1, n2, n3)

@@ -362,6 +362,7 @@ def test_touched_journal_that_cannot_be_reopened_is_reported_and_recovers(run_sc
     run_scenario(scenario, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", ["the folder", "the file", "a byte"])
 def test_a_snapshot_that_is_removed_is_taken_again(run_scenario, lost: str) -> None:
     async def scenario(operator: Operator, *nodes: ServerNode) -> None:

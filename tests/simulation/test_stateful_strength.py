@@ -39,6 +39,7 @@ def test_seeded_examples_reach_every_situation():
     assert [situation for situation in Situation if not reached[situation]] == []
 
 
+@pytest.mark.slow
 def test_a_thorough_run_fails_if_it_misses_a_situation(monkeypatch):
     monkeypatch.setattr(command, "THOROUGH_MINUTES", 0)
     result = CliRunner().invoke(command.main, ["--minutes", "0", "--seed", "1"])
