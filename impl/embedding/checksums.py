@@ -63,11 +63,19 @@ class DivergenceDetector:
         self._logged: set[tuple[ServerId, str]] = set()
         self._own: dict[int, tuple[Checksum, dict[ServerId, Checksum]]] = {}
         """The last checksums by index, each with those of the peers."""
+        self._compared: dict[ServerId, tuple[Checksum, ...]] = {}
+        """What the peers offered at the last comparison."""
         self._previous = self._asked_index = 0
         self._finished_at, self._took_s = -float("inf"), 0.0
         application.on_check = self._on_check
         member.admission.checksums = ()
-        member.admission.on_offer_received = self._compare  # the peer may stop before the next tick
+        member.admission.on_offer_received = self._on_offer
+
+    def _on_offer(self) -> None:
+        """Compare new checksums at once, since their sender may stop before the next tick."""
+        offered = {peer: offer.checksums for peer, offer in self._member.peers.offers().items()}
+        if offered != self._compared:
+            self._compare()
 
     def tick(self) -> None:
         """Compare checksums with the peers, and request new ones if due; call it regularly."""
@@ -149,7 +157,7 @@ class DivergenceDetector:
     def _compare(self) -> None:
         if self._node.refusal is not None:
             return
-        offered = self._offered()
+        offered = self._compared = self._offered()
         size = len(numbers_in(self._node.server.configuration))
         for own, peers in self._own.values():
             for peer, checksums in offered.items():

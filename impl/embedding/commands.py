@@ -121,6 +121,8 @@ class Command:
         if missing := [n for n in (*(p.name for p in parameters), "return") if n not in hints]:
             raise TypeError(f"{title} needs a type annotation for {' and '.join(missing)}")
         self.positional = sum(p.kind is not p.KEYWORD_ONLY for p in parameters)
+        self.run = self.function if self.positional == len(parameters) else self._run_with_keywords
+        """Runs the method, given the object and all arguments by position."""
         self.result = codec_for(hints["return"], f"the result of {title}")
         self.returns_none = hints["return"] is NoneType
         self._decode_old_result = format_1.decoder(hints["return"]) or self.result.decode
@@ -147,7 +149,10 @@ class Command:
         """Return a call with these arguments. Raises ``TypeError`` or ``TooLarge``."""
         if named or not self._least <= len(args) <= self.positional:
             args = self._bind(args, named)
-        return with_deep_stack(self._encode, args)
+        try:
+            return self._encode(args)
+        except RecursionError:
+            return with_deep_stack(self._encode, args)
 
     def _encode(self, args: tuple[Any, ...]) -> Call:
         packing, codecs, plain = Packing(), self.arguments.items, []
@@ -182,12 +187,11 @@ class Command:
     def decode(self, form: int, data: bytes) -> tuple[Any, ...]:
         """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
         if (decoder := self._decoders.get(form)) is not None:
-            if is_format_1(form):
-                return tuple(with_deep_stack(decode_with, decoder, data))
             try:
                 return decoder(data)
             except (ValidationError, RecursionError):
-                pass  # only the codec decides that a call is unreadable
+                if is_format_1(form):  # otherwise, only the codec decides that it is unreadable
+                    return tuple(with_deep_stack(decode_with, decoder, data))
         return tuple(self.arguments.decode(data))
 
     def decode_result(self, form: int, data: bytes) -> Any:
@@ -195,9 +199,7 @@ class Command:
             return with_deep_stack(self._decode_old_result, data)
         return self.result.decode(data)
 
-    def run(self, target: object, args: tuple[Any, ...]) -> object:
-        if len(args) <= self.positional:
-            return self.function(target, *args)
+    def _run_with_keywords(self, target: object, *args: Any) -> object:
         named = zip(self._parameters[self.positional :], args[self.positional :], strict=False)
         return self.function(target, *args[: self.positional], **{p.name: v for p, v in named})
 

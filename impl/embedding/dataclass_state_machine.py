@@ -144,29 +144,26 @@ class ObjectMachine(Application):
 
     def _run(self, calls: list[Call], refusal: str) -> list[Any]:
         """Run calls until their replies exceed ``MAX_BYTES``, and return these."""
-        replies = []
-        commands, size, checksum = self.schema.commands, 0, self.results or 0
+        replies, size = [], 0
+        commands, invoke, state = self.schema.commands, self.invoke, self.state
         for name, form, data in calls:
-            if name in BUILTIN:
+            if name in commands and not refusal:
+                self._ran_after[name] = self._checked_index
+                reply = invoke(commands[name], state, form, data)
+            elif name in BUILTIN:
                 reply = self._run_builtin(name, form, data)
             elif refusal:
                 reply = result_encoding.of_exception(name, form, Unavailable(refusal))
-            elif (command := commands.get(name)) is not None:
-                self._ran_after[name] = self._checked_index
-                reply = self.invoke(command, self.state, form, data)
             else:
                 raise LookupError(
                     f"the log has the command {name}, which {self.schema.name} lacks in this "
                     "process: run a version that has it"
                 )
             replies.append(reply)
-            checksum = crc32(
-                result_encoding.RAISED if reply[:1] == result_encoding.RAISED else reply, checksum
-            )
             if (size := size + len(reply)) > MAX_BYTES:
                 break
         if self.results is not None:
-            self.results = checksum
+            self.results = result_encoding.checksum(replies, self.results)
         return replies
 
     def _run_builtin(self, name: str, form: int, data: bytes) -> bytes:
@@ -181,7 +178,7 @@ class ObjectMachine(Application):
             args = command.decode(form, data)
             if form > 0 and self._has_other_types(command, form):  # format 1
                 with_deep_stack(_check_decoded_whole, data, args)
-            value = command.run(target, args)
+            value = command.run(target, *args)
         except Unreadable as error:
             raise LookupError(
                 f"the log has a call of {command.title} from another version ({error.reason}): "
@@ -191,6 +188,8 @@ class ObjectMachine(Application):
             if is_local(error) and not (_is_excessive_request(error) or _is_deliberate(error)):
                 raise
             return result_encoding.of_exception(command.title, form, error)
+        if value is None and command.returns_none:
+            return result_encoding.NONE
         return result_encoding.of_value(command, form, value)
 
     def _has_other_types(self, command: Command, count: int) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import traceback
 from pathlib import Path
 from typing import Any
+from zlib import crc32
 
 from msgspec.msgpack import encode
 
@@ -41,8 +42,6 @@ TOO_LARGE = f"it exceeds {MAX_BYTES:,} bytes"
 
 def of_value(command: Command, form: int, value: object) -> bytes:
     """Encode a result at once, since the next command may change what it refers to."""
-    if value is None and command.returns_none:
-        return NONE
     try:
         data = with_deep_stack(encode, value) if is_format_1(form) else command.result.encode(value)
         if len(data) > MAX_BYTES:
@@ -71,6 +70,12 @@ def of_exception(title: str, form: int, error: BaseException) -> bytes:
         substitute = _substitute(kind.__qualname__, text, why)
         return of_exception(title, form, substitute.with_traceback(error.__traceback__))
     return RAISED + data
+
+
+def checksum(replies: list[bytes], previous: int) -> int:
+    """Continue a checksum of replies. Exceptions count as equal, since they have line numbers."""
+    raised = RAISED[0]
+    return crc32(b"".join([RAISED if reply[0] == raised else reply for reply in replies]), previous)
 
 
 def unpack(command: Command, form: int, data: bytes) -> Any:

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.msgpack import Ext
 
 from impl.embedding.codec.base import ARRAYS, Codec, Key, Packing, Refused, Unreadable
+from impl.embedding.codec.generated import other_keys
 
 
 class Array(Codec):
@@ -63,14 +64,17 @@ class Dictionary(Codec):
         if type(value) is not dict:
             raise self.wrong_class(value)
         packing.enter(len(value), levels)
-        has_plain_keys = self.key.are_plain(value)
-        if has_plain_keys and self.item.are_plain(value.values()):
-            return value
-        plain = {}
+        pack = self.item.pack
         try:
-            for key, item in value.items():
-                name = key if has_plain_keys else _hashable(self.key.pack(key, packing, levels - 1))
-                plain[name] = self.item.pack(item, packing, levels - 1)
+            if self.key.are_plain(value):
+                plain = value.copy()
+                for key in other_keys(self.item.plain_test)(value):
+                    plain[key] = pack(value[key], packing, levels - 1)
+            else:
+                plain = {}
+                for key, item in value.items():
+                    name = _hashable(self.key.pack(key, packing, levels - 1))
+                    plain[name] = pack(item, packing, levels - 1)
         except Refused as error:
             raise error.inside(f"[{reprlib.repr(key)}]") from None
         return plain
@@ -140,9 +144,12 @@ class Row(Codec):
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS or len(plain) not in self._lengths:
             raise self.unreadable(plain)
-        items = [self.items[at].unpack(item) for at, item in enumerate(plain)]
-        if (kind := self._class) is not tuple:
-            items += [kind._field_defaults[name] for name in kind._fields[len(items) :]]
+        items = []
+        for at, item in enumerate(plain):
+            items.append(self.items[at].unpack(item))
+        if (kind := self._class) is tuple:
+            return tuple(items)
+        items += [kind._field_defaults[name] for name in kind._fields[len(items) :]]
         return tuple.__new__(kind, items)
 
     def children(self) -> Mapping[str, Codec]:

@@ -24,6 +24,14 @@ def all_pass(items):
             return False
     return True
 """
+OTHER_KEYS = """
+def other_keys(mapping):
+    keys = []
+    for key, item in mapping.items():
+        if not ({test}):
+            keys.append(key)
+    return keys
+"""
 
 
 def compile_function(source: str, names: Mapping[str, object]) -> Any:
@@ -39,3 +47,9 @@ def all_pass(test: str) -> Callable[[Iterable[Any]], bool]:
     """Return a function that checks an expression for each ``item`` of its argument."""
     function: Callable[[Iterable[Any]], bool] = compile_function(ALL_PASS.format(test=test), {})
     return function
+
+
+@cache
+def other_keys(test: str) -> Any:
+    """Return a function that lists the keys of a dict whose ``item`` fails a test."""
+    return compile_function(OTHER_KEYS.format(test=test), {})
