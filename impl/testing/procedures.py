@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import AsyncExitStack, suppress
+from random import Random
 
 from impl.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.background import until
@@ -12,6 +14,7 @@ from impl.testing.situations import Situation
 from impl.testing.system_under_test import NodeSelector, System
 
 MAX_NODES = 5
+COMPACTION_S = 0.5
 
 
 async def grow(system: System, as_learner: bool) -> None:
@@ -40,11 +43,20 @@ async def transfer(system: System, selector: NodeSelector) -> None:
     await system.operator.transfer(system.node(selector))
 
 
-async def compact(node: ServerNode) -> None:
-    """Ask for several snapshots in a row, until the node refuses one."""
-    for _ in range(4):
-        if not isinstance(await node.ask("RAFT", "COMPACT"), bytes):
-            return
+async def compact(system: System, lagging: ServerNode) -> None:
+    """Compact the leader's log just after a write that another node has missed."""
+    leader, injector = system.node("leader"), system.injector
+    is_possible = not injector.is_suspended and lagging in injector.nemesis.idle("network")
+    system.note(f"{leader} is asked to compact its log")
+    async with AsyncExitStack() as faults:
+        if is_possible and lagging is not leader:
+            injector.record("drop_messages", lagging)
+            fault = injector.nemesis.inject("drop_messages", lagging, Random(0))
+            system.note(await faults.enter_async_context(fault))
+        with suppress(TimeoutError):
+            async with asyncio.timeout(COMPACTION_S):
+                await leader.ask("SET", "probe", "1")
+                await leader.ask("RAFT", "COMPACT")
 
 
 async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
