@@ -22,6 +22,7 @@ from model_check.raft.proof.symbolic.executor import (
     Unsupported,
     path,
 )
+from model_check.raft.proof.symbolic.gaps import gaps
 from model_check.raft.proof.symbolic.obligations import (
     EFFECT_PROPERTIES,
     PROGRESS_PROPERTIES,
@@ -164,3 +165,8 @@ def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:
     found, _ = explore(SERVER, "StaleTerm", [()], 100)
     proof.solver.pop()
     assert found.doubts == ["vacuous: no such step is feasible"]
+
+
+def test_the_unedited_rules_have_no_gap() -> None:
+    """With a gap, every test that an unsafe edit is not proved would pass for that reason."""
+    assert gaps("server", None) == gaps("paper", None) == []

@@ -96,7 +96,7 @@ LIMITS = (
         "tuple and dataclasses.replace",
         not_executed={
             "spec.state.IndexOf": "e0670a50697b",
-            "spec._util.persistent_sequence": "bee20de7db96",
+            "spec._util.persistent_sequence": "651938f36554",
             "spec._util.fast_replace": "d24ed3e9c9c2",
         },
     ),
