@@ -425,6 +425,7 @@ class Server:
                 "connected_clients": len(self.listener.clients),
                 "maxclients": self.listener.limits.connections,
                 "blocked_clients": len(self.listener.watchers) + self.listener.registry.waiting,
+                "tracking_clients": len(self.listener.tracking),
             },
             "Memory": {
                 "used_memory": self._store.used_bytes,
@@ -437,6 +438,7 @@ class Server:
                 "total_connections_received": self.listener.admitted,
                 "total_commands_processed": sum(self.listener.commands.values()),
                 "total_error_replies": self.listener.errors.total(),
+                **self.listener.tracking.statistics(),
             },
             "Persistence": {"loading": 0, "aof_enabled": 1},
             "Replication": self._sentinel.replication(),

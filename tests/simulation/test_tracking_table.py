@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.simulation.test_caches_and_watchers import Peer, invalidation
@@ -30,5 +32,20 @@ def test_a_limit_on_tracked_keys_invalidates_the_oldest(run_scenario) -> None:
         assert await node.ask("CONFIG", "GET", name) == [name, b"2"]
         await node.ask("CONFIG", "SET", name, 0)
         assert await cache.ask("GET e") == [None]
+
+    run_scenario(scenario, 1)
+
+
+def test_info_counts_what_is_tracked(run_scenario) -> None:
+    async def scenario(operator, node):
+        await Peer().open(node, "CLIENT TRACKING ON", "MGET a b")
+        await Peer().open(node, "CLIENT TRACKING ON", "MGET a b")
+        await Peer().open(node, "CLIENT TRACKING ON BCAST PREFIX p")
+        assert dict(re.findall(r"tracking_(\w+):(\d+)", (await node.ask("INFO")).decode())) == {
+            "clients": "3",
+            "total_keys": "2",
+            "total_items": "4",
+            "total_prefixes": "1",
+        }
 
     run_scenario(scenario, 1)
