@@ -10,10 +10,12 @@ from pathlib import Path
 
 RESERVED = 128 << 20
 """The memory of the program and its script workers."""
-SMALLEST_BUDGET = 124 << 20
-"""What a busy node needs even if all values are small."""
-VALUE_COPIES = 32
-"""The copies of the largest values in buffers, log entries, messages and snapshots at one time."""
+SMALLEST_BUDGET, SMALLEST_QUOTA = 128 << 20, 8 << 20
+"""What a busy node needs even if all values are small, and the keys that this includes."""
+KEY_COPIES = 3
+"""Further keys take this multiple of their size, with the log and during a snapshot."""
+VALUE_COPIES = 24
+"""The margin, in largest values, for their copies in buffers, entries, messages and snapshots."""
 CONNECTION_BYTES, TLS_CONNECTION_BYTES = 8 << 10, 48 << 10
 """The memory of an idle client's connection."""
 
@@ -52,6 +54,12 @@ def needed_for(max_value: int) -> int:
     ``benchmarks.memory`` measures whether it does.
     """
     return SMALLEST_BUDGET + VALUE_COPIES * max_value
+
+
+def fitting_quota(budget: int, max_value: int) -> int:
+    """Return the share of the keys, or less if large values need the room."""
+    spare = max(0, budget - needed_for(max_value))
+    return min(Shares.of(budget).keys, SMALLEST_QUOTA + spare // KEY_COPIES)
 
 
 def available_memory(root: Path = Path("/")) -> int:

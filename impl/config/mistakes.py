@@ -10,8 +10,8 @@ from impl.config.address import ConfigError
 from impl.config.memory_budget import (
     SMALLEST_BUDGET,
     VALUE_COPIES,
-    Shares,
     available_memory,
+    fitting_quota,
     needed_for,
 )
 from impl.config.settings import Settings
@@ -50,8 +50,9 @@ def over_budget(settings: Settings) -> str:
         if fitting_kb > 0:
             remedy += f", or lower max-value to {fitting_kb}K"
         return f"under a heavy load {risk}: {remedy}"
-    if settings.quota > Shares.of(budget).keys:
-        return f"with maxmemory {settings.quota >> 20}M {risk}: give it more"
+    if settings.quota > (fitting := fitting_quota(budget, settings.max_value)):
+        remedy = f"give it more, or lower maxmemory to {fitting >> 20}M"
+        return f"with maxmemory {settings.quota >> 20}M {risk}: {remedy}"
     return ""
 
 

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any, Literal, NewType
 
 from impl.config.address import Address, ConfigError, Members, parse_member, parse_members, whole
-from impl.config.memory_budget import Shares, available_memory
+from impl.config.memory_budget import Shares, available_memory, fitting_quota
 from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.settings")
@@ -232,7 +232,7 @@ class Settings:
     maxmemory: Size | Literal["auto"] = setting(
         _parse_quota,
         "memory limit for keys and values, beyond which commands that add data get OOM; 0 means "
-        "no limit, and auto about a quarter of memory-budget",
+        "no limit, and auto up to a quarter of memory-budget",
         "auto",
     )
     max_clients: int = setting(_parse_count, "maximum number of connected clients", 10_000)
@@ -285,7 +285,11 @@ class Settings:
     @property
     def quota(self) -> int:
         """``maxmemory`` in bytes; 0 is no limit."""
-        return Shares.of(self.budget).keys if self.maxmemory == "auto" else self.maxmemory
+        if self.maxmemory != "auto":
+            return self.maxmemory
+        if self.memory_budget is None:  # the released default, which existing data may fill
+            return Shares.of(self.budget).keys
+        return fitting_quota(self.memory_budget, self.max_value)
 
     @property
     def peer_address(self) -> Address:

@@ -26,8 +26,8 @@ def check(*flags: object):
         ("--max-value 64M", "warning: max-value is above 8M"),
         ("--heartbeat 100 --election-timeout-min 1000 --election-timeout-max 2000", "write ms"),
         ("--members 1=127.0.0.1:1,2=127.0.0.1:1", "members 1 and 2 are both at"),
-        ("--memory-budget 128M", "its 128M of memory: give it 380M"),
-        ("--memory-budget 128M", "or lower max-value to 128K"),
+        ("--memory-budget 128M", "its 128M of memory: give it 320M"),
+        ("--memory-budget 134M", "or lower max-value to 256K"),
         ("--memory-budget 1000000G", "memory-budget exceeds"),
     ],
 )
@@ -44,7 +44,7 @@ def test_the_budget_lowers_the_defaults_and_leaves_given_limits() -> None:
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
 
 
-@pytest.mark.parametrize("flags", ["--memory-budget 380M", "--memory-budget 128M --max-value 128K"])
+@pytest.mark.parametrize("flags", ["--memory-budget 320M", "--memory-budget 134M --max-value 256K"])
 def test_a_budget_that_follows_the_advice_is_accepted(flags: str) -> None:
     done = check(*flags.split())
     assert (done.exit_code, done.stderr) == (0, "")
@@ -56,6 +56,14 @@ def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monk
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
     assert f"max-client-memory = {16 << 20} " in done.stdout, "the largest value must fit"
     assert Shares.of(128 << 20).keys == 8 << 20
+
+
+def test_only_a_given_budget_lowers_the_quota_for_large_values(monkeypatch) -> None:
+    monkeypatch.setattr("impl.config.settings.available_memory", lambda: 512 << 20)
+    warning = check().stderr
+    assert "with maxmemory 96M" in warning
+    assert "lower maxmemory to 72M" in warning
+    assert check("--memory-budget", "512M").stderr == ""
 
 
 def test_the_number_of_clients_follows_the_budget(tmp_path) -> None:
