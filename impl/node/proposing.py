@@ -87,7 +87,7 @@ class Proposer:
         server, preparer, now_ms = self.core.server, self.preparation.preparer, self.time.now_ms()
         is_applied = self.applying.index == last_index(server.log)
         if is_applied and not (preparer and preparer.is_needed(commands)):
-            self._append(writes, now_ms, self._decided(commands))
+            self._append(writes, now_ms, self._decided(commands, now_ms))
             return
         self.writes.put_back(writes)
         if preparer is None or self.applying.is_restoring:
@@ -133,9 +133,9 @@ class Proposer:
         version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
         return version, member_of(oldest)
 
-    def _decided(self, commands: Sequence[bytes]) -> Sequence[bytes]:
+    def _decided(self, commands: Sequence[bytes], time_ms: int = 0) -> Sequence[bytes]:
         """Resolve conditional commands into a form that every recipient's version supports."""
         if not self._need_decision(commands):
             return commands
         version, member = self._oldest_recipient()
-        return decided(self.machine, commands, version, member, self.core.leads)
+        return decided(self.machine, commands, version, member, self.core.leads, time_ms)

@@ -40,8 +40,6 @@ from impl.store.database import MAX_RESULT_BYTES, TOO_MUCH
 from impl.store.preconditions import CLOCK_AHEAD, conditional
 from spec.state import Index
 
-__all__ = ["Scripts", "WorkerPool"]
-
 log = logging.getLogger(__name__)
 
 ATTEMPTS = 100

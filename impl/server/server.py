@@ -40,7 +40,7 @@ from impl.node.requests import NotDone, outcome_of
 from impl.redis.auth import VERSION
 from impl.redis.change_stream import Watchers
 from impl.redis.listener import ClientListener
-from impl.redis.scripts import WorkerPool
+from impl.redis.script_workers import WorkerPool
 from impl.redis.sentinel import Members, Sentinel
 from impl.redis.session import InfoSections
 from impl.server.clock_correction import correct_clock, share_skew

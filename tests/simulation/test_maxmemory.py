@@ -194,6 +194,18 @@ def test_a_repeated_deletion_makes_no_room(run_scenario) -> None:
     run_scenario(scenario, 1)
 
 
+def test_the_quota_holds_for_keys_that_expire_just_before_the_entry(run_scenario) -> None:
+    async def scenario(operator, node):
+        await node.ask("SET", "k", VALUE)
+        deadline = int((await node.ask("TIME"))[0]) + 2
+        await asyncio.sleep(3)  # the deadline is now between the last entry and the next
+        keys = (f"SET k{n} 1 EXAT {deadline}" for n in range(20))
+        copies = (f"COPY k k{n}" for n in range(20))
+        assert is_oom((await pipeline(node, "MULTI", *keys, *copies, "EXEC"))[-1])
+
+    run_scenario(scenario, 1, maxmemory="1M")
+
+
 def test_config_set_rejects_unsupported_values(run_scenario) -> None:
     async def scenario(operator, node):
         for setting in ("maxmemory-policy allkeys-lru", "notify-keyspace-events Ex", "timeout 9"):
