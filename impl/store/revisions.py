@@ -87,8 +87,8 @@ class Timeline:
         """The cluster time of the current query."""
         self.revision = 0
         """The revision of the last change."""
-        self.flushed = 0
-        """The revision at which this node last applied a flush. Snapshots do not have it."""
+        self.is_flushing = False
+        """Whether the batch that is being applied has flushed a database."""
         self.version = FORMAT
         """The newest version of any applied operation, or else ``FORMAT``."""
         self.number = 0
