@@ -60,6 +60,8 @@ def simulate(seed: int = 0) -> Iterator[Simulation]:
         loop = NetworkLoop(random.Random(seed))
         stack.enter_context(_captured(logging.getLogger("impl"), loop.log))
         stack.callback(loop.close)
+        # Closing drops the tasks that crashed processes had not begun, with their arguments.
+        stack.callback(warnings.filterwarnings, "ignore", "coroutine .* was never awaited")
         yield Simulation(loop, disks)
 
 
