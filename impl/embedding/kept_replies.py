@@ -7,7 +7,7 @@ replies are kept here, where members may differ in what they have dropped.
 
 from __future__ import annotations
 
-from collections.abc import Container
+from impl.store.sessions import Sessions
 
 MAX_KEPT_BYTES = 16 << 20
 """Beyond this, the replies to the least recently active of the other members are dropped."""
@@ -51,10 +51,10 @@ class KeptReplies:
         replies = self._sessions.get(session, {}).get(serial, [])
         return replies if len(replies) == count else Incomplete(replies)
 
-    def keep_only(self, sessions: Container[int]) -> None:
-        """Drop the replies of all other sessions."""
+    def keep_only(self, sessions: Sessions) -> None:
+        """Drop the replies of the sessions that have ended."""
         for session in list(self._sessions):
-            if session not in sessions:
+            if not sessions.is_open(session):
                 self._drop(session)
 
     def _drop(self, session: int) -> None:
