@@ -57,7 +57,7 @@ BATCH_EVENTS = 256
 """The most events in one write."""
 RULES = 4
 """The version of the Raft rules. Increment it when a rule changes, since a replay uses the current
-rules. Version 1 is that of c53e6ad.
+rules. Version 1 is that of release 0.2.
 """
 RETRY_S = 5.0
 """The delay before a failed write is retried."""

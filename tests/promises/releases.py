@@ -1,0 +1,75 @@
+"""What each version number stands for: its formats, and its pinned interfaces.
+
+``python -m tests.promises.releases`` records the version of pyproject.toml in ``releases.json``.
+It never changes the record of a version.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import tomllib
+from hashlib import sha256
+from pathlib import Path
+
+from dataclasses import is_dataclass
+from types import UnionType
+from typing import Union, get_args, get_origin, get_type_hints
+import msgspec
+
+from impl import trace_recording
+from impl.backup import saved_snapshots
+from impl.embedding import object_snapshots
+from impl.storage import journal
+from impl.store import store
+from impl.store.operations import OPERATIONS
+from impl.transport import wire
+from model_check.cli.report import SCHEMA_VERSION
+from tests.promises import interfaces
+from tests.support.processes import ROOT
+
+FILE = Path(__file__).with_name("releases.json")
+VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+
+
+def recorded():
+    return json.loads(FILE.read_text("utf-8"))
+
+
+def current():
+    """Return the number of each format, and digests that change even if that is forgotten."""
+    return {
+        "wire": wire.NEWEST,
+        "directory": journal.FORMAT_WITH_CLUSTER_ID,
+        "journal": journal.FORMAT,
+        "saved snapshot": saved_snapshots.FORMAT,
+        "rules of event records": trace_recording.RULES,
+        "checker JSON": SCHEMA_VERSION,
+        "fields of messages": digest(layout(wire.LinkMessage)),
+        "fields of store snapshots": digest(layout(store._Head)),
+        "fields of library snapshots": digest(layout(object_snapshots.Head)),
+        "fields of saved snapshots": digest(layout(saved_snapshots.SnapshotMetadata)),
+        "operations": digest(sorted(OPERATIONS)),
+        "pinned interfaces": digest(json.loads(interfaces.FILE.read_text("utf-8"))),
+    }
+
+
+def layout(kind):
+    """Describe the fields and the types within a type, but not the modules that define them."""
+    if isinstance(kind, type) and (is_dataclass(kind) or issubclass(kind, msgspec.Struct)):
+        return [[name, layout(hint)] for name, hint in get_type_hints(kind).items() if name[0] != "_"]
+    parts = [layout(argument) for argument in get_args(kind)]
+    if get_origin(kind) in (Union, UnionType):
+        return sorted(parts, key=str)
+    return [getattr(kind, "__name__", str(kind)), *parts]
+
+
+def digest(value) -> str:
+    return sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]
+
+
+if __name__ == "__main__":
+    releases = recorded()
+    if releases.setdefault(VERSION, current()) != current():
+        sys.exit(f"{VERSION} is recorded with other contents: raise the version in pyproject.toml")
+    FILE.write_text(json.dumps(releases, indent=1) + "\n", "utf-8")
