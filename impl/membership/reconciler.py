@@ -17,7 +17,7 @@ from spec.recovery.identity import member_numbers, member_of
 from spec.recovery.replacement import Change, newcomers, next_learners, next_members, repairs
 from spec.state import Leader, ServerId
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.membership.reconciler")
 
 
 @dataclass(eq=False)

@@ -32,7 +32,7 @@ from impl.store.database import result_size
 from impl.store.preconditions import CLOCK_AHEAD, with_quota
 from impl.store.speculation import SpeculativeStore
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.redis.entry_preparation")
 
 BUDGET_S = 0.05
 BUDGET_BYTES = 4 << 20

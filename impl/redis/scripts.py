@@ -40,7 +40,7 @@ from impl.store.database import MAX_RESULT_BYTES, TOO_MUCH
 from impl.store.preconditions import CLOCK_AHEAD, conditional
 from spec.state import Index
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.redis.scripts")
 
 ATTEMPTS = 100
 """The maximum number of runs of a script whose keys other clients keep changing."""

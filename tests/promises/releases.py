@@ -9,12 +9,12 @@ from __future__ import annotations
 import json
 import sys
 import tomllib
+from dataclasses import is_dataclass
 from hashlib import sha256
 from pathlib import Path
-
-from dataclasses import is_dataclass
 from types import UnionType
 from typing import Union, get_args, get_origin, get_type_hints
+
 import msgspec
 
 from impl import trace_recording
@@ -57,7 +57,9 @@ def current():
 def layout(kind):
     """Describe the fields and the types within a type, but not the modules that define them."""
     if isinstance(kind, type) and (is_dataclass(kind) or issubclass(kind, msgspec.Struct)):
-        return [[name, layout(hint)] for name, hint in get_type_hints(kind).items() if name[0] != "_"]
+        return [
+            [name, layout(hint)] for name, hint in get_type_hints(kind).items() if name[0] != "_"
+        ]
     parts = [layout(argument) for argument in get_args(kind)]
     if get_origin(kind) in (Union, UnionType):
         return sorted(parts, key=str)
