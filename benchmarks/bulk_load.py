@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.pauses import ROOT, Connection, retry, until
-from impl.cli.local_cluster import HOST, LocalCluster
+from impl.store.cli.local_cluster import HOST, LocalCluster
 
 VALUES = 1_000_000
 PIPELINE = 500

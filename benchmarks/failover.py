@@ -23,7 +23,7 @@ from math import log
 from pathlib import Path
 
 from benchmarks.checker import machine, replace_between
-from impl.cli.local_cluster import LocalCluster, wait_until_listening
+from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
 
 BEGIN, END = "<!-- begin: make bench-election -->", "<!-- end: make bench-election -->"
 PLOT = Path(__file__).parent / "failover.svg"

@@ -30,14 +30,14 @@ import hiredis
 import msgspec
 import uvloop
 
-from impl.cli.host_commands import prepare_process
-from impl.cli.local_cluster import choose_ports
-from impl.config.settings import Settings, configure
-from impl.membership.address_book import WithAddresses
-from impl.node.writes import command_of
-from impl.server.server import serve
-from impl.storage.storage import SqliteStorage, open_storage
-from impl.store.store import KeyValueStore
+from impl.consensus.config.settings import Settings, configure
+from impl.consensus.membership.address_book import WithAddresses
+from impl.consensus.node.writes import command_of
+from impl.consensus.storage.storage import SqliteStorage, open_storage
+from impl.store.cli.host_commands import prepare_process
+from impl.store.cli.local_cluster import choose_ports
+from impl.store.data.store import KeyValueStore
+from impl.store.server.server import serve
 from spec._util.persistent_sequence import Entries
 from spec.events import (
     ClientRequest,

@@ -19,18 +19,18 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
-import impl.node.core
-from impl.clock.local import Timing
-from impl.node.limits import Limits
-from impl.node.node import Node
-from impl.redis.change_stream import Watchers
-from impl.redis.connection import ClientConnection
-from impl.redis.listener import ClientListener
-from impl.redis.services import ClientLimits
-from impl.redis.session import Session
-from impl.storage import journal
-from impl.store.store import KeyValueStore
-from impl.transport.wire import PEER, Frames, PeerMessage, Wire
+import impl.consensus.node.core
+from impl.consensus.clock.local import Timing
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.node import Node
+from impl.consensus.storage import journal
+from impl.consensus.transport.wire import PEER, Frames, PeerMessage, Wire
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.change_stream import Watchers
+from impl.store.redis.connection import ClientConnection
+from impl.store.redis.listener import ClientListener
+from impl.store.redis.services import ClientLimits
+from impl.store.redis.session import Session
 from spec._util.persistent_sequence import Entries
 from spec.events import ElectionTimeout, Persist, Restart
 from spec.raft import SERVER, recover
@@ -43,7 +43,7 @@ REST, TOGETHER = "rest of the node", "total"
 STAGES: list[tuple[str, object, Sequence[str]]] = [
     ("command parsing", Session, ["feed"]),
     ("connection and reply encoding", ClientConnection, ["data_received", "proceed"]),
-    ("Raft step function", impl.node.core, ["step"]),
+    ("Raft step function", impl.consensus.node.core, ["step"]),
     ("peer message codec", Wire, ["frame", "value"]),
     ("journal record encoding", journal, ["_pack", "_encode", "_chain"]),
     ("key-value store", KeyValueStore, ["apply", "query"]),

@@ -30,7 +30,7 @@ import hiredis
 from benchmarks import bulk_load, pauses, write_outage
 from benchmarks.checker import machine, replace_between
 from benchmarks.peers import NotInstalled
-from impl.cli.local_cluster import LocalCluster, choose_ports
+from impl.store.cli.local_cluster import LocalCluster, choose_ports
 
 BEGIN, END = "<!-- begin: make bench-server -->", "<!-- end: make bench-server -->"
 ROOT = Path(__file__).parent.parent

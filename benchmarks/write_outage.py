@@ -17,8 +17,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from benchmarks.failover import elections
-from impl.cli.local_cluster import LocalCluster, wait_until_listening
 from impl.client import Client, OutcomeUnknown
+from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
 
 TRIALS = 15
 CLIENTS = 16

@@ -9,7 +9,8 @@
 from checked_raft import _import_shadowing  # noqa: F401  # isort: skip
 from impl.client import Client, CommandFailed, WatchTrimmed
 from impl.client.blocking import BlockingClient
-from impl.config.address import ConfigError
+from impl.consensus.config.address import ConfigError
+from impl.consensus.storage.files import DirectoryInUse, StorageError
 from impl.embedding.blocking import Blocking
 from impl.embedding.commands import command, now
 from impl.embedding.lifecycle import Status
@@ -29,7 +30,6 @@ from impl.errors import (
 from impl.locks import Lease
 from impl.machine import Failure, Result, StateMachine
 from impl.replica import Replica
-from impl.storage.files import DirectoryInUse, StorageError
 from impl.threaded import BlockingLease
 
 __all__ = [

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from impl.backup.saved_snapshots import head, new_file
-from impl.backup.snapshot_download import Exports
-from impl.member import Member
+from impl.consensus.backup.saved_snapshots import head, new_file
+from impl.consensus.backup.snapshot_download import Exports
+from impl.consensus.member import Member
 
 
 async def save_member(member: Member, application: str, path: Path) -> None:

@@ -16,9 +16,9 @@ from itertools import islice
 from typing import ClassVar
 from zlib import crc32
 
+from impl.consensus.storage.files import StorageError
 from impl.embedding.replay_marker import ReplayMarker, how_to_skip
 from impl.machine import Result
-from impl.storage.files import StorageError
 
 CHECK_TIME = 0
 """An entry with this time and no commands asks all members for a checksum.

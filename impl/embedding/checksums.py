@@ -20,10 +20,10 @@ from pathlib import Path
 
 import msgspec
 
+from impl.consensus.member import Member
+from impl.consensus.node.writes import command_of
+from impl.consensus.transport.wire import Checksum
 from impl.embedding.base_state_machine import CHECK_TIME, Application, Digest
-from impl.member import Member
-from impl.node.writes import command_of
-from impl.transport.wire import Checksum
 from spec.events import ClientRequest
 from spec.log import last_index
 from spec.recovery.identity import numbers_in

@@ -15,6 +15,7 @@ from zlib import crc32
 
 from msgspec.msgpack import Decoder, encode
 
+from impl.consensus.sessions import Sessions
 from impl.embedding import format_1, object_snapshots, result_encoding
 from impl.embedding.base_state_machine import Application, Digest, describe, is_local
 from impl.embedding.codec import descriptions
@@ -28,7 +29,6 @@ from impl.embedding.schema import Schema
 from impl.embedding.versions import Announcement, has_format_2
 from impl.errors import Unavailable
 from impl.machine import Failure, Result
-from impl.store.sessions import Sessions
 
 SPARE_BYTES = 1 << 30
 """A process that can still allocate this much is not short of memory."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from weakref import WeakSet
 
-from impl.member import Member
-from impl.storage.files import locked_descriptors
+from impl.consensus.member import Member
+from impl.consensus.storage.files import locked_descriptors
 
 _members: WeakSet[Member] = WeakSet()
 

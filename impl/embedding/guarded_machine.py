@@ -12,6 +12,7 @@ from zlib import crc32
 
 import msgspec
 
+from impl.consensus.storage.application_marker import REPLICA
 from impl.embedding.base_state_machine import Application, Digest, describe, is_local
 from impl.machine import (
     Failure,
@@ -21,7 +22,6 @@ from impl.machine import (
     decode_result,
     machine_time_ms,
 )
-from impl.storage.application_marker import REPLICA
 
 log = logging.getLogger(__name__)
 

@@ -7,7 +7,7 @@ replies are kept here, where members may differ in what they have dropped.
 
 from __future__ import annotations
 
-from impl.store.sessions import Sessions
+from impl.consensus.sessions import Sessions
 
 MAX_KEPT_BYTES = 16 << 20
 """Beyond this, the replies to the least recently active of the other members are dropped."""

@@ -11,9 +11,18 @@ from functools import partial
 from pathlib import Path
 from typing import Self
 
-from impl.clock.local import LoopClock
-from impl.config import tls
-from impl.config.settings import Settings, parse_seconds
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.config import tls
+from impl.consensus.config.settings import Settings, parse_seconds
+from impl.consensus.health_conditions import Problem
+from impl.consensus.member import TICK_S, Member, open_directory
+from impl.consensus.membership import recovery_commands
+from impl.consensus.membership.address_book import AddressBook, was_removed
+from impl.consensus.membership.change_commands import Refusal, wait_until
+from impl.consensus.membership.reachability import reaches_quorum
+from impl.consensus.node.node import Observer
+from impl.consensus.node.requests import Answer, Done, Outcome, outcome_of
+from impl.consensus.storage.files import StorageError, WrongOwner
 from impl.embedding.backups import save_member
 from impl.embedding.base_state_machine import Application
 from impl.embedding.checksums import DivergenceDetector
@@ -22,16 +31,7 @@ from impl.embedding.options import parse_indexes, parse_option, with_keyword_nam
 from impl.embedding.replay_marker import ReplayMarker
 from impl.embedding.startup import Candidates
 from impl.errors import ChangeRefused, OutcomeUnknown, Stopped, Unavailable
-from impl.health_conditions import Problem
 from impl.machine import StateMachine
-from impl.member import TICK_S, Member, open_directory
-from impl.membership import recovery_commands
-from impl.membership.address_book import AddressBook, was_removed
-from impl.membership.change_commands import Refusal, wait_until
-from impl.membership.reachability import reaches_quorum
-from impl.node.node import Observer
-from impl.node.requests import Answer, Done, Outcome, outcome_of
-from impl.storage.files import StorageError, WrongOwner
 from spec.log import last_index
 from spec.recovery.identity import numbers_in
 from spec.state import ServerId

@@ -10,11 +10,11 @@ from typing import cast
 
 from msgspec.msgpack import encode
 
+from impl.consensus.node.node import Node
+from impl.consensus.node.writes import commands_in
 from impl.embedding.dataclass_state_machine import ObjectMachine, repeatable
 from impl.embedding.exactly_once_calls import Caller
 from impl.locks import LockRequest
-from impl.node.node import Node
-from impl.node.writes import commands_in
 from spec.log import entry_at
 from spec.state import Command, Index
 

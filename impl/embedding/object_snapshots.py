@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.msgpack import Decoder, encode
 
+from impl.consensus.sessions import Packed
 from impl.embedding.base_state_machine import SLICE_BYTES
 from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
@@ -17,7 +18,6 @@ from impl.embedding.commands import NOW_MS
 from impl.embedding.internal_state import Coordination
 from impl.embedding.kept_replies import BySerial
 from impl.embedding.schema import Schema
-from impl.store.sessions import Packed
 
 T = TypeVar("T")
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from impl.backup import restore as directories
-from impl.backup.saved_snapshots import new_file, verify
-from impl.config.address import ConfigError
+from impl.consensus.backup import restore as directories
+from impl.consensus.backup.saved_snapshots import new_file, verify
+from impl.consensus.config.address import ConfigError
+from impl.consensus.membership.address_book import WithAddresses
 from impl.embedding.base_state_machine import Application
 from impl.embedding.dataclass_state_machine import ObjectMachine
 from impl.embedding.guarded_machine import GuardedMachine
 from impl.embedding.options import parse_indexes, settings_of
 from impl.embedding.schema import Schema
 from impl.machine import StateMachine
-from impl.membership.address_book import WithAddresses
 
 
 def backup_directory(

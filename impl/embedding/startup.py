@@ -8,12 +8,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from impl.config.address import ConfigError
-from impl.config.settings import Settings
+from impl.consensus.config.address import ConfigError
+from impl.consensus.config.settings import Settings
+from impl.consensus.member import Member
+from impl.consensus.storage.files import DirectoryInUse, exists
+from impl.consensus.storage.journal import read_owner
 from impl.embedding.options import settings_of
-from impl.member import Member
-from impl.storage.files import DirectoryInUse, exists
-from impl.storage.journal import read_owner
 
 log = logging.getLogger(__name__)
 

@@ -1,12 +1,10 @@
-"""The replicated key-value store: a deterministic state machine, without I/O.
+"""The key-value server: a member of ``impl.consensus`` that speaks Redis' protocol.
 
-Begin with ``store``. ``database`` has the keys and the operations on them, ``revisions`` the log's
-time, revisions and changes, ``sessions`` the results of retried commands, and ``cow_map`` a
-copy-on-write map for snapshots; ``glob`` and ``floats`` behave as in Redis. The leader checks
-``preconditions`` before a command enters the log, with the help of a ``dry_run``. Both see the
-store through its ``interface``. ``limits`` bounds the store's memory. ``operations`` has the
-decorators that declare an operation, and ``cost`` estimates the work of a batch.
+Reading order:
 
-``speculation`` is the state at the end of the leader's log, on which it executes the commands
-behind a ``batch_header`` in advance.
+1. ``data``       the keys and values, as a state machine
+2. ``redis``      the protocol, and the connections of clients
+3. ``scripting``  the worker process that runs Lua scripts
+4. ``server``     the server process, and its commands for operators
+5. ``cli``        ``raftctl``
 """

@@ -6,10 +6,10 @@ import asyncio
 
 import msgspec
 
-from impl.backup.restore import stopped
-from impl.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, verify
-from impl.config.address import parse_members
-from impl.server.offline_backup import restore
+from impl.consensus.backup.restore import stopped
+from impl.consensus.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, verify
+from impl.consensus.config.address import parse_members
+from impl.store.server.offline_backup import restore
 from impl.testing.nodes import ServerNode
 from impl.testing.situations import Situation
 from impl.testing.system_under_test import System

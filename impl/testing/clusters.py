@@ -9,9 +9,9 @@ from contextlib import suppress
 from itertools import count
 from typing import Generic, TypeVar
 
+from impl.consensus.membership import recovery_commands
+from impl.consensus.membership.change_commands import Refusal
 from impl.errors import OutcomeUnknown
-from impl.membership import recovery_commands
-from impl.membership.change_commands import Refusal
 from impl.testing.disks import Disks
 from impl.testing.final_checks import agree
 from impl.testing.names import DOMAIN

@@ -9,11 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from impl.member import TICK_S, open_directory
-from impl.storage.application_marker import bind_directory
-from impl.storage.files import DirectoryInUse
-from impl.storage.journal import requires_identity
-from impl.storage.snapshots import Reference
+from impl.consensus.member import TICK_S, open_directory
+from impl.consensus.storage.application_marker import bind_directory
+from impl.consensus.storage.files import DirectoryInUse
+from impl.consensus.storage.journal import requires_identity
+from impl.consensus.storage.snapshots import Reference
 from impl.testing.background import until
 from impl.testing.final_checks import RECOVERY_S
 from impl.testing.nodes import ServerNode

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
 from pathlib import Path
 
-from impl.node.compaction import CompactionLimits
-from impl.storage.files import locked_descriptors
-from impl.storage.snapshots import Reference
-from impl.storage.storage import WAL_BYTES
+from impl.consensus.node.compaction import CompactionLimits
+from impl.consensus.storage.files import locked_descriptors
+from impl.consensus.storage.snapshots import Reference
+from impl.consensus.storage.storage import WAL_BYTES
 from impl.testing.background import until
 from impl.testing.disk import LATENCY_S
 from impl.testing.log_capture import Log

@@ -12,11 +12,11 @@ import shutil
 from collections.abc import Callable
 from functools import partial
 
+from impl.consensus.transport.wire import PeerMessage
 from impl.testing.mistakes import copy_directory, copy_of
 from impl.testing.monitors.taps import tap
 from impl.testing.nodes import Node, ServerNode
 from impl.testing.system_under_test import NodeSelector, System
-from impl.transport.wire import PeerMessage
 from spec.log import last_index
 from spec.state import ServerId
 

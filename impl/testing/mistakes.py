@@ -10,7 +10,7 @@ import asyncio
 import shutil
 from pathlib import Path
 
-from impl.membership.admission import BOOTSTRAP_WAIT_S
+from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing import fencing_checks, procedures
 from impl.testing.nodes import ServerNode
 from impl.testing.system_under_test import NodeSelector, System

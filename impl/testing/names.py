@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from itertools import count
 
-from impl.transport.resolver import Resolver
+from impl.consensus.transport.resolver import Resolver
 
 DOMAIN = ".test"
 """Every name in this domain exists, and no other."""

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import AsyncExitStack, suppress
 from random import Random
 
-from impl.membership.admission import BOOTSTRAP_WAIT_S
+from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.background import until
 from impl.testing.clusters import PROCEDURE_S
 from impl.testing.nodes import ServerNode

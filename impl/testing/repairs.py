@@ -8,7 +8,7 @@ import shutil
 from collections.abc import Awaitable, Callable
 from random import Random
 
-from impl.storage.snapshots import Reference
+from impl.consensus.storage.snapshots import Reference
 from impl.testing import procedures
 from impl.testing.background import until
 from impl.testing.final_checks import RECOVERY_S, agree, check_quiet

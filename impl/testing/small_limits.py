@@ -7,7 +7,7 @@ from dataclasses import replace
 from random import Random
 from typing import Any
 
-from impl.server.limits import ServerLimits
+from impl.store.server.limits import ServerLimits
 
 ALWAYS: dict[str, list[float]] = {
     "node.compaction.entries": [6, 20, 60],

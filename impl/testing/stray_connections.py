@@ -11,11 +11,19 @@ from typing import Any
 
 from msgspec import msgpack
 
+from impl.consensus.transport.legacy import TIME_BIT
+from impl.consensus.transport.wire import (
+    HANDSHAKE,
+    LENGTH,
+    PEER,
+    ForwardDone,
+    ForwardFailed,
+    Hello,
+    Offer,
+)
 from impl.testing.disk import Disk
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Machine
-from impl.transport.legacy import TIME_BIT
-from impl.transport.wire import HANDSHAKE, LENGTH, PEER, ForwardDone, ForwardFailed, Hello, Offer
 from spec.messages import StaleTerm
 from spec.recovery.identity import Identity, Introduction
 from spec.state import Index, ServerId, Term

@@ -18,7 +18,7 @@ from itertools import count
 from random import Random
 from typing import Any
 
-from impl.storage.files import StorageError
+from impl.consensus.storage.files import StorageError
 from impl.testing.disk import Disk
 from impl.testing.threads import LockstepThreads
 

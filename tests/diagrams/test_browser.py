@@ -15,8 +15,8 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.support.ui import WebDriverWait
 
-from impl.cli.local_cluster import LocalCluster
-from impl.cli.local_cluster_page import LocalPage
+from impl.store.cli.local_cluster import LocalCluster
+from impl.store.cli.local_cluster_page import LocalPage
 from model_check.cli.explore import begin_run
 from model_check.diagrams.trace_export import write
 from model_check.explorer.scenarios import play, scenarios

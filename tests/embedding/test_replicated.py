@@ -83,7 +83,7 @@ def test_partitioned_leader_raises_outcome_unknown_and_then_unavailable():
 
 
 def test_call_succeeds_after_the_session_of_an_idle_member_has_expired(monkeypatch):
-    monkeypatch.setattr("impl.store.sessions.IDLE_MS", 1000)
+    monkeypatch.setattr("impl.consensus.sessions.IDLE_MS", 1000)
     with Simulation(Shop) as simulation:
         simulation.run(1, lambda shop: shop.call(Shop.add, "tea"))
         simulation.stop(2)

@@ -17,13 +17,13 @@ from typing import Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from impl import trace_recording
-from impl.backup import saved_snapshots
+from impl.consensus import trace_recording
+from impl.consensus.backup import saved_snapshots
+from impl.consensus.storage import journal
+from impl.consensus.transport import wire
 from impl.embedding import object_snapshots
-from impl.storage import journal
-from impl.store import store
-from impl.store.operations import OPERATIONS
-from impl.transport import wire
+from impl.store.data import store
+from impl.store.data.operations import OPERATIONS
 from model_check.cli.report import SCHEMA_VERSION
 from tests.promises import interfaces
 from tests.support.processes import ROOT

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl.store import sessions
+from impl.consensus import sessions
 from model_check.cli.command_line import main
 from model_check.cli.prove_sessions import verdict_of
 from model_check.raft.proof.prover import with_z3

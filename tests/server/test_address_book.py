@@ -9,9 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from impl.config.address import Address, ConfigError
-from impl.machine import Result, restore_at_once
-from impl.membership.address_book import (
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.membership.address_book import (
     FILE,
     MemberAddresses,
     WithAddresses,
@@ -19,6 +18,7 @@ from impl.membership.address_book import (
     load,
     save,
 )
+from impl.machine import Result, restore_at_once
 from impl.testing.filesystem import FileSystem
 from spec.state import ServerId
 

@@ -7,9 +7,9 @@ from contextlib import suppress
 
 import hiredis
 
-from impl.cli.bench import Load, _bench
-from impl.cli.common import ClusterAccess
-from impl.config.address import Address
+from impl.consensus.config.address import Address
+from impl.store.cli.bench import Load, _bench
+from impl.store.cli.common import ClusterAccess
 
 
 async def interrupt_bench(without_leader):

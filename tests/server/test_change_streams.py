@@ -8,10 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.machine import restore_at_once
-from impl.redis.change_stream import Watchers, Xread, parse
-from impl.redis.command_actions import ReadChanges
-from impl.store import revisions
-from impl.store.store import KeyValueStore
+from impl.store.data import revisions
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.change_stream import Watchers, Xread, parse
+from impl.store.redis.command_actions import ReadChanges
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 KEYS = st.sampled_from(["a", "a1", "a2", "b", "b1"])

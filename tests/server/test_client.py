@@ -20,12 +20,12 @@ from impl.client import (
     WatchTrimmed,
 )
 from impl.client.connection import Connection as ClientConnection
+from impl.consensus.sessions import EXPIRED
 from impl.machine import Failure
-from impl.redis.change_stream import Watchers
-from impl.redis.command_actions import Admin, Local, Read, ReadChanges, Write
-from impl.redis.connection import TOO_MANY
-from impl.store import revisions
-from impl.store.sessions import EXPIRED
+from impl.store.data import revisions
+from impl.store.redis.change_stream import Watchers
+from impl.store.redis.command_actions import Admin, Local, Read, ReadChanges, Write
+from impl.store.redis.connection import TOO_MANY
 from tests.support.redis_commands import Connection, Server
 
 T = TypeVar("T")

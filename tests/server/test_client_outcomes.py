@@ -15,7 +15,7 @@ import pytest
 
 from impl.client import Client, OutcomeUnknown, Transaction, Unavailable
 from impl.client import connection as client_side
-from impl.redis.command_actions import Admin
+from impl.store.redis.command_actions import Admin
 from tests.support.redis_commands import Connection, Server
 from tests.support.small_limits import shrink_store_limits
 

@@ -9,9 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from impl.clock.cluster import WAIT_FOR_ALL_S, ClusterClock
-from impl.clock.local import LoopClock
-from impl.transport.wire import TimeRequest, TimeUnsupported
+from impl.consensus.clock.cluster import WAIT_FOR_ALL_S, ClusterClock
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.transport.wire import TimeRequest, TimeUnsupported
 from spec.state import Configuration, ServerId
 
 START_MS = 1_700_000_000_000

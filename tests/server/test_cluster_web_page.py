@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from impl.cli.local_cluster_page import LocalPage
+from impl.store.cli.local_cluster_page import LocalPage
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from click.testing import CliRunner
 
-from impl.cli.host_commands import config_check
+from impl.store.cli.host_commands import config_check
 
 
 @pytest.mark.parametrize(("heartbeat", "warns"), [("40ms", False), ("50ms", False), ("75ms", True)])

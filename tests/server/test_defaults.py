@@ -17,7 +17,7 @@ from types import ModuleType
 import pytest
 
 import impl
-from impl.config.settings import Settings, show
+from impl.consensus.config.settings import Settings, show
 
 FILE = Path(__file__).parent / "data" / "defaults.txt"
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from impl.redis.command_actions import pack
-from impl.store.limits import StoreLimits
-from impl.store.store import NEWEST, KeyValueStore
+from impl.store.data.limits import StoreLimits
+from impl.store.data.store import NEWEST, KeyValueStore
+from impl.store.redis.command_actions import pack
 
 KEYS = b"long", b"expiring", b"missing"
 EXPIRES_AT = 100

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import redis
 
-from impl.transport.wire import LENGTH
+from impl.consensus.transport.wire import LENGTH
 from tests.support.processes import PATIENCE_S, Node, Nodes, eventually, limit_files
 from tests.support.redis_commands import encoded
 

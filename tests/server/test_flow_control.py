@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from impl.node.flow_control import FlowControl
-from impl.node.limits import Limits
+from impl.consensus.node.flow_control import FlowControl
+from impl.consensus.node.limits import Limits
 from spec.raft import SERVER
 from tests.support.spec_cluster import S1, S2, S3, Cluster, leader_role
 

@@ -15,7 +15,7 @@ import redis
 from click.testing import CliRunner
 
 from impl.__main__ import main
-from impl.cli.local_cluster import LocalCluster
+from impl.store.cli.local_cluster import LocalCluster
 from tests.support.processes import PATIENCE_S, ROOT, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]

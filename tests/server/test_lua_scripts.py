@@ -17,14 +17,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from impl.consensus.node.requests import Answer, Done
 from impl.machine import Result, decode_result
-from impl.node.requests import Answer, Done
-from impl.redis import scripts
-from impl.redis.command_actions import Script
-from impl.redis.commands.server import KNOWN
-from impl.redis.script_workers import Ask, Job, Process, ScriptResult, WorkerPool
-from impl.redis.scripts import ATTEMPTS
-from impl.store.database import Record
+from impl.store.data.database import Record
+from impl.store.redis import scripts
+from impl.store.redis.command_actions import Script
+from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.script_workers import Ask, Job, Process, ScriptResult, WorkerPool
+from impl.store.redis.scripts import ATTEMPTS
 from tests.support.redis_commands import (
     DATA_COMMANDS,
     Connection,

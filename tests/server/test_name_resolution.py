@@ -9,10 +9,10 @@ import threading
 import pytest
 import uvloop
 
-from impl.config.address import Address
-from impl.transport import resolver
-from impl.transport.endpoint import PeerLimits, Security
-from impl.transport.peers import Peers
+from impl.consensus.config.address import Address
+from impl.consensus.transport import resolver
+from impl.consensus.transport.endpoint import PeerLimits, Security
+from impl.consensus.transport.peers import Peers
 from tests.support.processes import PATIENCE_S, free_port
 
 

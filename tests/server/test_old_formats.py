@@ -15,12 +15,12 @@ from pathlib import Path
 import pytest
 import redis
 
-from impl.backup.restore import stopped
-from impl.backup.saved_snapshots import verify
-from impl.config.address import Address
+from impl.consensus.backup.restore import stopped
+from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.config.address import Address
+from impl.consensus.membership.address_book import WithAddresses
 from impl.machine import Result
-from impl.membership.address_book import WithAddresses
-from impl.server.offline_backup import read_state, restore
+from impl.store.server.offline_backup import read_state, restore
 from spec.state import ServerId
 from tests.support.directories import replayed
 from tests.support.processes import Node, eventually

@@ -17,8 +17,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from impl.backup.saved_snapshots import verify
-from impl.server.offline_backup import read_state
+from impl.consensus.backup.saved_snapshots import verify
+from impl.store.server.offline_backup import read_state
 from tests.support.processes import PATIENCE_S, SLOW, Node, Nodes, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -253,7 +253,7 @@ def test_cluster_works_with_mutual_tls_and_a_client_password(tmp_path: Path) -> 
 
 def _a_client_cannot_speak_to_a_peer_port(cluster: Nodes, certificates: Path) -> None:
     """Assert that a certificate from the same CA is rejected if it names no member."""
-    from impl.transport.wire import HANDSHAKE, VERSION, Hello
+    from impl.consensus.transport.wire import HANDSHAKE, VERSION, Hello
     from spec.state import ServerId
 
     hello = Hello(version=VERSION, cluster_id="raft", sender=ServerId(2), receiver=ServerId(1))

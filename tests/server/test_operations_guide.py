@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from impl.cli.local_cluster import is_free
+from impl.store.cli.local_cluster import is_free
 from tests.support.doc_runner import ROOT, Command, commands, shell
 from tests.support.processes import PORTS
 

@@ -19,23 +19,16 @@ from unittest.mock import AsyncMock
 import msgspec
 import pytest
 
-from impl.config.address import Address
-from impl.config.dev_certificates import make_development_certificates
-from impl.config.tls import Contexts, Files
-from impl.node.node import Node
-from impl.redis.change_stream import Watchers
-from impl.redis.listener import OTHER_FILES, ClientListener, raise_file_limit
-from impl.redis.services import ClientLimits
-from impl.store.store import KeyValueStore
-from impl.testing.disk import Disk
-from impl.testing.network import NetworkLoop
-from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine
-from impl.transport.endpoint import PeerLimits, Security
-from impl.transport.handshake import RejectReason
-from impl.transport.legacy import for_version, unwrapped
-from impl.transport.links import KEEP_ALIVE
-from impl.transport.peers import Peers
-from impl.transport.wire import (
+from impl.consensus.config.address import Address
+from impl.consensus.config.dev_certificates import make_development_certificates
+from impl.consensus.config.tls import Contexts, Files
+from impl.consensus.node.node import Node
+from impl.consensus.transport.endpoint import PeerLimits, Security
+from impl.consensus.transport.handshake import RejectReason
+from impl.consensus.transport.legacy import for_version, unwrapped
+from impl.consensus.transport.links import KEEP_ALIVE
+from impl.consensus.transport.peers import Peers
+from impl.consensus.transport.wire import (
     HANDSHAKE,
     LENGTH,
     NEWEST,
@@ -47,6 +40,13 @@ from impl.transport.wire import (
     Offer,
     PeerMessage,
 )
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.change_stream import Watchers
+from impl.store.redis.listener import OTHER_FILES, ClientListener, raise_file_limit
+from impl.store.redis.services import ClientLimits
+from impl.testing.disk import Disk
+from impl.testing.network import NetworkLoop
+from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine
 from spec.messages import AppendEntriesMismatch, TimeoutNow
 from spec.state import Index, ServerId, Term
 from tests.support.processes import free_port

@@ -6,10 +6,10 @@ import asyncio
 from types import SimpleNamespace
 from typing import cast
 
-from impl.config.address import Address
-from impl.transport.endpoint import PeerLimits, Security
-from impl.transport.links import Link, Outgoing
-from impl.transport.peers import Peers
+from impl.consensus.config.address import Address
+from impl.consensus.transport.endpoint import PeerLimits, Security
+from impl.consensus.transport.links import Link, Outgoing
+from impl.consensus.transport.peers import Peers
 from spec.state import ServerId
 
 

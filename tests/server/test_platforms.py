@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from impl.storage.files import sync
+from impl.consensus.storage.files import sync
 from tests.support.doc_runner import ROOT
 
 
@@ -51,7 +51,7 @@ def run_module(prelude: str, module: str) -> subprocess.CompletedProcess[str]:
 
 def test_scripts_run_where_the_address_space_cannot_be_limited() -> None:
     prelude = "import resource\nresource.setrlimit = lambda *_: int('refused')"
-    done = run_module(prelude, "impl.scripting.lua")
+    done = run_module(prelude, "impl.store.scripting.lua")
     assert (done.returncode, done.stderr) == (0, "")
 
 

@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from impl.storage import files, journal, storage
-from impl.storage.files import DiskFull, StorageError
-from impl.storage.journal import PersistentState
-from impl.storage.snapshots import SnapshotFiles
-from impl.storage.storage import SqliteStorage
+from impl.consensus.storage import files, journal, storage
+from impl.consensus.storage.files import DiskFull, StorageError
+from impl.consensus.storage.journal import PersistentState
+from impl.consensus.storage.snapshots import SnapshotFiles
+from impl.consensus.storage.storage import SqliteStorage
 from impl.testing.filesystem import FileSystem
 from spec.events import Persist, PersistSnapshot
 from tests.server.test_storage import (

@@ -10,8 +10,8 @@ import redis
 from click.testing import CliRunner
 
 from impl.__main__ import main
-from impl.config.dev_certificates import make_development_certificates
-from impl.config.memory_budget import Shares
+from impl.consensus.config.dev_certificates import make_development_certificates
+from impl.consensus.config.memory_budget import Shares
 from tests.support.processes import PATIENCE_S, Nodes
 
 
@@ -51,7 +51,7 @@ def test_a_budget_that_follows_the_advice_is_accepted(flags: str) -> None:
 
 
 def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monkeypatch) -> None:
-    monkeypatch.setattr("impl.config.settings.available_memory", lambda: 128 << 20)
+    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 128 << 20)
     done = check()
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
     assert f"max-client-memory = {16 << 20} " in done.stdout, "the largest value must fit"
@@ -59,7 +59,7 @@ def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monk
 
 
 def test_only_a_given_budget_lowers_the_quota_for_large_values(monkeypatch) -> None:
-    monkeypatch.setattr("impl.config.settings.available_memory", lambda: 512 << 20)
+    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 512 << 20)
     warning = check().stderr
     assert "with maxmemory 96M" in warning
     assert "lower maxmemory to 72M" in warning

@@ -12,7 +12,7 @@ import pytest
 import redis
 from click.testing import CliRunner
 
-from impl.cli.redis_import import BATCH_BYTES, Copy, import_command
+from impl.store.cli.redis_import import BATCH_BYTES, Copy, import_command
 from tests.support.processes import PATIENCE_S, Nodes, free_port
 from tests.support.redis_commands import real_redis
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import hiredis
 import pytest
 
-from impl.redis.commands import command_info
-from impl.redis.commands.data import COMMANDS
-from impl.redis.commands.server import KNOWN
-from impl.redis.commands.syntax import OptionReader, parse
+from impl.store.redis.commands import command_info
+from impl.store.redis.commands.data import COMMANDS
+from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.commands.syntax import OptionReader, parse
 from tests.support.redis_commands import Server, Words, ask, real_redis
 
 needs_redis = pytest.mark.skipif(

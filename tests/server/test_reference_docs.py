@@ -12,9 +12,9 @@ from dataclasses import MISSING, fields, replace
 import pytest
 from prometheus_client.core import Metric
 
-from impl.config.settings import Settings, show
-from impl.health.metrics import Metrics
-from impl.health_conditions import KINDS
+from impl.consensus.config.settings import Settings, show
+from impl.consensus.health.metrics import Metrics
+from impl.consensus.health_conditions import KINDS
 from tests.server.test_metrics import FULL, STATUS, FakeNode
 from tests.support.doc_runner import ROOT, check_generated
 

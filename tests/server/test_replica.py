@@ -90,8 +90,8 @@ def test_a_cancelled_write_does_not_affect_others(tmp_path: Path) -> None:
 def test_importing_replica_does_not_import_the_redis_server() -> None:
     code = "import sys, impl.replica; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", code], text=True).split()
-    assert "impl.member" in loaded
-    others = ("aiohttp", "prometheus_client", "hiredis", "lupa", "impl.redis", "impl.store")
+    assert "impl.consensus.member" in loaded
+    others = ("aiohttp", "prometheus_client", "hiredis", "lupa", "impl.store")
     assert not [name for name in loaded if name.startswith(others)]
 
 

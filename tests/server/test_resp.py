@@ -16,19 +16,19 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.machine import Failure
-from impl.redis import parser as resp_parser
-from impl.redis import transactions
-from impl.redis.client_memory_limit import UNCOUNTED, ClientMemory
-from impl.redis.client_registry import ClientRegistry
-from impl.redis.command_actions import Admin, Local, Read, Write
-from impl.redis.commands.server import KNOWN
-from impl.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
-from impl.redis.parser import ExactParser, Parser, ProtocolError
-from impl.redis.replies import encode
-from impl.redis.script_workers import Job
-from impl.redis.session import Session
-from impl.scripting.lua import Interpreter
-from impl.store import revisions
+from impl.store.data import revisions
+from impl.store.redis import parser as resp_parser
+from impl.store.redis import transactions
+from impl.store.redis.client_memory_limit import UNCOUNTED, ClientMemory
+from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.command_actions import Admin, Local, Read, Write
+from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
+from impl.store.redis.parser import ExactParser, Parser, ProtocolError
+from impl.store.redis.replies import encode
+from impl.store.redis.script_workers import Job
+from impl.store.redis.session import Session
+from impl.store.scripting.lua import Interpreter
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 WORDS = st.lists(

@@ -22,23 +22,23 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from impl.__main__ import main
-from impl.backup.restore import stopped
-from impl.backup.saved_snapshots import SnapshotMetadata, head, new_file, verify
-from impl.backup.snapshot_download import PIECE_BYTES, Exports, describe
-from impl.clock.local import LoopClock
-from impl.config.address import Address
-from impl.health.status import Status
+from impl.consensus.backup.restore import stopped
+from impl.consensus.backup.saved_snapshots import SnapshotMetadata, head, new_file, verify
+from impl.consensus.backup.snapshot_download import PIECE_BYTES, Exports, describe
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.config.address import Address
+from impl.consensus.health.status import Status
+from impl.consensus.membership.address_book import MemberAddresses, WithAddresses
+from impl.consensus.node.compaction import Compaction, CompactionLimits
+from impl.consensus.node.writes import command_of
+from impl.consensus.storage.files import StorageDamaged, StorageError
+from impl.consensus.storage.snapshots import ChunkWriter
+from impl.consensus.storage.storage import open_storage
+from impl.consensus.storage.writer_threads import SnapshotThread
 from impl.machine import Failure, StateMachine
-from impl.membership.address_book import MemberAddresses, WithAddresses
-from impl.node.compaction import Compaction, CompactionLimits
-from impl.node.writes import command_of
-from impl.server.offline_backup import read_state, restore
-from impl.server.raft_commands import Administration
-from impl.storage.files import StorageDamaged, StorageError
-from impl.storage.snapshots import ChunkWriter
-from impl.storage.storage import open_storage
-from impl.storage.writer_threads import SnapshotThread
-from impl.store.store import KeyValueStore
+from impl.store.data.store import KeyValueStore
+from impl.store.server.offline_backup import read_state, restore
+from impl.store.server.raft_commands import Administration
 from spec._util.persistent_sequence import Entries
 from spec.events import PersistEntries, PersistTermAndVote
 from spec.raft import recover
@@ -209,8 +209,8 @@ def test_a_forged_huge_length_allocates_no_memory(tmp_path: Path) -> None:
 import resource
 resource.setrlimit(resource.RLIMIT_AS, (1 << 30, 1 << 30))
 from pathlib import Path
-from impl.server.offline_backup import read_state
-from impl.backup.saved_snapshots import verify
+from impl.store.server.offline_backup import read_state
+from impl.consensus.backup.saved_snapshots import verify
 try:
     read_state(verify(Path({str(path)!r})))
 except Exception as error:
@@ -358,7 +358,9 @@ def test_snapshot_of_a_stopped_node_includes_its_whole_log(
         each.chmod(0o500)
     directory.chmod(0o500)
     before = {each: each.stat().st_mtime_ns for each in directory.rglob("*")}
-    monkeypatch.setattr("impl.backup.restore.os.access", lambda path, _: path != directory)
+    monkeypatch.setattr(
+        "impl.consensus.backup.restore.os.access", lambda path, _: path != directory
+    )
     words[2] = str(tmp_path / "rescued")
     rescued = run.invoke(main, words)
     assert rescued.exit_code == 0, rescued.output
@@ -474,7 +476,7 @@ def test_a_failed_export_does_not_block_the_next_one(
         asyncio.run(exports_of(node, tmp_path).take())
     node.index = 7
     full = Path("/dev/full").open("wb")  # noqa: SIM115 (closed by what fails to write)
-    monkeypatch.setattr("impl.backup.snapshot_download.TemporaryFile", lambda **_: full)
+    monkeypatch.setattr("impl.consensus.backup.snapshot_download.TemporaryFile", lambda **_: full)
     with pytest.raises(StorageError, match="No space left"):
         asyncio.run(exports_of(node, tmp_path).take())
     assert node.ended == 3
@@ -565,7 +567,7 @@ def test_an_idle_export_is_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
         about = await exports.take()
         exports.close_idle()
         assert exports.read(about.sha256, 0)
-        monkeypatch.setattr("impl.backup.snapshot_download.IDLE_S", -1.0)
+        monkeypatch.setattr("impl.consensus.backup.snapshot_download.IDLE_S", -1.0)
         exports.close_idle()
         return exports.read(about.sha256, 0)
 

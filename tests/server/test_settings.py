@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from impl.config.address import Address, ConfigError
-from impl.config.settings import ResolvedSettings, configure, read_password
-from impl.member import check_first_members, first_members
-from impl.server.server import listening
-from impl.storage.journal import PersistentState
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.settings import ResolvedSettings, configure, read_password
+from impl.consensus.member import check_first_members, first_members
+from impl.consensus.storage.journal import PersistentState
+from impl.store.server.server import listening
 from spec.state import Configuration, ServerId, Term
 
 NEEDED = {"member": "1", "data_dir": "/d", "members": "1=127.0.0.1:7001,2=127.0.0.1:7002"}

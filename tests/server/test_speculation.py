@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from impl.redis.command_actions import pack
-from impl.store.limits import StoreLimits
-from impl.store.speculation import SpeculativeStore
-from impl.store.store import KeyValueStore
+from impl.store.data.limits import StoreLimits
+from impl.store.data.speculation import SpeculativeStore
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.command_actions import pack
 
 KEYS = [b"a", b"b", b"c"]
 ON_KEYS = [

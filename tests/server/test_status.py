@@ -10,7 +10,7 @@ import hiredis
 import pytest
 
 from impl.client import Client
-from impl.server.server import Server
+from impl.store.server.server import Server
 from impl.testing import Operator, simulate
 from spec.log import last_index
 

@@ -19,9 +19,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl.storage.files import DirectoryInUse, DiskFull, StorageDamaged, StorageError
-from impl.storage.journal import PersistentState
-from impl.storage.storage import SqliteStorage, open_storage
+from impl.consensus.storage.files import DirectoryInUse, DiskFull, StorageDamaged, StorageError
+from impl.consensus.storage.journal import PersistentState
+from impl.consensus.storage.storage import SqliteStorage, open_storage
 from impl.testing.filesystem import BASE_VFS
 from spec.driver.disk import Image, stored
 from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAndVote
@@ -628,7 +628,7 @@ def test_a_snapshot_is_made_durable_in_small_steps(
 ) -> None:
     """A journal write then waits for at most one step."""
     storage, sizes = opened(directory), [0]
-    monkeypatch.setattr("impl.storage.snapshots._STEP", 10_000)
+    monkeypatch.setattr("impl.consensus.storage.snapshots._STEP", 10_000)
     monkeypatch.setattr(os, "fsync", lambda file: sizes.append(os.fstat(file).st_size))
     writer = storage.begin_snapshot()
     for _ in range(100):

@@ -19,15 +19,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl import background_free
+from impl.consensus import background_free, sessions
+from impl.consensus.sessions import EXPIRED
 from impl.machine import Failure, Result, decode_result, encode_result, restore_at_once
-from impl.redis.commands.data import COMMANDS
-from impl.store import cow_map, database, revisions, sessions, store
-from impl.store.cow_map import ShardedMap
-from impl.store.glob import matcher, matches
-from impl.store.limits import StoreLimits
-from impl.store.sessions import EXPIRED
-from impl.store.store import KeyValueStore
+from impl.store.data import cow_map, database, revisions, store
+from impl.store.data.cow_map import ShardedMap
+from impl.store.data.glob import matcher, matches
+from impl.store.data.limits import StoreLimits
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.commands.data import COMMANDS
 from impl.testing.final_checks import state_of
 from spec.driver.sessions import ClientCommand, StateMachine, apply_command
 from spec.state import ClientId, RequestId

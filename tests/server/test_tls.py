@@ -20,13 +20,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from cryptography.x509.oid import NameOID
 
-from impl.cli.common import ClusterAccess, tls_context
 from impl.client.failover import Unreachable
-from impl.config.address import Address, ConfigError
-from impl.config.dev_certificates import make_development_certificates
-from impl.config.tls import Contexts, Files, Validity, names_member
-from impl.health.checks import check_certificates
-from impl.redis.tls_layer import TlsLayer
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.dev_certificates import make_development_certificates
+from impl.consensus.config.tls import Contexts, Files, Validity, names_member
+from impl.consensus.health.checks import check_certificates
+from impl.store.cli.common import ClusterAccess, tls_context
+from impl.store.redis.tls_layer import TlsLayer
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)

@@ -13,8 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from impl.storage.files import DirectoryInUse
-from impl.trace_recording import RECORD, RULES, Ended, Happened, Recorder, files_in, records_in
+from impl.consensus.storage.files import DirectoryInUse
+from impl.consensus.trace_recording import (
+    RECORD,
+    RULES,
+    Ended,
+    Happened,
+    Recorder,
+    files_in,
+    records_in,
+)
 from model_check.cli.command_line import main
 from model_check.diagrams.timeline import timeline_of
 from model_check.model import AnyStep
@@ -169,7 +177,7 @@ def test_replay_covers_every_recorded_event(tmp_path, capsys, monkeypatch, batch
 
 def test_a_file_missing_from_the_middle_of_a_record_is_detected(tmp_path, monkeypatch):
     """Only the first file after a start is marked as such; any other must have a predecessor."""
-    monkeypatch.setattr("impl.trace_recording.BATCH_EVENTS", 8)
+    monkeypatch.setattr("impl.consensus.trace_recording.BATCH_EVENTS", 8)
     record_run(tmp_path, partial(lose_a_leader, commands=30), max_bytes=20_000)
     files = [file for _, file in files_in(tmp_path / "n1")]
     assert len(files) > 2
@@ -412,8 +420,8 @@ def test_recorder_buffers_events_while_the_disk_is_full(tmp_path, monkeypatch):
             return super().write(data[:taken])
 
     monkeypatch.setattr(Path, "open", lambda path, mode, **_: Disk(path, mode))
-    monkeypatch.setattr("impl.trace_recording.RETRY_S", 0.01)
-    monkeypatch.setattr("impl.trace_recording.BATCH_EVENTS", 8)
+    monkeypatch.setattr("impl.consensus.trace_recording.RETRY_S", 0.01)
+    monkeypatch.setattr("impl.consensus.trace_recording.BATCH_EVENTS", 8)
     events = record_run(tmp_path, pause_s=0.5)
     found = replay([tmp_path])
     assert (found.unexplained, found.violation, found.events, free_bytes) == ("", None, events, [])

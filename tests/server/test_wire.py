@@ -13,8 +13,8 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from impl.transport.legacy import TIME_BIT, for_version, unwrapped
-from impl.transport.wire import (
+from impl.consensus.transport.legacy import TIME_BIT, for_version, unwrapped
+from impl.consensus.transport.wire import (
     HANDSHAKE,
     LENGTH,
     PEER,

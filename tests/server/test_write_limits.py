@@ -9,13 +9,13 @@ from itertools import product
 import pytest
 
 from impl.client.connection import encode
-from impl.redis.command_actions import Write, pack
-from impl.redis.commands.data import COMMANDS, Refused
-from impl.redis.commands.server import KNOWN
-from impl.redis.session import Session
-from impl.store.database import EXPIRY_BYTES, KEY_BYTES
-from impl.store.operations import OPERATIONS, Stores, stored_by
-from impl.store.store import KeyValueStore
+from impl.store.data.database import EXPIRY_BYTES, KEY_BYTES
+from impl.store.data.operations import OPERATIONS, Stores, stored_by
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.command_actions import Write, pack
+from impl.store.redis.commands.data import COMMANDS, Refused
+from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.session import Session
 
 MAX_VALUE = 1000
 WORDS = b"long", b"missing", b"1", b"100000", b"1e2000"

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.storage.files import DiskFull, StorageError
-from impl.storage.writer_threads import DiskThread
+from impl.consensus.storage.files import DiskFull, StorageError
+from impl.consensus.storage.writer_threads import DiskThread
 
 
 @pytest.mark.parametrize(

@@ -11,13 +11,13 @@ from contextlib import ExitStack
 from unittest.mock import patch
 
 from impl.client.connection import encode
-from impl.node.compaction import CompactionLimits
-from impl.node.limits import Limits
-from impl.node.requests import Done, NotDone
-from impl.redis.commands.server import KNOWN
-from impl.redis.session import Session
-from impl.server.limits import ServerLimits
-from impl.store.limits import StoreLimits
+from impl.consensus.node.compaction import CompactionLimits
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.requests import Done, NotDone
+from impl.store.data.limits import StoreLimits
+from impl.store.redis.commands.server import KNOWN
+from impl.store.redis.session import Session
+from impl.store.server.limits import ServerLimits
 from impl.testing import Operator, ServerNode, agree, check_replicas, network, simulate
 from impl.testing.linearizability import NEVER, Operation, broken_keys
 from impl.testing.properties import Monitor

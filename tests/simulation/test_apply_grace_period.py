@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.node import apply_grace_period as grace
-from impl.node.applying import Applier
-from impl.node.limits import Limits
+from impl.consensus.node import apply_grace_period as grace
+from impl.consensus.node.applying import Applier
+from impl.consensus.node.limits import Limits
 from spec.log import last_index
 from spec.state import Server, ServerId
 from tests.simulation.scripted_cluster import ScriptedCluster

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from impl.node.limits import Limits
-from impl.node.pacing import FULL_BATCH
-from impl.node.requests import Done, NotDone
-from impl.redis.batching import Batcher
-from impl.redis.fair_scheduling import LARGE
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.pacing import FULL_BATCH
+from impl.consensus.node.requests import Done, NotDone
+from impl.store.redis.batching import Batcher
+from impl.store.redis.fair_scheduling import LARGE
 from spec.log import last_index
 from tests.simulation.scripted_cluster import ScriptedCluster, command
 

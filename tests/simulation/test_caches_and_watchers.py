@@ -8,7 +8,7 @@ import hiredis
 import pytest
 
 from impl.client.connection import encode
-from impl.store import revisions
+from impl.store.data import revisions
 from tests.simulation.test_clock_faults import pipeline
 
 

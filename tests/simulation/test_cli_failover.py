@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from impl.backup.saved_snapshots import verify
-from impl.cli.common import ClusterAccess, NotReached, OutcomeUnknown, ask_any
-from impl.cli.snapshots import _fetch
 from impl.client import Client
 from impl.client.connection import Connection
-from impl.config.address import Address
+from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.config.address import Address
+from impl.store.cli.common import ClusterAccess, NotReached, OutcomeUnknown, ask_any
+from impl.store.cli.snapshots import _fetch
 from impl.testing import Operator, ServerNode
 
 

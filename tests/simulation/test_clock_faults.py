@@ -8,8 +8,8 @@ from contextlib import closing
 import pytest
 
 from impl.client.connection import Connection, encode
-from impl.server.limits import ServerLimits
-from impl.store.limits import StoreLimits
+from impl.store.data.limits import StoreLimits
+from impl.store.server.limits import ServerLimits
 from impl.testing import agree, check_replicas
 from tests.simulation.test_lost_data import until
 

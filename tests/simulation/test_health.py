@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from impl.health.readiness import why_not_ready
+from impl.consensus.health.readiness import why_not_ready
 from impl.testing import Operator, ServerNode
 
 

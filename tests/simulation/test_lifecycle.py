@@ -140,7 +140,7 @@ def test_a_learner_that_has_caught_up_no_longer_reports_its_lost_disk(run_scenar
 @pytest.fixture
 def restores_without_id(monkeypatch) -> None:
     """Restore as release 0.4 did."""
-    monkeypatch.setattr("impl.backup.restore.store_identity", lambda *_: None)
+    monkeypatch.setattr("impl.consensus.backup.restore.store_identity", lambda *_: None)
 
 
 @pytest.mark.usefixtures("restores_without_id")

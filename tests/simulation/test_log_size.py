@@ -8,15 +8,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
-from impl.node.limits import Limits
-from impl.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
-from impl.storage.files import StorageError
-from impl.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
-from impl.store import database
-from impl.store.limits import StoreLimits
-from impl.store.store import KeyValueStore
-from impl.transport.wire import FetchSnapshot, SnapshotPiece
+from impl.consensus.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
+from impl.consensus.storage.files import StorageError
+from impl.consensus.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
+from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
+from impl.store.data import database
+from impl.store.data.limits import StoreLimits
+from impl.store.data.store import KeyValueStore
 from spec.log import base_index, last_index
 from spec.messages import InstallSnapshot
 from spec.state import (

@@ -8,9 +8,9 @@ import tracemalloc
 import pytest
 
 from impl.client import Client
-from impl.config.address import ConfigError
-from impl.config.memory_budget import Shares, available_memory
-from impl.config.settings import flags_from_keywords
+from impl.consensus.config.address import ConfigError
+from impl.consensus.config.memory_budget import Shares, available_memory
+from impl.consensus.config.settings import flags_from_keywords
 from impl.testing import agree, check_replicas
 from tests.simulation.test_clock_faults import pipeline
 
@@ -238,7 +238,7 @@ def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> N
 
 
 def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> None:
-    monkeypatch.setattr("impl.node.compaction.SMALLEST_LOG", 0)
+    monkeypatch.setattr("impl.consensus.node.compaction.SMALLEST_LOG", 0)
 
     async def scenario(operator, node):
         for _ in range(30):

@@ -9,16 +9,16 @@ import pytest
 from msgspec import DecodeError
 
 from impl.client.connection import Connection, encode
+from impl.consensus.transport.wire import NEWEST
 from impl.machine import restore_at_once
-from impl.redis import session
-from impl.redis.command_actions import pack
-from impl.redis.commands.data import table
-from impl.store import database
-from impl.store.operations import OPERATIONS, write
-from impl.store.store import KeyValueStore
+from impl.store.data import database
+from impl.store.data.operations import OPERATIONS, write
+from impl.store.data.store import KeyValueStore
+from impl.store.redis import session
+from impl.store.redis.command_actions import pack
+from impl.store.redis.commands.data import table
 from impl.testing import ServerNode, agree, simulate
 from impl.testing.network import NetworkLoop
-from impl.transport.wire import NEWEST
 
 MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
 

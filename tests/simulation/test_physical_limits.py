@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from benchmarks.latency import HARDWARE, KINDS, Hardware, lock_hand_over, store_on
-from impl.transport.wire import Wire
+from impl.consensus.transport.wire import Wire
 from spec.messages import AppendEntriesSuccess
 
 KIND = {kind.name: kind for kind in KINDS}

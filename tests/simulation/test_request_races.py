@@ -7,12 +7,12 @@ from random import Random
 
 import pytest
 
-from impl.node.limits import Limits
-from impl.node.persistence import STUCK_S
-from impl.node.requests import Done, NotDone, Unknown
-from impl.store.preconditions import conditional
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.persistence import STUCK_S
+from impl.consensus.node.requests import Done, NotDone, Unknown
+from impl.consensus.transport.wire import Impossible
+from impl.store.data.preconditions import conditional
 from impl.testing.linearizability import NEVER
-from impl.transport.wire import Impossible
 from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse, TimeoutNow
 from tests.simulation.scripted_cluster import TINY_LIMITS, ScriptedCluster, command

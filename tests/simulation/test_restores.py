@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-from impl.backup.saved_snapshots import verify
-from impl.cli.cluster_commands import _health_row, _status_of_all
-from impl.cli.common import ClusterAccess
-from impl.cli.snapshots import _fetch
 from impl.client import Client
-from impl.config.address import Address, parse_members
-from impl.server.offline_backup import restore
+from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.config.address import Address, parse_members
+from impl.store.cli.cluster_commands import _health_row, _status_of_all
+from impl.store.cli.common import ClusterAccess
+from impl.store.cli.snapshots import _fetch
+from impl.store.server.offline_backup import restore
 from impl.testing import Operator, ServerNode
 from tests.simulation.test_lost_data import all_have, start, until, wipe
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from impl.backup.saved_snapshots import verify
-from impl.cli.common import ClusterAccess
-from impl.cli.snapshots import _fetch
-from impl.config.address import Address, parse_members
-from impl.server.offline_backup import restore
+from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.config.address import Address, parse_members
+from impl.store.cli.common import ClusterAccess
+from impl.store.cli.snapshots import _fetch
+from impl.store.server.offline_backup import restore
 from impl.testing import Operator, ServerNode, agree
 
 

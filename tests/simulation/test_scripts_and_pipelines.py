@@ -13,10 +13,10 @@ from random import Random
 import pytest
 
 from impl.client.connection import Connection
-from impl.redis import entry_preparation
-from impl.redis.prepared_batches import PreparedBatch
-from impl.redis.script_workers import QUICK_S, TIMED_OUT
-from impl.store.batch_header import PREPARED_SINCE
+from impl.store.data.batch_header import PREPARED_SINCE
+from impl.store.redis import entry_preparation
+from impl.store.redis.prepared_batches import PreparedBatch
+from impl.store.redis.script_workers import QUICK_S, TIMED_OUT
 from impl.testing import network
 from impl.testing.nodes import InProcess
 from spec.log import last_index

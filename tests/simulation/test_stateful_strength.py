@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 from hypothesis.stateful import initialize
 
-from impl.node.node import Node
-from impl.redis.connection import ClientConnection
+from impl.consensus.node.node import Node
+from impl.store.redis.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
 from impl.testing.deployment import Deployment

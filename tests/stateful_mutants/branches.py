@@ -13,7 +13,12 @@ from pathlib import Path
 
 from coverage import Coverage
 
-PACKAGES = "impl.node", "impl.storage", "impl.membership", "impl.transport"
+PACKAGES = (
+    "impl.consensus.node",
+    "impl.consensus.storage",
+    "impl.consensus.membership",
+    "impl.consensus.transport",
+)
 EXCLUDED = [r"(case _:\s+)?assert_never\(", "if TYPE_CHECKING:"]
 GOAL = 0.9
 

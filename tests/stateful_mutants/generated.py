@@ -9,7 +9,7 @@ from random import Random
 from tests.mutants import ROOT, Patch
 from tests.stateful_mutants import Bug
 
-FOLDERS = "impl/node", "impl/storage", "impl/membership"
+FOLDERS = "impl/consensus/node", "impl/consensus/storage", "impl/consensus/membership"
 PAIRS = (ast.Lt, ast.LtE), (ast.Gt, ast.GtE), (ast.Eq, ast.NotEq), (ast.Add, ast.Sub)
 SWAPPED = {a: b for pair in (*PAIRS, (ast.And, ast.Or)) for a, b in (pair, pair[::-1])}
 

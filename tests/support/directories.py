@@ -1,8 +1,8 @@
 """Read the store in the data directory of a stopped node."""
 
-from impl.backup.restore import replay
-from impl.membership.address_book import WithAddresses
-from impl.store.store import KeyValueStore
+from impl.consensus.backup.restore import replay
+from impl.consensus.membership.address_book import WithAddresses
+from impl.store.data.store import KeyValueStore
 
 
 def replayed(storage, owner):

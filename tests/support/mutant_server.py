@@ -9,14 +9,14 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-import impl.member
-import impl.server.server
+import impl.consensus.member
+import impl.store.server.server
 from impl.__main__ import main
+from impl.consensus.node.node import Node
+from impl.consensus.node.persistence import Persistence
+from impl.consensus.node.reads import Reads
 from impl.machine import Result
-from impl.node.node import Node
-from impl.node.persistence import Persistence
-from impl.node.reads import Reads
-from impl.store.store import KeyValueStore
+from impl.store.data.store import KeyValueStore
 from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import ReadRequest
 from spec.state import Index, Log
@@ -70,9 +70,9 @@ class AppliesTwice(KeyValueStore):
 def install(mutant: type, assign=setattr) -> None:
     """Make servers use a mutant class."""
     if issubclass(mutant, Node):
-        assign(impl.member, "Node", mutant)
+        assign(impl.consensus.member, "Node", mutant)
     else:
-        assign(impl.server.server, "KeyValueStore", mutant)
+        assign(impl.store.server.server, "KeyValueStore", mutant)
 
 
 if __name__ == "__main__":

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from impl.store import cow_map, database, revisions, sessions, store
-from impl.store.limits import StoreLimits
+from impl.consensus import sessions
+from impl.store.data import cow_map, database, revisions, store
+from impl.store.data.limits import StoreLimits
 
 SMALL_LIMITS = StoreLimits(history_bytes=3000, chunk_bytes=100, sessions=3, expired_per_batch=2)
 

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from impl.consensus.membership.address_book import WithAddresses
+from impl.consensus.node.writes import commands_in
 from impl.machine import restore_at_once
-from impl.membership.address_book import WithAddresses
-from impl.node.writes import commands_in
-from impl.store.limits import StoreLimits
-from impl.store.store import KeyValueStore
+from impl.store.data.limits import StoreLimits
+from impl.store.data.store import KeyValueStore
 from impl.testing.clusters import Operator
 from impl.testing.final_checks import state_of
 from impl.testing.nodes import Node

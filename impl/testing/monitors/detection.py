@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
+from impl.consensus.transport.wire import FetchSnapshot, ForwardApplied, ForwardFailed, PeerMessage
 from impl.testing.clusters import Operator
 from impl.testing.monitors.taps import tap_messages
 from impl.testing.nodes import Node
 from impl.testing.situations import Situation, Situations
-from impl.transport.wire import FetchSnapshot, ForwardApplied, ForwardFailed, PeerMessage
 from spec.events import (
     BecameLeader,
     CommittedUpTo,

@@ -9,7 +9,7 @@ from contextlib import closing
 
 import apsw
 
-from impl.storage.snapshots import Reference
+from impl.consensus.storage.snapshots import Reference
 from impl.testing.filesystem import BASE_VFS
 from impl.testing.monitors.taps import tap
 from impl.testing.nodes import Node

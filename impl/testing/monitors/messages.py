@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from impl.consensus.transport.wire import Forward, PeerMessage
 from impl.testing.clusters import Operator
 from impl.testing.monitors.taps import tap, tap_messages
 from impl.testing.nodes import Node
-from impl.transport.wire import Forward, PeerMessage
 from spec.messages import InstallSnapshot
 from spec.state import ServerId, Term
 

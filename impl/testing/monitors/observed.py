@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from impl.member import Member
-from impl.node.node import Node
+from impl.consensus.member import Member
+from impl.consensus.node.node import Node
 from impl.testing.virtual_time_loop import Machine
 
 

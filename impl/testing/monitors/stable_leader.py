@@ -10,7 +10,7 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from math import inf
 
-from impl.clock.local import Timing
+from impl.consensus.clock.local import Timing
 from impl.testing.monitors.observed import ObservedNode
 from impl.testing.virtual_time_loop import Loop, Machine
 from spec.events import ElectionTimeout, HeartbeatTimeout, Receive

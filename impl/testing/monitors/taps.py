@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from impl.consensus.transport.wire import PeerMessage
 from impl.testing.nodes import Node
-from impl.transport.wire import PeerMessage
 
 
 def tap(owner: object, method: str, wrapper: Callable[..., object]) -> None:

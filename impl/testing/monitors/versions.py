@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from msgspec import Raw, msgpack
 
+from impl.consensus.transport.wire import Frames
 from impl.testing.network import NetworkLoop
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Machine
-from impl.transport.wire import Frames
 
 RELEASED_MESSAGES = frozenset(
     {

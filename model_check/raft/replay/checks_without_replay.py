@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from impl.trace_recording import Beginning, Happened
+from impl.consensus.trace_recording import Beginning, Happened
 from model_check.raft.replay.record_files import Recording, name_of
 from spec.events import Receive, Restart
 from spec.messages import AppendEntries, InstallSnapshot, RequestVoteResponse

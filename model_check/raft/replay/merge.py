@@ -13,7 +13,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from impl.trace_recording import RULES, Beginning, Ended, Happened
+from impl.consensus.trace_recording import RULES, Beginning, Ended, Happened
 from model_check.raft.replay.record_files import NoRecords, Recording, name_of
 from spec._util.fast_replace import maker, replace
 from spec._util.persistent_sequence import in_common
@@ -166,7 +166,7 @@ class Cluster:
         """The snapshots that leaders sent to each node, and their terms.
 
         A node that has fetched one installs it as if the last leader had sent it
-        (``impl.node.snapshot_receiver``).
+        (``impl.consensus.node.snapshot_receiver``).
         """
         for member in self.members.values():
             member.server = self._share_entries(member.server)

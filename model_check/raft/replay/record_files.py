@@ -11,7 +11,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from impl.trace_recording import RULES, Beginning, Ended, Happened, Malformed, files_in, records_in
+from impl.consensus.trace_recording import (
+    RULES,
+    Beginning,
+    Ended,
+    Happened,
+    Malformed,
+    files_in,
+    records_in,
+)
 from model_check.core.errors import ModelError
 from spec.events import Restart
 from spec.recovery.identity import MEMBER_BITS, is_incarnation, member_of

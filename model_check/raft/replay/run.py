@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from operator import or_, sub
 from pathlib import Path
 
-from impl.trace_recording import RULES
+from impl.consensus.trace_recording import RULES
 from model_check.core.errors import ModelError
 from model_check.core.properties import Sent
 from model_check.core.values import Content

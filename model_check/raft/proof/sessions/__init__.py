@@ -1,6 +1,7 @@
 """Prove that the server's session table executes each request at most once (§8, D6.3).
 
-The methods of ``impl.store.sessions.Sessions`` are executed symbolically, on a table of any size.
+The methods of ``impl.consensus.sessions.Sessions`` are executed symbolically, on a table of any
+size.
 
 Reading order:
 

@@ -14,7 +14,7 @@ from typing import Any
 import z3
 from z3 import And, Implies, Not, Or
 
-from impl.store import sessions as server_sessions
+from impl.consensus import sessions as server_sessions
 from model_check.raft.proof.logic import Formula
 from model_check.raft.proof.prover import Obligation
 from model_check.raft.proof.sessions.methods import IterationEnds, Methods

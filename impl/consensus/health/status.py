@@ -1,0 +1,107 @@
+"""The state of a node, for the command line, the HTTP port and the metrics."""
+
+from __future__ import annotations
+
+import importlib.metadata
+import resource
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+
+from impl.consensus.health_conditions import Problem
+from spec.state import Index, ServerId, Term
+
+
+@cache
+def version() -> str:
+    """Return the version that was installed when this was first called."""
+    try:
+        return importlib.metadata.version("checked-raft")
+    except importlib.metadata.PackageNotFoundError:
+        return "not installed"
+
+
+def resident_bytes() -> int:
+    """Return the resident memory of this process, or its peak where only that is available."""
+    try:
+        pages = int(Path("/proc/self/statm").read_bytes().split()[1])
+    except OSError:
+        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+    return pages * resource.getpagesize()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PeerStatus:
+    """Another member, as this node sees it."""
+
+    member: ServerId
+    address: str
+    connected: bool
+    problem: str = ""
+    """Why the peer is unreachable; empty while it is connected."""
+    match_index: Index | None = None
+    """The last entry that the peer is known to have; only a leader knows this."""
+    lag: int | None = None
+    """The number of the leader's entries that the peer lacks; only a leader knows this."""
+    heard_s: float | None = None
+    """The seconds since the peer's last message; ``None`` if it is not connected."""
+    problems: tuple[str, ...] = ()
+    """The problems that the peer reports about itself."""
+    round_trip_s: float | None = None
+    """The round-trip time to the peer."""
+    speaks: int | None = None
+    """The negotiated protocol version; see ``impl.consensus.transport.handshake``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """The status of a node at one point in time."""
+
+    member: ServerId
+    cluster: str
+    version: str
+    uptime_s: float
+    role: str
+    """``follower``, ``candidate`` (or its pre-vote phase), or ``leader``."""
+    term: Term
+    leader: ServerId | None
+    members: tuple[ServerId, ...]
+    """The members in the latest configuration, committed or not; both halves if it is joint."""
+    joint: bool
+    """Whether the cluster is in joint consensus."""
+    learners: tuple[ServerId, ...] = ()
+    """The nodes that are catching up to become members; only a leader knows them."""
+    commit_index: Index
+    applied_index: Index
+    last_index: Index
+    snapshot_index: Index
+    log_bytes: int
+    """Size of the journal's files."""
+    snapshot_bytes: int = 0
+    keys: int = 0
+    data_bytes: int = 0
+    """The bytes that count against ``maxmemory``. A ``maxmemory`` of 0 means no limit."""
+    maxmemory: int = 0
+    certificates: Mapping[str, float] = field(default_factory=dict)
+    """The expiry of each certificate, CA and revocation list, in Unix seconds."""
+    clients: int
+    open_access: bool = False
+    """Whether clients on other machines need neither a password nor a certificate."""
+    queued: int
+    """The number of client commands awaiting a reply."""
+    quorum_contact_s: float | None
+    """The seconds since contact with a quorum (for a follower, its leader); ``None`` if none."""
+    voter: bool = True
+    """Whether the node knows that it is a member of a committed configuration."""
+    cluster_id: str = ""
+    """Empty until the node has joined a cluster, and while any member runs an earlier release."""
+    server_id: str = ""
+    """The Raft server ID in hexadecimal. It equals the member number only for a founding member."""
+    stopped: str = ""
+    """Why the node has stopped serving; empty while it serves."""
+    clock_ahead_s: float | None = None
+    """How far this node's wall clock is ahead of the cluster's; ``None`` until that is known."""
+    problems: tuple[Problem, ...] = ()
+    """The node's current health problems."""
+    peers: tuple[PeerStatus, ...] = ()

@@ -1,0 +1,211 @@
+"""The address book: the members' addresses, replicated along with the state machine.
+
+Raft knows members by number only. The address of a new member goes through the log, so that every
+node learns it. Each node also keeps the book in a file, because it needs the addresses before it
+can learn what is committed. The file may be out of date. That does no harm: every connection begins
+with a handshake that identifies the peer.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from itertools import chain, repeat
+from pathlib import Path
+
+import msgspec
+
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.storage.files import disk_errors, publish
+from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
+from spec.recovery.identity import member_numbers, numbers_in
+from spec.state import Leader, Server, ServerId
+
+PREFIX = b"\x00member-address\x00"
+"""Every command to the book begins with this, and no command of the key-value store does."""
+NOTHING = PREFIX + msgspec.msgpack.encode({})
+"""A command that changes nothing."""
+FILE = "addresses.json"
+
+
+@dataclass(frozen=True, slots=True)
+class MemberAddresses:
+    """Where a member listens."""
+
+    peers: Address
+    clients: Address | None = None
+    """For clients; ``None`` until the member has announced it."""
+    learner: bool = False
+    """Whether the leader replicates to it although it is not a voter."""
+    returns: bool = False
+    """Whether it has lost its data, so that the leader removes it and adds it again."""
+
+    @property
+    def is_joining(self) -> bool:
+        """Whether the member is a learner or is rejoining, and so has no vote yet."""
+        return self.learner or self.returns
+
+
+AddressBook = Mapping[ServerId, MemberAddresses]
+
+
+def address_command(member: ServerId, place: MemberAddresses) -> bytes:
+    """Return the command that stores a member's addresses in the address book."""
+    return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
+
+
+class WithAddresses:
+    """A wrapper that adds the address book to a state machine."""
+
+    def __init__(self, machine: StateMachine) -> None:
+        self.machine = machine
+        self.query = machine.query
+        self.next_due = machine.next_due
+        self.learned: Callable[[AddressBook], None] = lambda book: None
+        """Called when the book changes."""
+        self.book: dict[ServerId, MemberAddresses] = {}
+
+    @property
+    def time_ms(self) -> int:
+        """The latest time that was passed to the wrapped machine's ``apply``, or 0."""
+        return machine_time_ms(self.machine)
+
+    @property
+    def backlog(self) -> int:
+        """How many more batches the wrapped machine needs to finish work that is due, or 0."""
+        return backlog_of(self.machine)
+
+    @property
+    def room(self) -> float:
+        """How many bytes of commands the leader may log without checking the memory quota."""
+        return room_of(self.machine)
+
+    @property
+    def quota(self) -> int:
+        """The machine's memory quota, or 0 if it has none."""
+        return int(getattr(self.machine, "quota", 0))
+
+    @property
+    def key_count(self) -> int:
+        """The machine's number of keys, or 0 if it does not count them."""
+        return int(getattr(self.machine, "key_count", 0))
+
+    def apply(self, time_ms: int, commands: Sequence[bytes]) -> list[Result]:
+        """Apply address commands here, and pass the others to the machine, in order."""
+        if not any(map(bytes.startswith, commands, repeat(PREFIX))):
+            return self.machine.apply(time_ms, commands)
+        results: list[Result] = []
+        for command in commands:
+            if command.startswith(PREFIX):
+                self._learn(_decode(command.removeprefix(PREFIX)))
+                results.append("OK")
+            else:
+                results += self.machine.apply(time_ms, [command])
+        return results
+
+    def decide(self, commands: Sequence[bytes], *about: int) -> Sequence[bytes]:
+        """Let the machine rewrite the commands; see ``impl.machine.Deciding``."""
+        return decided(self.machine, commands, *about)
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Return the address book as the first chunk, followed by the machine's chunks."""
+        head = msgspec.msgpack.encode(_serialize(self.book))
+        return chain([len(head).to_bytes(4) + head], self.machine.snapshot())
+
+    def restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
+        """Restore the address book and the machine. Chunk boundaries may fall anywhere."""
+        stream = iter(chunks)
+        data = b""
+        while len(data) < 4 or len(data) < 4 + int.from_bytes(data[:4]):
+            chunk = next(stream, None)
+            if chunk is None:
+                raise msgspec.DecodeError(
+                    "the snapshot ends before its list of member addresses is complete"
+                )
+            data += chunk
+        end = 4 + int.from_bytes(data[:4])
+        rest = chain([data[end:]] if data[end:] else [], stream)
+        yield from self.machine.restore(rest) or ()
+        self.book = {}
+        self._learn(_decode(data[4:end]))
+
+    def _learn(self, book: AddressBook) -> None:
+        for member, place in book.items():
+            known = self.book.get(member)
+            if known is not None and place.clients is not None:  # the member's own announcement
+                place = replace(known, peers=place.peers, clients=place.clients)
+            elif known is not None and known.peers == place.peers:
+                place = replace(place, clients=known.clients)
+            self.book[member] = place
+        self.learned(self.book)
+
+
+_Serialized = dict[str, tuple[str, str, bool]]
+"""Keyed by member number. A rejoining member's has a plus sign, which earlier releases ignore."""
+
+
+def _serialize(book: AddressBook) -> _Serialized:
+    return {
+        f"{'+' * p.returns}{member}": (str(p.peers), str(p.clients or ""), p.learner)
+        for member, p in sorted(book.items())
+    }
+
+
+def _decode(data: bytes) -> dict[ServerId, MemberAddresses]:
+    """Decode an address book. Raises ``msgspec.ValidationError`` or ``ConfigError``."""
+    return _deserialize(msgspec.msgpack.decode(data, type=_Serialized))
+
+
+def _deserialize(serialized: _Serialized) -> dict[ServerId, MemberAddresses]:
+    return {
+        ServerId(int(member)): MemberAddresses(
+            Address.parse(peers),
+            Address.parse(clients) if clients else None,
+            learner,
+            "+" in member,
+        )
+        for member, (peers, clients, learner) in serialized.items()
+    }
+
+
+# --- The file -----------------------------------------------------------------------------------
+
+
+def save(directory: Path, book: AddressBook) -> None:
+    """Replace the address book's file atomically, unless it is already up to date."""
+    content = json.dumps(_serialize(book), indent=2).encode() + b"\n"
+    with suppress(OSError):
+        if (directory / FILE).read_bytes() == content:
+            return
+    with disk_errors(directory / FILE), open(directory / f"{FILE}.new", "wb") as draft:
+        draft.write(content)
+        publish(draft, directory / FILE)
+
+
+def load(directory: Path) -> dict[ServerId, MemberAddresses]:
+    """Read the address book; empty if there is no file. Raises ``ConfigError`` if it is corrupt."""
+    path = directory / FILE
+    try:
+        return _deserialize(msgspec.json.decode(path.read_bytes(), type=_Serialized))
+    except FileNotFoundError:
+        return {}
+    except (OSError, msgspec.DecodeError, ValueError, ConfigError) as error:
+        raise ConfigError(
+            f"{path} cannot be read ({error}): remove it, and give --members with all addresses"
+        ) from None
+
+
+def was_removed(server: Server, book: AddressBook, peer: ServerId) -> bool:
+    """Return whether a peer was removed from the cluster, as far as this server knows.
+
+    Only a leader can know that of a peer that is not in the address book.
+    """
+    everyone = numbers_in(server.configuration)
+    place, role = book.get(peer), server.role
+    if peer in everyone or (place is not None and place.is_joining):
+        return False
+    if isinstance(role, Leader):
+        return peer not in member_numbers((role.target or frozenset()) | role.learners)
+    return bool(everyone) and place is not None  # a node that waits to be added knows no members

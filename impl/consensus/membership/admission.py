@@ -1,0 +1,338 @@
+"""Peer admission: decides whose messages a node accepts, and under which server ID.
+
+Connections know member numbers, and Raft knows server IDs. Every connection starts with an offer,
+which has the sender's introduction and evidence. From these the rules of ``spec.recovery.identity``
+and ``spec.recovery.fencing`` derive this node's identity, its fence, and the server behind each
+connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from impl.consensus.membership.evidence_keeper import EvidenceKeeper
+from impl.consensus.membership.exclusions import DIVERGED, LATE, LOST, why_excluded
+from impl.consensus.membership.identity_files import IdentityStore
+from impl.consensus.membership.identity_keeper import IdentityKeeper
+from impl.consensus.membership.invitation import Invitation
+from impl.consensus.membership.legacy_handshake import (
+    evidence_in,
+    for_any_release,
+    has_had_data,
+    introduction_in,
+    says_data_was_lost,
+)
+from impl.consensus.node.node import Node
+from impl.consensus.transport.peers import Peers
+from impl.consensus.transport.wire import Checksum, Offer
+from spec.membership import peers as peers_of
+from spec.quorum import is_quorum
+from spec.recovery.fencing import (
+    Cause,
+    Evidence,
+    Fence,
+    defers_to,
+    fence_of,
+    have_diverged,
+)
+from spec.recovery.identity import (
+    Identity,
+    Introduction,
+    exchanges_messages,
+    is_foreign,
+    may_campaign,
+    member_numbers,
+    member_of,
+)
+from spec.state import Configuration, ServerId
+
+BOOTSTRAP_WAIT_S = 1.5
+"""How long a node listens before it bootstraps or leads alone; or an election timeout, if longer.
+
+The members of an existing cluster try to connect to it at least this often.
+"""
+
+
+class Admission:
+    """The transport's gate: exchanges offers, and decides which server each peer is."""
+
+    def __init__(
+        self,
+        node: Node,
+        peers: Peers,
+        records: IdentityStore,
+        initial: Configuration,
+        invitation: Invitation,
+    ) -> None:
+        """Set up peer admission; ``initial`` is the data directory's first configuration."""
+        self._node, self._peers, self.invitation = node, peers, invitation
+        self.evidence_keeper = EvidenceKeeper(node, records, nonce=peers.run or 0)
+        self.identity_keeper = IdentityKeeper(
+            node, records, initial, may_bootstrap=invitation.may_bootstrap
+        )
+        self.identity_keeper.on_stored = self._on_identity_stored
+        self.introductions: dict[ServerId, Introduction] = {}
+        """The introductions of the connected peers, by member number."""
+        self.invited: dict[ServerId, Introduction] = {}
+        """Those whose cluster this node may join, while it has none for good."""
+        self.is_ready: Callable[[], bool] = lambda: False
+        """Returns whether this node serves clients."""
+        self.overwriting: set[ServerId] = set()
+        """The connected peers that have tried to overwrite committed entries of this node."""
+        self.exclusions: dict[ServerId, str] = {}
+        """Why connected peers take no part, by member number."""
+        self.adding: set[ServerId] = set()
+        """The member numbers that an operator has told this node to add."""
+        self.has_waited = False
+        self.checksums: tuple[Checksum, ...] | None = None
+        """What an embedded member offers for comparison."""
+        self.on_offer_received: Callable[[], None] = lambda: None
+        """Called when an offer has arrived."""
+        self.routes: dict[ServerId, ServerId] = {}
+        """The member number at which each server is reached."""
+        self.sources: dict[ServerId, ServerId] = {}
+        """The server whose messages arrive from each member number."""
+        self._checked: dict[ServerId, Evidence | None] = {}
+        """The evidence of each peer that was last checked."""
+        peers.gate = self
+        peers.on_connected = peers.on_disconnected = self._on_connection
+
+    def start(self) -> None:
+        """Fence the node (bar it from Raft) if need be, and start the wait before bootstrapping."""
+        self.evidence_keeper.note_history()
+        self._update_fence()
+        self._update_campaigning({})
+        wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
+        self._node.clock.call_later(wait_s, self._end_wait)
+
+    def _end_wait(self) -> None:
+        self.has_waited = True
+        self.reevaluate()
+
+    def _on_identity_stored(self) -> None:
+        self.reevaluate()
+        self._peers.offer_changes()
+
+    @property
+    def identity(self) -> Identity:
+        """The data directory's identity."""
+        return self.identity_keeper.identity
+
+    @property
+    def introduction(self) -> Introduction:
+        """What this node's offers say about its identity and its members."""
+        return self.identity_keeper.introduction
+
+    @property
+    def evidence(self) -> Evidence:
+        """What this node's offers say about acknowledged data."""
+        return self.evidence_keeper.evidence
+
+    def server_at(self, member: ServerId) -> ServerId | None:
+        """Return the Raft server ID of the admitted peer with this member number, if any."""
+        return next((server for server, at in self.routes.items() if at == member), None)
+
+    def participants(self) -> list[Introduction]:
+        """Return what each admitted peer has said about itself in its handshake."""
+        return [self.introductions[m] for m in self.routes.values() if m in self.introductions]
+
+    def predecessor_witness(self) -> ServerId | None:
+        """Return a connected peer that has seen an earlier directory of this member, if any."""
+        for member, offer in sorted(self._peers.offers().items()):
+            if says_data_was_lost(self.identity, offer) and not self.is_foreign(member, offer):
+                return member
+        return None
+
+    def is_late(self, member: ServerId) -> bool:
+        """Return whether an initial member has had no directory in this cluster so far."""
+        identity = self.identity
+        if identity.cluster is None or identity.is_upgraded:
+            return False
+        is_founder = member in member_numbers(identity.cluster)
+        return member in self._node.server.configuration.old and not is_founder
+
+    def has_quorum(self) -> bool:
+        """Return whether this node knows a leader, and has admitted a quorum."""
+        node, server = self._node, self._node.server
+        is_reached = is_quorum(server.configuration, {server.server_id, *self.routes})
+        return is_reached and node.fence is None and node.leader_id is not None
+
+    def serves_without(self, member: ServerId) -> bool:
+        """Return whether this node is ready, and reaches a quorum that does not need a member."""
+        server = self._node.server
+        others = {i for i in (server.server_id, *self.routes) if member_of(i) != member}
+        return self.is_ready() and is_quorum(server.configuration, others)
+
+    def failures(self) -> Mapping[ServerId, str]:
+        """Return the servers that cannot be reached now, each with the reason."""
+        by_member, by_server = self._peers.failures(), {}
+        for server in (*peers_of(self._node.server), *self.routes, *by_member):
+            member = member_of(server)
+            if member in by_member:
+                by_server[server] = by_member[member]
+            elif self.server_at(member) not in (None, server):
+                by_server[server] = LATE if self.is_late(member) else LOST
+        return by_server
+
+    # --- The transport's gate ---------------------------------------------------------------
+
+    def offer(self, peer: ServerId) -> Offer:
+        """Return the handshake for a peer: this node's identity, data-loss evidence and so on."""
+        own = self.introduction
+        return Offer(
+            introduction=own,
+            evidence=for_any_release(self.evidence),
+            checksums=self.checksums,
+            serves_without=self.serves_without(peer),
+            has_quorum=peer in self.exclusions and self.has_quorum(),
+            is_adding=peer in self.adding | self.evidence.awaited and peer not in own.members,
+            is_empty=not own.has_entries and own.identity.server_id is None,
+            had_data=has_had_data(self.evidence, peer),
+        )
+
+    def on_offer(self, peer: ServerId) -> None:
+        """Re-evaluate this node's identity, fencing and admitted peers after a handshake."""
+        if not self._handle_routine_offer(peer):
+            self.reevaluate()
+        self.on_offer_received()
+
+    def is_foreign(self, peer: ServerId, offer: Offer) -> bool:
+        """Return whether a peer is in another cluster, or in one that this node may not join."""
+        own, theirs = self.introduction, introduction_in(peer, offer)
+        if own.has_entries or exchanges_messages(own, theirs):
+            return is_foreign(own, theirs)
+        return not self.invitation.covers(own, peer, offer)
+
+    def is_admitted(self, peer: ServerId) -> bool:
+        """Return whether messages from this member number count."""
+        return peer in self.sources
+
+    def _on_connection(self, member: ServerId) -> None:
+        """Treat what was in flight as lost, since a connection has opened or closed."""
+        self.overwriting.discard(member)
+        if (source := self.sources.get(member)) is not None:
+            self._node.disconnected(source)
+        self.routes = {server: at for server, at in self.routes.items() if at != member}
+        self.reevaluate()
+
+    # --- Deciding ---------------------------------------------------------------------------
+
+    def tick(self) -> None:
+        """Update, store and send the evidence that reveals lost data; call it often each second."""
+        self.reevaluate()  # this node may have committed what contradicts an earlier offer
+        if self.identity_keeper.storage_error:
+            self._choose_identity()
+        self.evidence_keeper.save()
+        self._peers.offer_changes()
+
+    def save(self) -> None:
+        """Store the evidence that reveals lost data, including all that peers have acknowledged."""
+        self.evidence_keeper.note_own_mark()
+        self.evidence_keeper.collect(self.introduction, self._peers.offers())
+        self.evidence_keeper.save()
+
+    def _handle_routine_offer(self, member: ServerId) -> bool:
+        """Check the evidence of an admitted peer; return whether no decision needs another look.
+
+        Under load each peer sends offers at each tick, in which only its marks have advanced.
+        """
+        offer, own = self._peers.latest_offer(member), self.introduction
+        is_settled = own.has_entries and own.identity.cluster is not None
+        is_admitted = member in self.sources and self.routes.get(self.sources[member]) == member
+        if offer is None or not (is_settled and is_admitted):
+            return False
+        for each in self._peers.incoming_offer(member), self._peers.links[member].answer:
+            if each is None or each.process != offer.process:
+                return False
+        if offer.introduction != self.introductions.get(member):
+            return False
+        if offer.evidence == self._checked.get(member):
+            return True
+        self._checked[member] = offer.evidence
+        self.evidence_keeper.collect(own, {member: offer})
+        evidence = self.evidence
+        return not (evidence.fence or evidence.rollbacks or self._why_excluded(member, offer))
+
+    def reevaluate(self) -> None:
+        """Decide this node's identity, its fence and its routes from the offers of all peers."""
+        offers = self._peers.offers()
+        before = self._node.fence, self.routes
+        self.introductions = {m: introduction_in(m, offer) for m, offer in offers.items()}
+        self.evidence_keeper.note_history()
+        self.adding -= {
+            m for m in self.sources if m in offers and self.introductions[m].has_entries
+        }
+        self.invited = self._invited_among(offers)
+        if not self.identity_keeper.storage_error:  # after an error, only ``tick`` tries again
+            self._choose_identity()
+        self.evidence_keeper.note_own_mark()
+        self.evidence_keeper.collect(self.introduction, offers)
+        self._checked = {member: offer.evidence for member, offer in offers.items()}
+        self._update_fence()
+        self._update_routes(offers)
+        self._update_campaigning(offers)
+        if (self._node.fence, self.routes) != before:
+            self._peers.offer_changes()
+
+    def _invited_among(self, offers: Mapping[ServerId, Offer]) -> dict[ServerId, Introduction]:
+        if self.introduction.has_entries and self.identity.cluster is not None:
+            return {}
+        return {
+            member: self.introductions[member]
+            for member, offer in offers.items()
+            if self.invitation.covers(self.introduction, member, offer)
+            and not have_diverged(self.evidence, evidence_in(member, offer))
+        }
+
+    def _choose_identity(self) -> None:
+        self.identity_keeper.choose(
+            list(self.invited.values()),
+            [peer for member, peer in self.introductions.items() if member not in self.invited],
+            has_waited=self.has_waited,
+            had_data=not self.introduction.has_entries and self.predecessor_witness() is not None,
+        )
+
+    def _update_fence(self) -> None:
+        fence = fence_of(self.identity, self.evidence)
+        if fence is None and self.identity_keeper.is_switching:
+            fence = Fence(cause=Cause.NO_CLUSTER)
+        self._node.set_fence(fence)
+
+    def _update_campaigning(self, offers: Mapping[ServerId, Offer]) -> None:
+        server = self._node.server
+        defers = any(
+            defers_to(server, peer, evidence_in(member, offers[member]))
+            for peer, member in self.routes.items()
+            if member in offers
+        )
+        is_allowed = may_campaign(self.identity, server, has_waited=self.has_waited)
+        self._node.timers.may_campaign = is_allowed and not defers
+
+    def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
+        """Map each peer connection to its Raft server ID, and notify the node of changes."""
+        node, routes, sources = self._node, self.routes, self.sources
+        exclusions = {member: self._why_excluded(member, offers[member]) for member in offers}
+        self.exclusions = {member: reason for member, reason in exclusions.items() if reason}
+        self.routes, self.sources = {}, {}
+        for member, link in self._peers.links.items():
+            # Version 3 answers no offer. Only a cluster without an ID sends to it all the same.
+            if link.is_open and (to := self._server_in(member, link.answer or Offer())):
+                self.routes[to] = member
+            offer = self._peers.incoming_offer(member)
+            if offer is not None and (source := self._server_in(member, offer)):
+                self.sources[member] = source
+        for server in self.routes.keys() - routes.keys():
+            node.connected(server)
+        for server in {*sources.values(), *routes} - {*self.sources.values(), *self.routes}:
+            node.disconnected(server)
+
+    def _server_in(self, member: ServerId, offer: Offer) -> ServerId | None:
+        """Return the Raft server ID in a peer's handshake; ``None`` if it is not admitted."""
+        peer = introduction_in(member, offer)
+        if self._node.fence is not None or not exchanges_messages(self.introduction, peer):
+            return None
+        return None if self._why_excluded(member, offer) else peer.identity.server_id
+
+    def _why_excluded(self, member: ServerId, offer: Offer) -> str:
+        reason = why_excluded(self.introduction, self.evidence, member, offer)
+        return reason or (DIVERGED if member in self.overwriting else "")

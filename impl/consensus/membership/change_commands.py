@@ -1,0 +1,302 @@
+"""Membership changes requested by operators. ``impl.consensus.membership.reconciler`` makes them.
+
+Raft decides whether a change is safe. This module also checks availability: it refuses a change if
+no quorum of the new members is reachable, because the cluster would stop as soon as the change
+began.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Protocol
+
+from impl.consensus.config.address import Address, ConfigError, parse_member, parse_members
+from impl.consensus.config.settings import Settings
+from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, address_command
+from impl.consensus.membership.reachability import Connected, unreachable
+from impl.consensus.membership.reconciler import Reconciler
+from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
+from impl.consensus.transport.peers import Peers
+from spec.quorum import is_quorum
+from spec.recovery.identity import member_numbers, member_of
+from spec.recovery.replacement import Change, members_after
+from spec.state import Configuration, Leader, ServerId
+
+log = logging.getLogger("impl.admin.changes")
+
+POLL_S = 0.01
+ELECTION_S = 2.0
+"""How long a change waits for a leader before it is refused."""
+CONNECT_S = 5.0
+"""The timeout for connecting to a new member."""
+
+
+class Administered(Connected, Protocol):
+    """The parts of an ``impl.consensus.member.Member`` that an operator's commands use."""
+
+    settings: Settings
+    peers: Peers
+    reconciler: Reconciler
+
+
+class Refusal(Exception):
+    """An error reply: a code, the cause, and the remedy."""
+
+    def __init__(self, code: str, text: str) -> None:
+        super().__init__(f"{code} {text}")
+
+
+@dataclass(frozen=True, slots=True)
+class _Request:
+    """A requested membership change, by member numbers."""
+
+    leaving: frozenset[ServerId]
+    new: Mapping[ServerId, Address]
+    cancelled: Mapping[ServerId, Address] = field(default_factory=dict)
+    """Learners and rejoining members that must no longer be added."""
+
+
+@dataclass(eq=False)
+class MembershipChanges:
+    """Executes membership changes on one node."""
+
+    member: Administered
+    machine: WithAddresses
+    own: Callable[[], MemberAddresses]
+
+    def __post_init__(self) -> None:
+        self.node, self.network = self.member.node, self.member.peers
+
+    @property
+    def _reconciler(self) -> Reconciler:
+        return self.member.reconciler
+
+    async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
+        """Execute ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
+        dry_run = bool(words) and words[-1].upper() == "DRYRUN"
+        words = words[:-1] if dry_run else words
+        await self.require_leadership()
+        current = self.node.server.configuration
+        match subcommand, words:
+            case "LEARN", [place]:
+                return await self._learner(_parse_one_member(place), dry_run)
+            case "ADD", [place]:
+                request = self._adding(current, _parse_one_member(place))
+            case "PROMOTE", [number]:
+                request = self._promoting(current, parse_member(number))
+            case "REMOVE", [number]:
+                request = self._removing(current, member := parse_member(number))
+                if member_numbers(current.old) == {member}:
+                    raise Refusal("REFUSED", f"n{member} is the last member: a cluster needs one")
+            case "REPLACE", [number, place]:
+                removed = self._removing(current, parse_member(number))
+                added = self._adding(current, _parse_one_member(place))
+                request = _Request(removed.leaving, added.new, removed.cancelled)
+            case _:
+                raise Refusal("ERR", f"MEMBER {subcommand} is not known or has the wrong arguments")
+        return await self._change(request, dry_run)
+
+    async def require_leadership(self) -> None:
+        """Raise ``Refusal`` unless this node is the leader. Wait for an election to end first."""
+        await wait_until(lambda: self.node.leads or self.leader_address(), ELECTION_S)
+        if not self.node.leads:
+            if address := self.leader_address():
+                raise Refusal("NOTLEADER", address.decode())
+            raise Refusal("NOLEADER", self.node.explain().reason)
+
+    def leader_address(self) -> bytes | None:
+        """Return the leader's address for clients, if it is known."""
+        leader = self.node.leader
+        if leader == self.member.settings.member:
+            place: MemberAddresses | None = self.own()
+        else:
+            place = self.machine.book.get(leader) if leader is not None else None
+        return str(place.clients).encode() if place and place.clients else None
+
+    async def propose(self, *commands: bytes) -> Outcome:
+        """Propose commands, and wait for their outcome."""
+        return await outcome_of(partial(self.node.write, commands))
+
+    def _adding(self, current: Configuration, new: tuple[ServerId, Address]) -> _Request:
+        if new[0] in member_numbers(current.old):
+            raise Refusal("REFUSED", f"n{new[0]} is a member already")
+        if new[1].is_wildcard:
+            raise Refusal(
+                "REFUSED", f"peers cannot connect to {new[1]}: give the host of n{new[0]}"
+            )
+        return _Request(frozenset(), dict([new]))
+
+    def _promoting(self, current: Configuration, member: ServerId) -> _Request:
+        place = self.machine.book.get(member)
+        if place is None or not place.learner:
+            raise Refusal("REFUSED", f"n{member} is not a learner: add it with --learner first")
+        return self._adding(current, (member, place.peers))
+
+    def _removing(self, current: Configuration, member: ServerId) -> _Request:
+        place = self.machine.book.get(member)
+        awaited = self.member.admission.evidence.awaited
+        is_joining = member in awaited | member_numbers(self._reconciler.joining)
+        cancelled = {member: place.peers} if place and (place.is_joining or is_joining) else {}
+        if member not in member_numbers(current.old) and not cancelled:
+            raise Refusal("REFUSED", f"n{member} is not a member")
+        return _Request(frozenset({member}), {}, cancelled)
+
+    async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
+        request = self._adding(self.node.server.configuration, new)
+        await self._reach(request)
+        if not dry_run:
+            place = MemberAddresses(new[1], learner=True)
+            require_done(await self.propose(address_command(new[0], place)))
+            self.member.reconciler.tick()
+        return {"learner": new[0], "done": not dry_run}
+
+    async def _change(self, request: _Request, dry_run: bool) -> dict[str, Any]:
+        self._require_no_conflict(request)
+        joining = await self._reach(request)
+        change = Change(joining=min(joining, default=None), leaving=request.leaving)
+        current = self.node.server.configuration
+        after = members_after(current.old, change)
+        self._require_reachable_quorum(after)
+        index = 0
+        if not dry_run:
+            self._cancel_additions(request.leaving)
+            await self._update_book(request)
+            self._require_no_conflict(request)
+            index = await self._execute(change)
+            after = self.node.server.configuration.old
+        return {
+            "before": sorted(member_numbers(current.old)),
+            "quorum_before": len(current.old) // 2 + 1,
+            "after": sorted(member_numbers(after)),
+            "quorum_after": len(after) // 2 + 1,
+            "done": not dry_run,
+            "index": index,
+        }
+
+    def _require_no_conflict(self, request: _Request) -> None:
+        """Refuse a second change, except for a removal while a new member catches up."""
+        pending = self._reconciler.requested
+        joining = [member_of(change.joining) for change in pending if change.joining is not None]
+        text = "a membership change is in progress: wait until it completes"
+        if self.node.server.configuration.new is not None or len(joining) < len(pending):
+            raise Refusal("REFUSED", text)
+        if joining and request.new and joining[0] not in request.leaving:
+            raise Refusal("REFUSED", f"{text}, or cancel it by removing n{joining[0]}")
+
+    def _cancel_additions(self, members: frozenset[ServerId]) -> None:
+        self.member.admission.adding -= members
+        self.member.admission.evidence_keeper.stop_awaiting(members)
+        for change in list(self._reconciler.requested):
+            if change.joining is not None and member_of(change.joining) in members:
+                self._withdraw(change)
+
+    def _withdraw(self, change: Change) -> None:
+        if change in self._reconciler.requested:
+            self._reconciler.requested.remove(change)
+            self._reconciler.tick()
+
+    async def _update_book(self, request: _Request) -> None:
+        places = {member: MemberAddresses(address) for member, address in request.cancelled.items()}
+        for member, address in request.new.items():  # a learner stays one if this is interrupted
+            is_learner = member in self.machine.book and self.machine.book[member].learner
+            places[member] = MemberAddresses(address, learner=is_learner)
+        if places:
+            require_done(await self.propose(*map(address_command, places, places.values())))
+
+    async def _reach(self, request: _Request) -> frozenset[ServerId]:
+        """Connect to the new members, so that a wrong address changes nothing; return their IDs."""
+        for member, address in request.new.items():
+            if self.network.addresses.get(member) != address:
+                self.network.add(member, address, is_trial=True)
+        self.member.admission.adding.update(request.new)
+        self.network.offer_changes()
+        server_at = self.member.admission.server_at
+
+        def obstacles() -> list[str]:
+            failures = self.network.failures()
+            missing = [m for m in request.new if m in failures or server_at(m) is None]
+            return [f"n{m} {failures.get(m, 'has not answered')}" for m in missing]
+
+        if not await wait_until(lambda: not obstacles(), CONNECT_S):
+            self.member.admission.adding.difference_update(request.new)
+            remedy = "start it with --join and check its address; nothing was changed"
+            raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
+        return frozenset(filter(None, map(server_at, request.new)))
+
+    def _require_reachable_quorum(self, after: frozenset[ServerId]) -> None:
+        missing = unreachable(self.member, after)
+        reached, causes = after - missing.keys(), ", ".join(missing.values())
+        if not is_quorum(Configuration(old=after), reached):
+            raise Refusal(
+                "REFUSED",
+                f"only {len(reached)} of the resulting {len(after)} members are reachable, and "
+                f"{len(after) // 2 + 1} are needed ({causes}); replace the unreachable ones or "
+                "bring them back first",
+            )
+
+    async def _execute(self, change: Change) -> int:
+        """Pass a change to the reconciler, wait until C_new is committed, and return its index."""
+        self._reconciler.requested.append(change)
+        try:
+            return await self._await_commit(change)
+        finally:
+            self._withdraw(change)
+
+    async def _await_commit(self, change: Change) -> int:
+        """Wait for a change. Before it is in the log, give up if it is cancelled or hopeless."""
+        now, joining = self.node.clock.now, [change.joining] if change.joining else []
+        term, reached_at = self.node.server.current_term, now()
+        while True:
+            self._reconciler.tick()
+            server = self.node.server
+            latest = server.configuration.new or server.configuration.old
+            after = members_after(latest, change)
+            is_committed = server.configuration_index <= server.commit_index
+            if server.configuration == Configuration(old=after) and is_committed:
+                return server.configuration_index
+            if server.current_term != term or not isinstance(server.role, Leader):
+                raise Refusal(
+                    "UNKNOWN",
+                    "the leader changed meanwhile: the change may or may not have happened; "
+                    "check `member list`, then retry",
+                )
+            if after != latest:
+                if change not in self._reconciler.requested or not after:
+                    raise Refusal("REFUSED", "a removal has cancelled it; nothing was changed")
+                if not (unreached := ", ".join(unreachable(self.member, joining).values())):
+                    reached_at = now()
+                elif now() - reached_at > CONNECT_S:
+                    raise Refusal("REFUSED", f"{unreached}; nothing was changed")
+            await asyncio.sleep(POLL_S)
+
+
+def _parse_one_member(text: str) -> tuple[ServerId, Address]:
+    members = parse_members(text)
+    if len(members) != 1:
+        raise ConfigError(f"{text!r}: give one member, as n=host:port")
+    return members[0]
+
+
+def require_done(outcome: Outcome) -> None:
+    """Raise ``Refusal`` unless the outcome of a proposal says that it was executed."""
+    match outcome:
+        case Done():
+            return
+        case NotDone(reason=reason, code=code):
+            raise Refusal(code, reason)
+        case Unknown(reason=reason):
+            raise Refusal("UNKNOWN", reason)
+
+
+async def wait_until(condition: Callable[[], object], within_s: float) -> bool:
+    """Poll ``condition`` for at most ``within_s`` seconds, and return whether it became true."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(within_s):
+            while not condition():
+                await asyncio.sleep(POLL_S)
+    return bool(condition())

@@ -1,0 +1,56 @@
+"""Which cluster a node's settings allow it to join or to create; see ``spec.recovery.identity``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from hashlib import sha256
+
+from impl.consensus.config.address import ConfigError
+from impl.consensus.config.settings import Settings
+from impl.consensus.membership.legacy_handshake import introduction_in, is_adding
+from impl.consensus.transport.peers import Peers
+from impl.consensus.transport.wire import Offer
+from spec.recovery.identity import ClusterId, Contact, Identity, Introduction, is_invitation
+from spec.state import ServerId
+
+
+def show_cluster(cluster: ClusterId | None) -> str:
+    """Return a cluster ID as operators see it; empty if there is none."""
+    return "" if cluster is None else sha256(repr(sorted(cluster)).encode()).hexdigest()[:16]
+
+
+@dataclass(frozen=True, slots=True)
+class Invitation:
+    """The cluster that the operator has named, by its ID or by the addresses of its members."""
+
+    settings: Settings
+    peers: Peers
+
+    @property
+    def may_bootstrap(self) -> bool:
+        """Whether the node may create a cluster without a command."""
+        return self.settings.bootstrap and self.settings.cluster_id is None
+
+    def covers(self, own: Introduction, peer: ServerId, offer: Offer) -> bool:
+        """Return whether the node may join the cluster of the peer that sent a handshake."""
+        settings, theirs = self.settings, introduction_in(peer, offer)
+        if settings.cluster_id is not None:
+            return show_cluster(theirs.identity.cluster) == settings.cluster_id
+        reached_at = self.peers.reached_at(peer, offer)
+        is_reached = reached_at is not None
+        contact = Contact(
+            is_at_listed_address=is_reached and reached_at == self.peers.given.get(peer),
+            is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(peer),
+            is_adding=is_adding(settings.member, peer, offer),
+        )
+        lists_nobody = all(member == settings.member for member, _ in settings.members)
+        return is_invitation(own, theirs, contact, waits_to_be_added=settings.join and lists_nobody)
+
+    def check_directory(self, identity: Identity) -> None:
+        """Raise ``ConfigError`` if the data directory has another cluster ID than the settings."""
+        given, stored = self.settings.cluster_id, show_cluster(identity.cluster)
+        if given and stored and given != stored:
+            raise ConfigError(
+                f"{self.settings.data_dir} belongs to cluster {stored}, not {given}: check "
+                "--data-dir and --cluster-id"
+            )

@@ -1,0 +1,101 @@
+"""The node's network: Raft addresses servers by ID, and connections know member numbers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from impl.consensus.membership.admission import Admission
+from impl.consensus.membership.legacy_handshake import evidence_in
+from impl.consensus.node.node import Node
+from impl.consensus.transport.peers import Peers
+from impl.consensus.transport.wire import NodeMessage, Offer, PeerMessage
+from spec.membership import peers as peers_of
+from spec.messages import AppendEntries, InstallSnapshot
+from spec.recovery.divergence import Openings, overwrites_committed
+from spec.recovery.identity import (
+    member_of,
+)
+from spec.recovery.replacement import response_for_lost_partner
+from spec.state import ServerId
+
+
+class Router:
+    """Passes messages between a node and the peers that ``Admission`` has admitted."""
+
+    def __init__(self, peers: Peers) -> None:
+        self._peers = peers
+        self.flush = peers.flush
+        self._compared: Openings = ()
+        """The openings that were last compared with those of the peers."""
+
+    def attach(self, node: Node, admission: Admission) -> None:
+        """Start to deliver messages to the node. Call this before anything else."""
+        self._node, self._admission, self._keeper = node, admission, admission.evidence_keeper
+        self._peers.deliver = self._deliver
+
+    def send(self, to: ServerId, message: PeerMessage) -> bool:
+        """Queue a message for a server; return ``False`` if it certainly will not be sent."""
+        member = self._admission.routes.get(to)
+        if member is None:
+            return self._respond_for_lost_partner(to, message)
+        if type(message) is InstallSnapshot:  # the receiver needs the history that it covers
+            self._keeper.note_history()
+            self._peers.links[member].offer()
+        elif type(message) is AppendEntries and self._have_openings_changed():
+            self._peers.offer_changes()
+        return self._peers.send(member, message)
+
+    def _deliver(self, member: ServerId, message: PeerMessage) -> None:
+        admission = self._admission
+        source = admission.sources.get(member)
+        if source is None:
+            return
+        if type(message) is InstallSnapshot and (offer := self._peers.incoming_offer(member)):
+            self._keeper.expect_snapshot(message.snapshot, evidence_in(member, offer))
+        if type(message) is not AppendEntries:
+            self._node.receive(source, message)
+        elif overwrites_committed(self._keeper.evidence.history, self._node.server, message):
+            admission.overwriting.add(member)
+            admission.reevaluate()
+        else:
+            self._node.receive(source, message)
+            if self._have_openings_changed():
+                if offer := self._peers.incoming_offer(member):  # it has the nonce of these entries
+                    self._keeper.collect(admission.introduction, {member: offer})
+                admission.reevaluate()
+
+    def _have_openings_changed(self) -> bool:
+        """Return whether both ends must compare the openings before the next AppendEntries."""
+        self._keeper.note_opening()
+        before, self._compared = self._compared, self._keeper.evidence.openings
+        return before is not self._compared and before != self._compared
+
+    def _respond_for_lost_partner(self, to: ServerId, message: PeerMessage) -> bool:
+        node = self._node
+        if isinstance(message, NodeMessage):
+            return False
+        lost = self._keeper.evidence.declared_lost
+        response = response_for_lost_partner(node.server, lost, to, message)
+        if response is not None:
+            node.clock.call_soon(partial(node.receive, to, response))
+        return response is not None
+
+    def failures(self) -> Mapping[ServerId, str]:
+        """Return the servers that cannot be reached now, each with the reason."""
+        return self._admission.failures()
+
+    @property
+    def spoken(self) -> Mapping[ServerId, int]:
+        """The newest wire protocol version that each server supported when it last connected."""
+        spoken, servers = self._peers.spoken, peers_of(self._node.server)
+        known = [i for i in (*servers, *self._admission.routes) if member_of(i) in spoken]
+        return {**spoken, **{i: spoken[member_of(i)] for i in known}}
+
+    def reached_by(self, server: ServerId) -> tuple[int, ...]:
+        """Return the member numbers that another server says it can reach."""
+        return self._peers.offers().get(member_of(server), Offer()).reaches
+
+    def removed_by(self) -> ServerId | None:
+        """Return the member number of a leader which says that this node is not a member."""
+        return self._peers.removed_by()

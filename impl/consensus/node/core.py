@@ -1,0 +1,74 @@
+"""A node's Raft state, and the only place where ``spec.raft.step`` is called on it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from impl.consensus.node.requests import NotDone
+from impl.consensus.transport.wire import Impossible
+from spec._util.fast_replace import replace
+from spec.events import Effect, Effects, Event, Restart
+from spec.raft import Options, step
+from spec.recovery.fencing import Fence
+from spec.recovery.identity import member_of
+from spec.state import Follower, Leader, Server, ServerId
+
+Observer = Callable[[Server, Event, Server, Effects], None]
+
+
+class RaftCore:
+    """The state that all parts of a node read, and which they change by passing events."""
+
+    def __init__(
+        self,
+        server: Server,
+        options: Options,
+        observe: Observer | None,
+        execute: Callable[[Effect], None],
+        schedule_turn: Callable[[], None],
+    ) -> None:
+        self.server = server
+        self.leads = isinstance(server.role, Leader)
+        self.leader_id: ServerId | None = None
+        self.fence: Fence | None = None
+        """Why this node takes no part in Raft, if it does not."""
+        self.stopped: str | None = None
+        """Why this node has stopped, or ``None`` while it runs."""
+        self._options = options
+        self._observe = observe
+        self._execute = execute
+        self._schedule_turn = schedule_turn
+
+    def handle(self, event: Event) -> Effects:
+        """Pass an event to Raft and execute its effects, unless the node is stopped or fenced."""
+        return self._step(event) if self.stopped is None and self.fence is None else ()
+
+    def restart(self, server: Server) -> None:
+        """Start from the stored ``server``, even when fenced: this restores the state machine."""
+        self.server = server
+        self._step(Restart())
+
+    def withdraw(self) -> None:
+        """Become a follower without a leader, as a fenced node is."""
+        self.server = replace(self.server, role=Follower())
+        self.leads = False
+        self.leader_id = None
+
+    def not_leading(self) -> NotDone:
+        """Return the error for a request that only a leader serves."""
+        return NotDone(f"n{member_of(self.server.server_id)} is not the leader")
+
+    def _step(self, event: Event) -> Effects:
+        before = self.server
+        try:
+            server, effects = step(self._options, before, event)
+        except AssertionError as error:  # no step was taken
+            raise Impossible(str(error)) from error
+        self.server = server
+        self.leads = isinstance(server.role, Leader)
+        if self._observe is not None:
+            self._observe(before, event, server, effects)
+        for effect in effects:
+            self._execute(effect)
+        self._schedule_turn()
+        return effects

@@ -1,0 +1,151 @@
+"""Writes that a follower forwards to the leader, and the leader's responses.
+
+A write is forwarded once. When the connection breaks, nobody knows whether it arrived: the client
+gets that outcome, and the write is not sent again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import assert_never
+
+from impl.consensus.node.requests import Done, NotDone, Outcome, PendingWrite, Unknown
+from impl.consensus.node.writes import Writes
+from impl.consensus.transport.wire import (
+    Forward,
+    ForwardApplied,
+    ForwardDone,
+    ForwardFailed,
+    NodeMessage,
+)
+from impl.machine import Result, decode_result, encode_result
+from spec.recovery.identity import member_of
+from spec.state import Index, ServerId
+
+LOCATES_SINCE = 6
+"""The first wire version that has ``ForwardApplied``."""
+
+
+@dataclass(slots=True, eq=False)
+class _Sent:
+    """Writes that were forwarded in one message."""
+
+    leader_id: ServerId
+    writes: list[PendingWrite]
+    applied: dict[Index, Sequence[Result]] = field(default_factory=dict)
+    """The results of the entries that this node has applied since; one may contain the writes."""
+    location: ForwardApplied | None = None
+
+
+@dataclass(eq=False)
+class Forwarding:
+    """Tracks the writes that this node has forwarded, and responds to those of other nodes."""
+
+    writes: Writes
+    send: Callable[[ServerId, NodeMessage], bool]
+    version_of: Callable[[ServerId], int]
+    answer_bytes: int
+    last_id: int
+    """Random at each start, since a response to the previous process may still arrive."""
+
+    def __post_init__(self) -> None:
+        self._sent: dict[int, _Sent] = {}
+
+    def forward(
+        self, leader_id: ServerId, decided: Callable[[Sequence[bytes]], Sequence[bytes]]
+    ) -> None:
+        """Send the queued writes to the leader, in one message."""
+        self.last_id += 1
+        writes = self.writes.take()
+        if not writes:
+            return
+        commands = tuple(decided([c for write in writes for c in write.commands]))
+        if self.send(leader_id, Forward(request_id=self.last_id, commands=commands)):
+            self._sent[self.last_id] = _Sent(leader_id, writes)
+            self.writes.on_sent(writes)
+        else:
+            self.writes.put_back(writes)
+
+    def on_answer(self, answer: ForwardDone | ForwardFailed) -> None:
+        """Handle the leader's response, unless it comes too late."""
+        sent = self._sent.pop(answer.request_id, None)
+        if sent is None:
+            return
+        match answer:
+            case ForwardDone(index=index, results=results):
+                decoded = [decode_result(result) for result in results]
+                self.writes.distribute(sent.writes, decoded, index)
+            case ForwardFailed(unknown=True, reason=reason):
+                self.writes.fail(sent.writes, Unknown(reason))
+            case ForwardFailed():
+                self.writes.put_back(sent.writes)
+            case _:
+                assert_never(answer)
+
+    def on_located(self, location: ForwardApplied) -> None:
+        """Answer forwarded writes for which the leader sent only a log position, not the results.
+
+        The results are this node's own, so they may have to wait until it applies that entry.
+        """
+        if (sent := self._sent.get(location.request_id)) is not None:
+            sent.location = location
+            if (results := sent.applied.get(location.index)) is not None:
+                del self._sent[location.request_id]
+                self.writes.distribute(sent.writes, results[location.offset :], location.index)
+
+    def on_applied(self, index: Index, results: Sequence[Result]) -> None:
+        """Keep the results of an entry for the writes that may be in it."""
+        for sent in [*self._sent.values()]:
+            sent.applied[index] = results
+            if sent.location is not None:
+                self.on_located(sent.location)
+
+    def disconnected(self, peer: ServerId) -> None:
+        """Fail the writes whose response was lost with the connection to ``peer``."""
+        for request_id, sent in list(self._sent.items()):
+            if sent.leader_id == peer and sent.location is None:
+                del self._sent[request_id]
+                broken = f"the connection to the leader n{member_of(peer)} broke"
+                self.writes.fail(sent.writes, Unknown(broken))
+
+    def fail_late(self, now: float, unknown: str) -> None:
+        """Fail the writes whose deadline has passed."""
+        for request_id, sent in list(self._sent.items()):
+            if all(write.deadline <= now for write in sent.writes):
+                del self._sent[request_id]
+                late = f"n{member_of(sent.leader_id)} did not answer in time"
+                self.writes.fail(sent.writes, Unknown(unknown or late))
+
+    def answer(self, to: ServerId, request_id: int, outcome: Outcome) -> None:
+        """Report the outcome of forwarded commands to the follower."""
+        match outcome:
+            case Done(results=results, index=index, offset=offset):
+                if (encoded := _encoded(results, self.answer_bytes)) is not None:
+                    self.send(to, ForwardDone(request_id=request_id, index=index, results=encoded))
+                    return
+                if self.version_of(to) >= LOCATES_SINCE:
+                    self.send(to, ForwardApplied(request_id=request_id, index=index, offset=offset))
+                    return
+                unknown, reason = True, "the replies are too large for the leader to forward"
+            case NotDone(reason=reason):
+                unknown = False
+            case Unknown(reason=reason):
+                unknown = True
+            case _:
+                assert_never(outcome)
+        self.send(to, ForwardFailed(request_id=request_id, unknown=unknown, reason=reason))
+
+
+def _encoded(results: Sequence[Result], max_bytes: int) -> tuple[bytes, ...] | None:
+    """Encode results; return ``None`` if one has no encoding, or they exceed ``max_bytes``."""
+    encoded = []
+    for result in results:
+        try:
+            encoded.append(data := encode_result(result))
+        except TypeError:
+            return None
+        max_bytes -= len(data)
+        if max_bytes < 0:
+            return None
+    return tuple(encoded)

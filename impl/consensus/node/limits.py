@@ -1,0 +1,32 @@
+"""Bounds of a node's queues, messages and log."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from impl.consensus.node.compaction import CompactionLimits
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Limits:
+    """Bounds of a node's queues."""
+
+    open_entries: int = 16
+    """The most uncommitted entries of a leader; later commands are batched into the next entry."""
+    batching_s: float = 0.010
+    """The longest wait for an answer or a client before the next batch; see ``pacing``."""
+    unacknowledged_bytes: int = 2 << 20
+    """The window: the most bytes of unacknowledged entries in flight to one peer.
+
+    They may all arrive in one turn of the peer's loop, which does nothing else meanwhile.
+    """
+    message_bytes: int = 1 << 20
+    """The most bytes of entries in one message, unless a single entry is larger."""
+    batch_commands: int = 2048
+    batch_bytes: int = 4 << 20
+    answer_bytes: int = 24 << 20
+    """The most bytes of results in the response to one message of forwarded commands."""
+    max_applied_per_turn: int = 256
+    compaction: CompactionLimits = field(default_factory=CompactionLimits)
+    queued_bytes: int = 64 << 20
+    """Backpressure: with more bytes of commands queued, nothing is read from clients."""

@@ -1,0 +1,605 @@
+"""The node: connects its parts, executes the effects of Raft's steps, and runs the main loop.
+
+    gather what has arrived -> a step for each -> one durable write -> send, apply, answer
+
+``Node`` does no I/O and depends on no event loop. Clock, disk and network are injected: those of
+``impl.consensus.member``, which run on asyncio, or fakes in the tests. They call back on the node's
+thread: the network calls ``receive``, ``connected`` and ``disconnected``, and the disk calls back
+when a batch is durable. Client requests enter through ``write`` and ``read``.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+from random import Random
+from typing import assert_never
+
+from impl.consensus.clock.cluster import ClusterClock
+from impl.consensus.clock.local import LoopClock, Timing
+from impl.consensus.node.apply_grace_period import ApplyGracePeriod
+from impl.consensus.node.applying import Applier
+from impl.consensus.node.commit_notices import CommitNotices
+from impl.consensus.node.compaction import Compaction
+from impl.consensus.node.core import Observer as Observer
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.flow_control import FlowControl
+from impl.consensus.node.forwarding import Forwarding
+from impl.consensus.node.io_interfaces import Disk, Network, SnapshotStore
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.pacing import Pacer
+from impl.consensus.node.persistence import HANGS_S, Persistence
+from impl.consensus.node.preparation import Preparer
+from impl.consensus.node.proposing import Proposer
+from impl.consensus.node.reads import Reads
+from impl.consensus.node.receiving import Receiver
+from impl.consensus.node.requests import Answer, NotDone, PendingRead
+from impl.consensus.node.round_trips import RoundTrips
+from impl.consensus.node.snapshot_receiver import SnapshotFetcher
+from impl.consensus.node.succession import Succession
+from impl.consensus.node.ticks import Ticks
+from impl.consensus.node.timers import Timers
+from impl.consensus.node.writes import Writes
+from impl.consensus.transport.wire import NEWEST, VERSION, ForwardApplied, NodeMessage
+from impl.machine import StateMachine
+from spec.events import (
+    BecameLeader,
+    ChangeMembership,
+    ClientRequestAccepted,
+    ClientRequestRefused,
+    CommittedUpTo,
+    Effect,
+    Effects,
+    Event,
+    HeardFromLeader,
+    MembershipChangeAccepted,
+    MembershipChangeRefused,
+    PersistEntries,
+    PersistSnapshot,
+    PersistTermAndVote,
+    ReadReady,
+    ReadRefused,
+    ResetElectionTimer,
+    ResetLeaseTimer,
+    RestoreStateMachine,
+    Send,
+    SteppedDown,
+    TransferAborted,
+    TransferLeadership,
+    TransferRefused,
+    TransferStarted,
+)
+from spec.extensions.snapshot import snapshot_up_to
+from spec.messages import Message, ReadIndexResponse
+from spec.raft import Options
+from spec.recovery.fencing import Cause, Fence
+from spec.recovery.identity import member_of
+from spec.state import ClientId, Index, Leader, RequestId, Server, ServerId, Snapshot, Term
+
+log = logging.getLogger("impl.node.node")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Probes:
+    """Callbacks for metrics and bookkeeping."""
+
+    committed: Callable[[float], None] = lambda seconds: None
+    """Called when an entry is applied, with the seconds since its first command reached this node.
+    """
+    leader: Callable[[ServerId, Term], None] = lambda leader_id, term: None
+    """Called when a leader is discovered."""
+    refuses: Callable[[NotDone], None] = lambda refusal: None
+    """Called when the node starts to reject all requests."""
+    compacts: Callable[[], None] = lambda: None
+    """Called before a snapshot replaces committed entries."""
+
+
+class Node:
+    """One server of the cluster."""
+
+    def __init__(
+        self,
+        *,
+        server: Server,
+        options: Options,
+        machine: StateMachine,
+        disk: Disk,
+        network: Network,
+        clock: LoopClock,
+        random: Random,
+        timing: Timing,
+        limits: Limits,
+        files: SnapshotStore,
+        observe: Observer | None = None,
+        probes: Probes | None = None,
+        on_failure: Callable[[str], None] = lambda reason: None,
+    ) -> None:
+        """Create a node; ``on_failure`` is called with the reason if it stops by itself."""
+        self.clock = clock
+        self.timing = timing
+        self.time = ClusterClock(clock, server.server_id, self._send)
+        self._network = network
+        self._disk = disk
+        self._probes = probes or Probes()
+        self._on_failure = on_failure
+        self._turn_is_due = False
+        self.refusal: NotDone | None = None
+        """The error for every request, while this node can serve none."""
+        self.explain: Callable[[], NotDone] = lambda: NotDone("no leader has responded")
+        """Returns the error for a request that cannot be served; see ``impl.consensus.health.monitor``."""
+
+        core = self._core = RaftCore(server, options, observe, self._execute, self._schedule_turn)
+        last_id = RequestId(
+            client_id=ClientId(server.server_id), serial_number=random.getrandbits(60)
+        )
+        self._round_trips = RoundTrips(core)
+        self.read_pacer = Pacer(clock, self._round_trips, limits.batching_s, self._schedule_turn)
+        self.write_pacer = Pacer(clock, self._round_trips, limits.batching_s, self._schedule_turn)
+        self._reads = Reads(core, clock, self.read_pacer, last_id, timing.retry_s)
+        self._writes = Writes(
+            core,
+            clock,
+            timing,
+            limits,
+            self.write_pacer,
+            self._schedule_turn,
+            self._probes.committed,
+        )
+        self._forwarding = Forwarding(
+            self._writes,
+            self._send,
+            lambda peer: network.spoken.get(peer, VERSION),
+            limits.answer_bytes,
+            last_id.serial_number,
+        )
+        self._ticks = Ticks(core, machine, self.time, self._writes)
+        self._replication = FlowControl(clock, timing.retry_s, limits)
+        self._notices = CommitNotices(
+            clock, self.write_pacer, self._replication, self._schedule_turn
+        )
+        self._persistence = Persistence(disk, clock, network.send, self._on_durable)
+        self._grace = ApplyGracePeriod(clock, timing.heartbeat_s)
+        self._compaction = Compaction(
+            core=core,
+            files=files,
+            machine=machine,
+            clock=clock,
+            limits=limits.compaction,
+            send=self._send,
+            before_compacting=self._probes.compacts,
+        )
+        self._fetching = SnapshotFetcher(
+            receive=files.receive,
+            finish=files.finish,
+            clock=clock,
+            lost_after_s=limits.compaction.lost_after_s,
+            max_pieces=limits.compaction.pieces,
+            send=self._send,
+            install=self._install,
+        )
+        self._applying = Applier(
+            core=core,
+            machine=machine,
+            clock=clock,
+            time=self.time,
+            commands_at_once=limits.max_applied_per_turn,
+            compaction=self._compaction,
+            writes=self._writes,
+            reads=self._reads,
+            ticks=self._ticks,
+            grace=self._grace,
+            schedule_turn=self._schedule_turn,
+            on_applied=self._forwarding.on_applied,
+            on_failure=self._fail,
+        )
+        self._proposer = Proposer(
+            core=core,
+            machine=machine,
+            network=network,
+            time=self.time,
+            limits=limits,
+            writes=self._writes,
+            reads=self._reads,
+            forwarding=self._forwarding,
+            applying=self._applying,
+            compaction=self._compaction,
+            schedule_turn=self._schedule_turn,
+        )
+        self._receiver = Receiver(
+            core=core,
+            clock=clock,
+            round_trips=self._round_trips,
+            time=self.time,
+            ticks=self._ticks,
+            writes=self._writes,
+            forwarding=self._forwarding,
+            persistence=self._persistence,
+            compaction=self._compaction,
+            fetching=self._fetching,
+            schedule_turn=self._schedule_turn,
+        )
+        self._succession = Succession(
+            core=core,
+            network=network,
+            clock=clock,
+            persistence=self._persistence,
+            compaction=self._compaction,
+            log=log,
+        )
+        self.timers = Timers(
+            core=core,
+            network=network,
+            clock=clock,
+            random=random,
+            timing=timing,
+            replication=self._replication,
+            applying=self._applying,
+            grace=self._grace,
+            schedule_turn=self._schedule_turn,
+            after_heartbeat=self._do_periodic_work,
+        )
+
+        # The operations that one part provides alone.
+        self.handle = core.handle
+        self.receive = self._receiver.receive
+        self.write_as_leader = self._writes.add_as_leader
+        self.choose_successor = self._succession.choose_successor
+        self.transfer_to_successor = self._succession.transfer_to_successor
+        self.end_export = self._compaction.end_export
+
+    @property
+    def server(self) -> Server:
+        """The state of Raft."""
+        return self._core.server
+
+    @property
+    def fence(self) -> Fence | None:
+        """Why this node takes no part in Raft, if it does not."""
+        return self._core.fence
+
+    @property
+    def leader_id(self) -> ServerId | None:
+        """The server ID of the leader, if one is known."""
+        return self._core.leader_id
+
+    @property
+    def leads(self) -> bool:
+        """Whether this node is the leader."""
+        return self._core.leads
+
+    @property
+    def leader(self) -> ServerId | None:
+        """The member number of the leader, if one is known."""
+        return self._core.leader_id and member_of(self._core.leader_id)
+
+    @property
+    def leader_version(self) -> int:
+        """The leader's wire version; this node's own while no other leader is known."""
+        if self.leader_id is None or self.leads:
+            return NEWEST
+        return self._network.spoken.get(self.leader_id, VERSION)
+
+    @property
+    def is_term_durable(self) -> bool:
+        """Whether the current term and vote are on disk."""
+        return self._persistence.is_term_durable
+
+    @property
+    def applied_index(self) -> Index:
+        """The index of the last applied entry."""
+        return self._applying.index
+
+    @property
+    def is_log_late(self) -> bool:
+        """Whether the latest reads were answered while an expiry was due but not yet logged."""
+        return self._applying.is_log_late
+
+    @property
+    def queued(self) -> int:
+        """The number of queued client requests."""
+        return len(self._writes.queue) + len(self._reads.waiting)
+
+    @property
+    def queued_bytes(self) -> int:
+        """The size of the queued commands."""
+        return self._writes.queued_bytes
+
+    @property
+    def removed_by(self) -> ServerId | None:
+        """The leader that reports this node as removed, unless a leader is replicating to it."""
+        return None if self._core.leader_id is not None else self._network.removed_by()
+
+    @property
+    def snapshot_failure(self) -> str:
+        """Why this node cannot store a snapshot, or the empty string."""
+        return self._compaction.failure or self._fetching.failure
+
+    @property
+    def disk_busy_s(self) -> float:
+        """How long the current disk write has been running; 0 if there is none."""
+        return self._persistence.busy_s
+
+    @property
+    def disk_timeout_s(self) -> float:
+        """How long a write may take before the disk counts as hung."""
+        return max(HANGS_S, 2 * self._disk.usual_s)
+
+    @property
+    def is_log_full(self) -> bool:
+        """Whether proposals must wait until a snapshot has shortened the log."""
+        return self._compaction.is_overdue
+
+    # --- Beginning and end ------------------------------------------------------------------
+
+    def prepare_with(self, preparer: Preparer) -> None:
+        """Have entries with conditional commands prepared; see ``impl.consensus.node.preparation``."""
+        self._proposer.preparation.preparer = preparer
+
+    def start(self) -> None:
+        """Start the node, for the first time or after a crash."""
+        self._core.restart(self._core.server)
+        self.timers.start()
+
+    def stop(self, reason: str) -> None:
+        """Stop permanently, and fail every pending request as not done or as unknown."""
+        if self._core.stopped is not None:
+            return
+        self._core.stopped = reason
+        self.timers.election.stop()
+        self._refuse_all(NotDone(reason, "SHUTDOWN"))
+
+    def _fail(self, reason: str) -> None:
+        self.stop(reason)
+        self._on_failure(reason)
+
+    def set_fence(self, fence: Fence | None) -> None:
+        """Bar this node from taking part in Raft (fence it), or lift the fence with ``None``.
+
+        Requests wait if the node has merely joined no cluster yet; any other fence fails them.
+        """
+        if fence == self._core.fence:
+            return
+        self._core.fence = fence
+        self.timers.hold()
+        if fence is not None:
+            self._core.withdraw()
+            self._persistence.drop_messages()
+            self._stop_leading()
+            if fence.cause is not Cause.NO_CLUSTER:
+                self._refuse_all(self.explain())
+
+    def restart_as(self, server: Server) -> None:
+        """Restart Raft under a new server ID, while the node is barred from it and has no log."""
+        self.time.me = server.server_id
+        self._core.restart(server)
+
+    def _refuse_all(self, refusal: NotDone) -> None:
+        """Fail all pending requests, and reject new ones."""
+        self.refusal = refusal
+        self._fail_until(float("inf"), lambda: refusal, refusal.reason)
+        self._probes.refuses(refusal)
+
+    def _fail_until(
+        self, deadline: float, refusal: Callable[[], NotDone], unknown: str = ""
+    ) -> None:
+        """Fail the requests that expire by ``deadline``; writes in flight may still be applied."""
+        self._forwarding.fail_late(deadline, unknown)
+        self._writes.fail_late(deadline, refusal, unknown)
+        self._reads.fail_late(deadline, refusal)
+
+    # --- Requests ---------------------------------------------------------------------------
+
+    def write(self, commands: Sequence[bytes], answer: Answer) -> None:
+        """Submit commands to be applied in order; ``answer`` is called once, now or later.
+
+        Two calls are ordered only if the second is made after the first is answered.
+        """
+        if self.refusal is not None:
+            answer(self.refusal)
+            return
+        self._writes.add(commands, answer)
+
+    def read(self, queries: Sequence[object], answer: Answer, *, awaits_tick: bool = True) -> None:
+        """Answer queries from a state that is not older than this call (linearizable, §8).
+
+        By default the read also waits until due expiries are in the log. A caller that turns
+        ``awaits_tick`` off must check ``is_log_late``, and read again if such an expiry matters.
+        """
+        if self.refusal is not None:
+            answer(self.refusal)
+            return
+        deadline = self.clock.now() + self.timing.request_s
+        self._reads.waiting.append(PendingRead(queries, deadline, answer, awaits_tick))
+        if self.read_pacer.may_send():
+            self._schedule_turn()
+
+    def change_membership(self, members: frozenset[ServerId]) -> str:
+        """Start a membership change; return why it was rejected, or the empty string."""
+        return self._ask(ChangeMembership(members=members))
+
+    def transfer_leadership(self, to: ServerId) -> str:
+        """Start a leadership transfer; return why it was rejected, or the empty string."""
+        return self._ask(TransferLeadership(to=to))
+
+    def _ask(self, request: Event) -> str:
+        if self._core.fence is not None:
+            return self.explain().reason
+        return self._core.stopped or _refusal(self.handle(request))
+
+    def compact(self, *, is_damaged: bool = False) -> None:
+        """Replace the applied entries with a snapshot, as soon as possible."""
+        self._compaction.ask(self.applied_index, is_damaged=is_damaged)
+        self._compaction.compact_if_due(self.applied_index)
+
+    def pause_applying(self, is_paused: bool) -> None:
+        """Pause or resume applying entries. Replication continues meanwhile."""
+        self._applying.is_paused = is_paused
+        if not is_paused:
+            self._schedule_turn()
+
+    def begin_export(self) -> tuple[Snapshot, Iterator[bytes]] | None:
+        """Return the metadata and the chunks of a snapshot of the state, for ``impl.consensus.backup``."""
+        chunks = self._compaction.begin_export()
+        if chunks is None:
+            return None
+        return snapshot_up_to(self._core.server, self.applied_index, b""), chunks
+
+    # --- Peers ------------------------------------------------------------------------------
+
+    def connected(self, peer: ServerId) -> None:
+        """Handle a new connection to ``peer``: messages that were in flight count as lost."""
+        self._replication.reset(peer)
+        self._replication.probe()
+        self.time.connected(peer)
+        self._schedule_turn()
+
+    def disconnected(self, peer: ServerId) -> None:
+        """Handle the loss of the connection that carries the responses of ``peer``."""
+        self._forwarding.disconnected(peer)
+
+    def _install(self, source: ServerId, message: Message) -> None:
+        self._receiver.on_raft_message(source, message)
+
+    def _send(self, to: ServerId, message: NodeMessage) -> bool:
+        if isinstance(message, ForwardApplied):
+            self._replication.await_commit(to)
+        self._schedule_turn()
+        return self._network.send(to, message)
+
+    # --- Effects ----------------------------------------------------------------------------
+
+    def _execute(self, effect: Effect) -> None:  # noqa: C901 (one case for each kind)
+        match effect:  # the most frequent cases first
+            case Send():
+                if isinstance(effect.message, ReadIndexResponse):
+                    self._replication.await_commit(effect.to)
+                self._persistence.send(effect)
+            case HeardFromLeader():
+                self._on_leader_known(effect.leader_id)
+            case ResetElectionTimer():
+                self.timers.election.reset()
+            case PersistEntries() | PersistTermAndVote() | PersistSnapshot():
+                self._persistence.persist(effect, self.applied_index)
+            case CommittedUpTo():
+                self._on_committed(effect.commit_index)
+            case ClientRequestAccepted():
+                self._notices.announce_in_this_turn()
+            case ReadReady() | ReadRefused():
+                self._reads.on_answer(effect)
+            case BecameLeader(term=term):
+                log.info("became leader in term %d", term, extra={"term": term})
+                self.time.discard_comparisons()
+                self._on_leader_known(self._core.server.server_id)
+            case TransferAborted(to=to):
+                log.info("leadership transfer to n%d timed out", member_of(to))
+            case SteppedDown(reason=reason):
+                log.info("stepped down: %s", reason)
+                self._stop_leading()
+            case RestoreStateMachine():
+                self._applying.restore(effect.snapshot)
+            case TransferStarted():
+                self._replication.probe()
+            case (
+                ClientRequestRefused()
+                | MembershipChangeAccepted()
+                | MembershipChangeRefused()
+                | TransferRefused()
+            ):
+                pass  # handled by the caller of this step
+            case ResetLeaseTimer():
+                raise AssertionError(
+                    "the rules set a lease timer, but this server does not use leader leases"
+                )
+            case _:
+                assert_never(effect)
+
+    def _on_committed(self, index: Index) -> None:
+        """Pass on the news of a commit. The turn that follows applies the entries."""
+        self._reads.on_committed()
+        if self._core.leads:
+            self._notices.on_committed(index)
+
+    def _on_leader_known(self, leader_id: ServerId) -> None:
+        if leader_id != self._core.leader_id:
+            self._core.leader_id = leader_id
+            self._round_trips.update()
+            self.write_pacer.end_wait()
+            self._reads.ask_again()
+            self.refusal = None
+            self._probes.leader(member_of(leader_id), self._core.server.current_term)
+            log.info(
+                "n%d is the leader", self.leader, extra={"term": self._core.server.current_term}
+            )
+
+    def _stop_leading(self) -> None:
+        if self._core.leader_id == self._core.server.server_id:
+            self._core.leader_id = None
+        self._replication.reset()
+        self._writes.refuse_for_leader(self._core.not_leading())
+
+    # --- At each heartbeat ------------------------------------------------------------------
+
+    def _do_periodic_work(self) -> None:
+        self._reads.may_ask = True
+        self._persistence.check_speed()
+        self._check_removal()
+        self._fail_until(self.clock.now(), cache(self.explain))
+        self._succession.transfer_if_disk_unhealthy(self.disk_timeout_s)
+        self.time.tick(self._core.server.configuration, self._core.leader_id)
+        self._ticks.append_if_due()
+        self._compaction.compact_if_due(self.applied_index)
+
+    def _check_removal(self) -> None:
+        """Reject requests if this node was removed: it gets no entries, so they would hang."""
+        if self._core.fence is not None:
+            return
+        if self.removed_by is None:
+            self.refusal = None
+        elif self.refusal is None:
+            self._refuse_all(self.explain())
+
+    # --- One turn: what was gathered is written and sent ------------------------------------
+
+    def _schedule_turn(self) -> None:
+        if not self._turn_is_due:
+            self._turn_is_due = True
+            self.clock.call_soon(self._turn)
+
+    def _turn(self) -> None:
+        """Turn queued requests into events, then do one disk write and one network flush."""
+        core, reads, persistence = self._core, self._reads, self._persistence
+        if not self._turn_is_due or core.stopped is not None:
+            return  # an earlier call has already run this turn
+        try:
+            if core.leads:
+                persistence.report_to(core)
+            if reads.waiting or reads.confirming:
+                reads.confirm()
+            if self._writes.queue and self._writes.is_due():
+                self._proposer.submit()
+            if isinstance(core.server.role, Leader):
+                for event in self._replication.next_steps(core.server, core.server.role):
+                    core.handle(event)
+            persistence.write(core.server.log)  # the disk works while the messages are sent
+            self._network.flush()
+        finally:
+            self._turn_is_due = False
+        # A follower's quick write comes before applying, since the leader waits for it.
+        if core.leads or reads.confirmed or not persistence.ends_soon:
+            self._applying.run_soon(persistence.is_writing)
+
+    def _on_durable(self) -> None:
+        self._turn_is_due = True  # the turn runs now, so none needs scheduling
+        self._turn()
+        if self._persistence.is_writing:
+            self._applying.run_soon(is_writing=True)  # after the turn has started the next write
+
+
+def _refusal(effects: Effects) -> str:
+    """Return why an administrative request was rejected, or the empty string."""
+    for effect in effects:
+        if isinstance(effect, MembershipChangeRefused | TransferRefused):
+            return effect.reason
+    return ""

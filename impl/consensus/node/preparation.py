@@ -1,0 +1,114 @@
+"""Lets the application work out the commands of the leader's next entry, which may take a while.
+
+It gets the queued commands, and the entries that are in the log but not yet applied. So it knows
+the state on which the commands will run. If the new entry commits, every log has the same entries
+before it (Log Matching), so what the application has worked out holds on every node.
+
+The writes stay in the queue meanwhile, and nothing overtakes them. The result is discarded if the
+term or the log changes, or if one of the writes fails first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from impl.consensus.node.requests import PendingWrite
+from impl.consensus.node.writes import Writes, commands_in
+from spec.log import entry_at, last_index
+from spec.state import Command, Index, Log, Server, Term
+
+MAX_UNAPPLIED_ENTRIES = 64
+MAX_UNAPPLIED_BYTES = 1 << 20
+"""If more than this is not yet applied, waiting for it is better than executing it twice."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Draft:
+    """The leader's next entry, as the clients have asked for it."""
+
+    time_ms: int
+    commands: Sequence[bytes]
+    unapplied: Sequence[tuple[int, Sequence[bytes]]]
+    """The time and the commands of each entry between the state machine's state and this one."""
+    version: int
+    member: int
+    """As in ``impl.machine.Deciding``."""
+
+
+class Preparer(Protocol):
+    """Does what ``impl.machine.Deciding`` does, but ahead of the state machine, and not at once."""
+
+    def is_needed(self, commands: Sequence[bytes]) -> bool:
+        """Return whether there are commands that ``decide`` cannot resolve."""
+
+    def prepare(self, draft: Draft, done: Callable[[Sequence[bytes]], None]) -> bool:
+        """Call ``done`` later, with one command for each of the draft's.
+
+        Return ``False`` instead if the unapplied entries must be applied first.
+        """
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """The content of an entry, which is valid only at one place in the log."""
+
+    writes: Sequence[PendingWrite]
+    time_ms: int
+    commands: Sequence[bytes]
+    after: tuple[Term, Index]
+
+
+class Preparation:
+    """The one entry that is being prepared, or that awaits its proposal."""
+
+    def __init__(self, writes: Writes, schedule_turn: Callable[[], None]) -> None:
+        self.preparer: Preparer | None = None
+        self.is_running = False
+        self._writes = writes
+        self._schedule_turn = schedule_turn
+        self._prepared: Prepared | None = None
+
+    def begin(self, server: Server, writes: Sequence[PendingWrite], draft: Draft) -> None:
+        """Start to prepare the writes at the head of the queue."""
+
+        def done(commands: Sequence[bytes]) -> None:
+            self.is_running = False
+            self._prepared = Prepared(writes, draft.time_ms, commands, after)
+            self._schedule_turn()
+
+        after = _end_of(server)
+        self.is_running = self.preparer is not None and self.preparer.prepare(draft, done)
+
+    def result(self, server: Server) -> Prepared | None:
+        """Return the prepared entry, if there is one that may be appended to this log."""
+        if (prepared := self._prepared) is None:
+            return None
+        if prepared.after != _end_of(server) or not self._writes.begins_with(prepared.writes):
+            self.discard()
+        return self._prepared
+
+    def discard(self) -> None:
+        """Forget the prepared entry."""
+        self._prepared = None
+
+
+def _end_of(server: Server) -> tuple[Term, Index]:
+    """Identify a leader's whole log: within its term, a leader only appends."""
+    return server.current_term, last_index(server.log)
+
+
+def unapplied_entries(log: Log, applied: Index) -> list[tuple[int, list[bytes]]] | None:
+    """Decode the entries after ``applied``; return ``None`` if they are too many, or compacted."""
+    if last_index(log) - applied > MAX_UNAPPLIED_ENTRIES:
+        return None
+    payloads = []
+    for index in range(applied + 1, last_index(log) + 1):
+        if (entry := entry_at(log, Index(index))) is None:
+            return None
+        if isinstance(entry.payload, Command):
+            payloads.append(entry.payload)
+    if sum(len(payload.data) for payload in payloads) > MAX_UNAPPLIED_BYTES:
+        return None
+    return [commands_in(payload) for payload in payloads]

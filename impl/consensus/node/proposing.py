@@ -1,0 +1,141 @@
+"""Turns queued writes into log entries at a leader, and forwards them from a follower."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import repeat
+
+from impl.consensus.clock.cluster import ClusterClock
+from impl.consensus.node.applying import Applier
+from impl.consensus.node.compaction import Compaction
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.forwarding import Forwarding
+from impl.consensus.node.io_interfaces import Network
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.preparation import Draft, Preparation, unapplied_entries
+from impl.consensus.node.reads import Reads
+from impl.consensus.node.requests import PendingWrite
+from impl.consensus.node.writes import Writes, command_of
+from impl.consensus.transport.wire import NEWEST, VERSION
+from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
+from spec.events import ClientRequest, ClientRequestAccepted
+from spec.log import last_index
+from spec.membership import peers
+from spec.recovery.identity import member_of
+from spec.state import Term
+
+TICKS = 4
+"""While the state machine has a backlog, this many ticks may follow an entry."""
+BYTES_PER_TICK = 2000
+"""One more tick may follow per this many bytes, which add no more keys than one tick expires."""
+
+
+@dataclass(eq=False, kw_only=True)
+class Proposer:
+    """Decides when the queued writes leave the queue, and in which form."""
+
+    core: RaftCore
+    machine: StateMachine
+    network: Network
+    time: ClusterClock
+    limits: Limits
+    writes: Writes
+    reads: Reads
+    forwarding: Forwarding
+    applying: Applier
+    compaction: Compaction
+    schedule_turn: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self.preparation = Preparation(self.writes, self.schedule_turn)
+        self._announced = Term(0)
+        """The last term that this node announced to its leader, as it must before forwarding."""
+
+    def submit(self) -> None:
+        """Propose or forward the queued writes."""
+        if self.core.leads:
+            self._propose()
+        elif self.core.leader_id is not None:
+            if self._announced != self.core.server.current_term:
+                self._announced = self.core.server.current_term
+                self.core.handle(self.reads.announcement())
+            self.forwarding.forward(self.core.leader_id, self._decided)
+
+    def _propose(self) -> None:
+        """Propose the queued writes as one log entry, unless too many entries are uncommitted."""
+        server = self.core.server
+        in_flight = last_index(server.log) - server.commit_index
+        if in_flight >= self.limits.open_entries:
+            return
+        if self.compaction.is_overdue or not self.time.can_stamp(server.configuration):
+            return  # until a later turn
+        if self.preparation.is_running:
+            return
+        if (prepared := self.preparation.result(server)) is not None:
+            writes = self.writes.take_first(len(prepared.writes))
+            self._append(writes, prepared.time_ms, prepared.commands)
+        elif writes := self.writes.take():
+            commands = [c for write in writes for c in write.commands]
+            if self._need_decision(commands):
+                self._decide(writes, commands)
+            else:
+                self._append(writes, self.time.now_ms(), commands)
+
+    def _decide(self, writes: Sequence[PendingWrite], commands: Sequence[bytes]) -> None:
+        """Propose commands that depend on the state, or have them prepared, or let them wait."""
+        server, preparer, now_ms = self.core.server, self.preparation.preparer, self.time.now_ms()
+        is_applied = self.applying.index == last_index(server.log)
+        if is_applied and not (preparer and preparer.is_needed(commands)):
+            self._append(writes, now_ms, self._decided(commands, now_ms))
+            return
+        self.writes.put_back(writes)
+        if preparer is None or self.applying.is_restoring:
+            return
+        if (unapplied := unapplied_entries(server.log, self.applying.index)) is not None:
+            version, member = self._oldest_recipient()
+            draft = Draft(
+                time_ms=now_ms,
+                commands=commands,
+                unapplied=unapplied,
+                version=version,
+                member=member,
+            )
+            self.preparation.begin(server, writes, draft)
+
+    def _append(
+        self, writes: Sequence[PendingWrite], now_ms: int, commands: Sequence[bytes]
+    ) -> None:
+        """Propose one entry, and ticks if the state machine needs them."""
+        server = self.core.server
+        entries = [command_of(now_ms, commands)]
+        if backlog := backlog_of(self.machine):
+            missing = backlog - 1 - (last_index(server.log) - self.applying.index)
+            max_ticks = TICKS + len(entries[0].data) // BYTES_PER_TICK
+            entries += [command_of(now_ms, ())] * min(missing, max_ticks)
+        for effect in self.core.handle(ClientRequest(commands=tuple(entries))):
+            if isinstance(effect, ClientRequestAccepted):
+                self.writes.on_accepted(effect, writes)
+                self.preparation.discard()
+                return
+        self.writes.put_back(writes)
+
+    def _need_decision(self, commands: Sequence[bytes]) -> bool:
+        """Return whether one of the commands has a precondition, or they may exceed a quota."""
+        if sum(map(len, commands)) + self.writes.open_bytes > room_of(self.machine):
+            return bool(commands)
+        return any(map(bytes.startswith, commands, repeat(CONDITIONAL)))
+
+    def _oldest_recipient(self) -> tuple[int, int]:
+        """Return the oldest wire version among the recipients, and a member that has it."""
+        me, spoken = self.core.server.server_id, self.network.spoken
+        others = peers(self.core.server) if self.core.leads else [self.core.leader_id or me]
+        version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
+        return version, member_of(oldest)
+
+    def _decided(self, commands: Sequence[bytes], time_ms: int = 0) -> Sequence[bytes]:
+        """Resolve conditional commands into a form that every recipient's version supports."""
+        if not self._need_decision(commands):
+            return commands
+        version, member = self._oldest_recipient()
+        return decided(self.machine, commands, version, member, self.core.leads, time_ms)

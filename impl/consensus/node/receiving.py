@@ -1,0 +1,116 @@
+"""Routes each message from a peer to Raft, or to the part of the node that it is for."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import assert_never
+
+from impl.consensus.clock.cluster import ClusterClock
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.compaction import Compaction
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.forwarding import Forwarding
+from impl.consensus.node.persistence import Persistence
+from impl.consensus.node.requests import Outcome
+from impl.consensus.node.round_trips import RoundTrips
+from impl.consensus.node.snapshot_receiver import SnapshotFetcher
+from impl.consensus.node.ticks import Ticks
+from impl.consensus.node.writes import Writes
+from impl.consensus.transport.wire import (
+    FetchSnapshot,
+    Forward,
+    ForwardApplied,
+    ForwardDone,
+    ForwardFailed,
+    NodeMessage,
+    PeerMessage,
+    SnapshotPiece,
+    TimeRequest,
+    TimeResponse,
+    TimeUnsupported,
+)
+from spec.events import Receive
+from spec.messages import AppendEntries, InstallSnapshot, Message
+from spec.state import ServerId, Term
+
+
+@dataclass(eq=False, kw_only=True)
+class Receiver:
+    """Handles the messages that arrive from peers."""
+
+    core: RaftCore
+    clock: LoopClock
+    time: ClusterClock
+    round_trips: RoundTrips
+    ticks: Ticks
+    writes: Writes
+    forwarding: Forwarding
+    persistence: Persistence
+    compaction: Compaction
+    fetching: SnapshotFetcher
+    schedule_turn: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self._terms: dict[ServerId, Term] = {}
+        """The term of the last message from each peer."""
+
+    def receive(self, source: ServerId, message: PeerMessage) -> None:
+        """Handle a message from a peer."""
+        if self.core.fence is not None:
+            return
+        if isinstance(message, NodeMessage):
+            self._on_node_message(source, message)
+        elif isinstance(message, InstallSnapshot):
+            self.fetching.on_install(source, message, self.core.server)
+        else:
+            self.on_raft_message(source, message)
+
+    def on_raft_message(self, source: ServerId, message: Message) -> None:
+        """Pass a message to Raft; the file of an ``InstallSnapshot`` must have arrived."""
+        self._terms[source] = message.term
+        if isinstance(message, AppendEntries) and not message.entries:
+            self.persistence.report_to(self.core)  # so that the response includes it
+        self.core.handle(Receive(source=source, message=message))
+
+    def _on_node_message(self, source: ServerId, message: NodeMessage) -> None:
+        match message:
+            case TimeRequest():
+                self.time.answer(source, message)
+                self.ticks.append_if_due()
+            case TimeResponse() | TimeUnsupported():
+                self.round_trips.add(source, self.clock.now() - message.sent_us / 1e6)
+                self.time.on_answer(source, message)
+                self.ticks.append_if_due()
+                self.schedule_turn()
+            case Forward():
+                self._on_forward(source, message)
+            case ForwardDone() | ForwardFailed():
+                is_refused = isinstance(message, ForwardFailed) and not message.unknown
+                if is_refused and self.core.leader_id == source:
+                    self.core.leader_id = None  # until a leader is heard
+                self.forwarding.on_answer(message)
+            case ForwardApplied():
+                self.forwarding.on_located(message)
+            case FetchSnapshot():
+                self.compaction.on_fetch(source, message)
+            case SnapshotPiece():
+                self.fetching.on_piece(message)
+            case _:
+                assert_never(message)
+
+    def _on_forward(self, source: ServerId, forward: Forward) -> None:
+        """Accept a follower's commands, if this node leads the term in which they were sent.
+
+        Messages from one peer arrive in order, so its previous message shows the term in which it
+        sent the commands. Commands from an earlier term are rejected: they could arrive after later
+        commands of the same client, which went to another leader meanwhile.
+        """
+
+        def answer(outcome: Outcome) -> None:
+            self.forwarding.answer(source, forward.request_id, outcome)
+
+        if self._terms.get(source) == self.core.server.current_term:
+            self.writes.add_as_leader(forward.commands, answer)
+        else:
+            answer(self.core.not_leading())

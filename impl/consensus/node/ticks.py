@@ -1,0 +1,38 @@
+"""Ticks: empty entries that advance the time of the log, so that keys expire."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from impl.consensus.clock.cluster import ClusterClock
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.writes import Writes
+from impl.machine import StateMachine
+
+
+@dataclass(eq=False)
+class Ticks:
+    """Appends a tick at a leader, or asks the leader for one."""
+
+    core: RaftCore
+    machine: StateMachine
+    time: ClusterClock
+    writes: Writes
+
+    def append_if_due(self) -> None:
+        """Append an empty, timestamped entry if an expiry is due and no write is queued."""
+        if (
+            self.core.leads
+            and self.time.can_stamp(self.core.server.configuration)
+            and not self.writes.queue
+        ):
+            due = self.machine.next_due()
+            if due is not None and due <= self.time.now_ms():
+                self.writes.add_as_leader((), lambda outcome: None)
+
+    def request(self) -> None:
+        """Ask the leader to append a timestamped entry now, since a read waits for an expiry."""
+        if self.core.leads:
+            self.append_if_due()
+        elif self.core.leader_id is not None:
+            self.time.ask(self.core.leader_id)

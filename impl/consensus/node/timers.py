@@ -1,0 +1,101 @@
+"""Raft's three timers: election, heartbeat and retry."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from random import Random
+
+from impl.consensus.clock.local import ElectionTimer, LoopClock, Timing
+from impl.consensus.health_conditions import SILENT
+from impl.consensus.node.apply_grace_period import ApplyGracePeriod
+from impl.consensus.node.applying import Applier
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.flow_control import FlowControl
+from impl.consensus.node.io_interfaces import Network
+from spec.events import ElectionTimeout, HeartbeatTimeout, RetryTimeout
+
+
+@dataclass(eq=False, kw_only=True)
+class Timers:
+    """Passes timeouts to Raft, but withholds them while peers may merely be busy."""
+
+    core: RaftCore
+    network: Network
+    clock: LoopClock
+    random: Random
+    timing: Timing
+    replication: FlowControl
+    applying: Applier
+    grace: ApplyGracePeriod
+    schedule_turn: Callable[[], None]
+    after_heartbeat: Callable[[], None]
+
+    def __post_init__(self) -> None:
+        self.may_campaign = True
+        self.held_until = 0.0
+        """Up to this time, the node has withheld timeouts from Raft on purpose."""
+        self.election = ElectionTimer(
+            self.clock, self.timing, self.random, self._on_election_timeout, self._extend_timeout
+        )
+        self._counts_from = 0.0
+        """A leader's heartbeats before this time do not count towards check-quorum."""
+
+    def start(self) -> None:
+        """Start all timers."""
+        self.clock.call_later(self.timing.heartbeat_s, self._on_heartbeat)
+        self.clock.call_later(self.timing.retry_s, self._on_retry)
+        self.election.start()
+
+    def hold(self, for_s: float = 0.0) -> None:
+        """Record that timeouts are withheld now, and for ``for_s`` more."""
+        self.held_until = max(self.held_until, self.clock.now() + for_s)
+
+    def _grace_s(self) -> float:
+        """Return how much longer to wait for peers that may be busy applying entries."""
+        if self.core.leader_id is None:
+            return 0.0
+        if self.network.failures().get(self.core.leader_id, SILENT) != SILENT:
+            return 0.0
+        return self.grace.left_s(self.core.server, self.applying.index)
+
+    def _extend_timeout(self) -> float:
+        """Return the grace period for an election timeout that has elapsed."""
+        if grace_s := self._grace_s():
+            self.hold(grace_s)
+        return grace_s
+
+    def _on_election_timeout(self) -> None:
+        if not self.core.leads:
+            self.core.leader_id = None
+        if self.may_campaign and not self.applying.is_restoring:  # it could serve nobody yet
+            self.core.handle(ElectionTimeout())
+        else:
+            self.hold()
+
+    def _on_heartbeat(self) -> None:
+        if self.core.stopped is not None:
+            return
+        self._send_heartbeats()
+        self.replication.check_for_losses()
+        self.after_heartbeat()
+        self.clock.call_later(
+            self.timing.heartbeat_s if self.core.leads else self.timing.missed_after_s,
+            self._on_heartbeat,
+        )
+
+    def _send_heartbeats(self) -> None:
+        """Send heartbeats; count them for check-quorum only if peers had time to respond."""
+        now = self.clock.now()
+        if self.core.leads and (now < self._counts_from or self._grace_s()):
+            self.replication.is_heartbeat = True
+            self.schedule_turn()
+        else:
+            self._counts_from = now + self.timing.missed_after_s
+            self.core.handle(HeartbeatTimeout())
+
+    def _on_retry(self) -> None:
+        if self.core.stopped is not None:
+            return
+        self.core.handle(RetryTimeout())
+        self.clock.call_later(self.timing.retry_s, self._on_retry)

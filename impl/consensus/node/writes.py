@@ -1,0 +1,213 @@
+"""Clients' writes: the queue, the log entries that carry them, and their outcomes.
+
+Commands that queue while the last batch is in flight become one log entry. The leader encodes it
+once, and its bytes pass unchanged to the disk, the peers and the state machine.
+
+**Order.** A client that awaits each outcome has its commands in the log in their order. When a
+write is answered, it is applied, or it never will be, or its outcome is unknown and it can no
+longer enter a log after the next one.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import islice
+
+import msgspec
+
+from impl.consensus.clock.local import LoopClock, Timing
+from impl.consensus.node.core import RaftCore
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.pacing import Pacer
+from impl.consensus.node.requests import (
+    Answer,
+    Batch,
+    Done,
+    NotDone,
+    Outcome,
+    PendingWrite,
+    Unknown,
+)
+from impl.machine import Result
+from spec.events import ClientRequestAccepted
+from spec.log import last_index
+from spec.state import Command, Index, Term
+
+LARGE_BATCH = 64 << 10
+"""A batch of more bytes waits only for the commit of the last, not for any clients."""
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(tuple[int, list[bytes]]).decode
+
+
+def command_of(time_ms: int, commands: Sequence[bytes]) -> Command:
+    """Encode the payload of a log entry: the leader's time, and the commands in order."""
+    return Command(data=_encode((time_ms, commands)))
+
+
+def commands_in(payload: Command) -> tuple[int, list[bytes]]:
+    """Decode the time and the commands of an entry made by ``command_of``."""
+    return _decode(payload.data)
+
+
+@dataclass(eq=False)
+class Writes:
+    """The writes of one node's clients, and of peers that forwarded theirs."""
+
+    core: RaftCore
+    clock: LoopClock
+    timing: Timing
+    limits: Limits
+    pacer: Pacer
+    schedule_turn: Callable[[], None]
+    committed: Callable[[float], None]
+
+    def __post_init__(self) -> None:
+        self.queue: deque[PendingWrite] = deque()
+        self._open: deque[Batch] = deque()
+        self.queued_bytes = 0
+
+    @property
+    def open_bytes(self) -> int:
+        """The bytes of the commands that this node has appended and not yet applied."""
+        return sum([write.size for batch in self._open for write in batch.writes])
+
+    def add(self, commands: Sequence[bytes], answer: Answer, is_for_leader: bool = False) -> None:
+        """Queue a write."""
+        deadline = self.clock.now() + self.timing.request_s
+        size = sum(map(len, commands))
+        self.queue.append(PendingWrite(commands, deadline, answer, is_for_leader, size))
+        self.queued_bytes += size
+        if self.is_due():
+            self.schedule_turn()
+
+    def add_as_leader(self, commands: Sequence[bytes], answer: Answer) -> None:
+        """Queue a write that is valid only in the term that this node now leads."""
+        if self.core.leads and self.core.stopped is None:
+            self.add(commands, answer, is_for_leader=True)
+        else:
+            answer(self.core.not_leading())
+
+    # --- The queue ----------------------------------------------------------------------------
+
+    def is_due(self) -> bool:
+        """Return whether the queued writes should leave now."""
+        if self.queued_bytes > LARGE_BATCH:
+            server = self.core.server
+            if not self.core.leads or server.commit_index == last_index(server.log):
+                return True
+        return self.pacer.may_send()
+
+    def on_sent(self, writes: Sequence[PendingWrite]) -> None:
+        """Record that a batch was proposed or forwarded."""
+        writes[0].sent_at = self.pacer.on_sent()
+
+    def take(self) -> list[PendingWrite]:
+        """Remove and return the next writes, up to the limits of a batch."""
+        queue, taken = self.queue, []
+        commands, size = self.limits.batch_commands, self.limits.batch_bytes
+        while queue and commands > 0 and size > 0:
+            write = queue.popleft()
+            taken.append(write)
+            self.queued_bytes -= write.size
+            commands -= len(write.commands)
+            size -= write.size
+        return taken
+
+    def begins_with(self, writes: Sequence[PendingWrite]) -> bool:
+        """Return whether these writes are at the head of the queue."""
+        return [*islice(self.queue, len(writes))] == [*writes]
+
+    def take_first(self, count: int) -> list[PendingWrite]:
+        """Remove and return exactly so many writes."""
+        taken = [self.queue.popleft() for _ in range(count)]
+        self.queued_bytes -= sum([write.size for write in taken])
+        return taken
+
+    def put_back(self, writes: Sequence[PendingWrite]) -> None:
+        """Put writes that were certainly not executed at the front of the queue."""
+        self.queue.extendleft(reversed(writes))
+        self.queued_bytes += sum([write.size for write in writes])
+        self.schedule_turn()
+
+    # --- Answers ------------------------------------------------------------------------------
+
+    def distribute(
+        self, writes: Sequence[PendingWrite], results: Sequence[Result], index: Index
+    ) -> None:
+        """Answer each write with the results of its own commands."""
+        self.pacer.on_answered(writes[0].sent_at)
+        start = 0
+        for write in writes:
+            end = start + len(write.commands)
+            write.answer(Done(results[start:end], index, start))
+            start = end
+
+    def fail(self, writes: Sequence[PendingWrite], outcome: Outcome) -> None:
+        """Answer writes that have left the queue with one outcome."""
+        for write in writes:
+            write.answer(outcome)
+
+    def refuse_for_leader(self, reason: NotDone) -> None:
+        """Fail the queued writes that only a leader may propose, and that are never forwarded."""
+        queue, self.queue = self.queue, deque()
+        for write in queue:
+            if write.is_for_leader:
+                self.queued_bytes -= write.size
+                write.answer(reason)
+            else:
+                self.queue.append(write)
+
+    def fail_late(self, now: float, refusal: Callable[[], NotDone], unknown: str) -> None:
+        """Fail the writes whose deadline has passed; those still queued get ``refusal``."""
+        late = [b for b in self._open if all(write.deadline <= now for write in b.writes)]
+        self._give_up(late, Unknown(unknown or "not committed in time; it may still commit"))
+        queue = self.queue
+        while queue and queue[0].deadline <= now:
+            write = queue.popleft()
+            self.queued_bytes -= write.size
+            write.answer(refusal())
+
+    # --- Log entries --------------------------------------------------------------------------
+
+    def on_accepted(self, accepted: ClientRequestAccepted, writes: Sequence[PendingWrite]) -> None:
+        """Record that the writes were appended to this node's log as one entry."""
+        self.on_sent(writes)
+        self._open.append(Batch(accepted.term, accepted.first_index, writes))
+
+    def on_applied(self, index: Index, term: Term, results: Sequence[Result]) -> None:
+        """Answer the writes of an applied entry.
+
+        Terms only grow along a log, so an entry of an earlier term that was not applied before this
+        one never will be. A node that forwarded such writes decides whether to retry them: it may
+        have reported an unknown outcome long ago.
+        """
+        batches = self._open
+        lost: list[PendingWrite] = []
+        while batches and batches[0].term < term:
+            lost += batches.popleft().writes
+        if lost:
+            self.put_back([write for write in lost if not write.is_for_leader])
+            replaced = NotDone("another leader has replaced the entry")
+            self.fail([write for write in lost if write.is_for_leader], replaced)
+        if batches and batches[0].index == index and batches[0].term == term:
+            writes = batches.popleft().writes
+            arrived_at = writes[0].deadline - self.timing.request_s
+            self.committed(self.clock.now() - arrived_at)
+            self.distribute(writes, results, index)
+
+    def on_covered(self, index: Index) -> None:
+        """Fail the writes that a snapshot covers, since their results are unknown here."""
+        covered = [batch for batch in self._open if batch.index <= index]
+        self._give_up(
+            covered,
+            Unknown("this node installed a snapshot that covers the entry, so its result is lost"),
+        )
+
+    def _give_up(self, batches: Sequence[Batch], outcome: Unknown) -> None:
+        if batches:
+            self._open = deque(batch for batch in self._open if batch not in batches)
+            for batch in batches:
+                self.fail(batch.writes, outcome)

@@ -1,0 +1,293 @@
+"""One connection between two members: its handshake, and the frames after it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import socket
+from collections.abc import Callable
+from typing import Protocol, cast
+
+from impl.consensus.transport.endpoint import Endpoint
+from impl.consensus.transport.handshake import HandshakeError, RejectReason, check
+from impl.consensus.transport.legacy import unwrapped
+from impl.consensus.transport.wire import (
+    PEER,
+    VERSION,
+    Frames,
+    Health,
+    Hello,
+    Impossible,
+    LinkMessage,
+    Malformed,
+    Offer,
+    PeerMessage,
+    hello_in,
+    version_in,
+)
+from spec.state import ServerId
+
+log = logging.getLogger("impl.peers.connections")
+
+HELLO_LIMIT = 1 << 10
+TLS_HANDSHAKE = b"\x16\x03"
+"""The first bytes of every TLS connection."""
+WANTS_TLS = "uses TLS, and this node does not: see --peer-cert"
+
+
+class PeerConnection(asyncio.Protocol):
+    """What both ends of a connection share: frames, the first of which must be ``Hello``."""
+
+    def __init__(self, peers: Endpoint) -> None:
+        self._peers = peers
+        self._frames = Frames(HELLO_LIMIT)
+        self._deadline: asyncio.TimerHandle | None = None
+        self.transport: asyncio.Transport
+        self.arrived_at = self.heard_at = peers.now()
+        self.peer: ServerId | None = None
+        """The peer's ID, once the handshake is complete."""
+        self._sender: ServerId | None = None
+        """The ID in the other end's greeting, which may not be verified yet."""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Start the handshake, which must end within ``handshake_s``."""
+        self.transport = cast(asyncio.Transport, transport)  # uvloop's is no subclass
+        tune_socket(self.transport)
+        loop = asyncio.get_running_loop()
+        self._deadline = loop.call_later(self._peers.limits.handshake_s, self._on_timeout)
+
+    def data_received(self, data: bytes) -> None:
+        """Handle the complete frames; close the connection if one is invalid."""
+        try:
+            for body in self._frames.feed(data):
+                if self.peer is None:
+                    self._on_first_frame(body)
+                elif body:
+                    self._on_frame(self.peer, body)
+        except Malformed as error:
+            is_tls = self._sender is None and data.startswith(TLS_HANDSHAKE)
+            self.refuse(RejectReason.MALFORMED, WANTS_TLS if is_tls else str(error))
+        except Impossible as error:
+            self.refuse(RejectReason.IMPOSSIBLE, f"sent an impossible message ({error})")
+        except HandshakeError as error:
+            self.refuse(error.why, str(error))
+        if not self._peers.is_cut_off:
+            self.heard_at = self._peers.now()
+
+    def _on_first_frame(self, body: bytes) -> None:
+        version = version_in(body)
+        if version != VERSION:
+            raise HandshakeError(RejectReason.VERSION, f"speaks version {version}, not {VERSION}")
+        hello = hello_in(body)
+        self._sender = hello.sender
+        self._check(hello)
+        self._check_certificate(hello.sender)
+        self.on_hello(hello)
+        self.peer = hello.sender
+        self._frames.limit = self._peers.limits.frame_bytes
+        if self._deadline is not None:
+            self._deadline.cancel()
+
+    def _check(self, hello: Hello) -> None:
+        check(hello, self._peers.hello)
+
+    def _check_certificate(self, sender: ServerId) -> None:
+        """Raise ``HandshakeError`` unless the certificate names the member that presents it."""
+        names = self._peers.security.names
+        if names is not None:
+            certificate = self.transport.get_extra_info("peercert")
+            if not certificate or not names(certificate, sender):
+                raise HandshakeError(
+                    RejectReason.CERTIFICATE, f"its certificate does not name n{sender}"
+                )
+
+    def _on_timeout(self) -> None:
+        self.refuse(RejectReason.LATE, "no handshake in time")
+
+    def refuse(self, why: RejectReason, reason: str) -> None:
+        """Log the reason and close the connection, once."""
+        if not self.transport.is_closing():
+            name = "unknown peer" if self._sender is None else f"n{self._sender}"
+            where = self.transport.get_extra_info("peername")
+            log.warning("closed the connection with %s at %s: %s", name, where, reason)
+            self._peers.on_refused(why)
+            self.disconnect()
+
+    def disconnect(self) -> None:
+        self.transport.abort()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+
+    def on_hello(self, hello: Hello) -> None:
+        """Accept the other end, which has introduced itself, or raise ``HandshakeError``."""
+        raise NotImplementedError
+
+    def _on_frame(self, peer: ServerId, body: bytes) -> None:
+        raise NotImplementedError
+
+
+class Acceptor(Endpoint, Protocol):
+    """What an incoming connection reports to: ``impl.consensus.transport.peers.Peers``."""
+
+    incoming: set[Incoming]
+    deliver: Callable[[ServerId, PeerMessage], None]
+
+    def accept(self, connection: Incoming, hello: Hello) -> None:
+        """Answer a peer's new connection. Raises ``HandshakeError``."""
+
+    def on_incoming_offer(self, connection: Incoming, peer: ServerId, offer: Offer) -> None:
+        """Handle an offer on an incoming connection."""
+
+    def on_health(self, peer: ServerId, health: Health) -> None:
+        """Store a peer's health report."""
+
+    def is_confirmed_duplicate(self, connection: Incoming) -> bool:
+        """Return whether a connection is from a second process with a peer's number."""
+
+    def lost(self, connection: Incoming, peer: ServerId) -> None:
+        """Forget a closed connection."""
+
+
+class Incoming(PeerConnection):
+    """A connection opened by a peer, on which this node receives its messages."""
+
+    _peers: Acceptor
+    offer: Offer | None = None
+    """The peer's latest offer, which precedes any message; empty for a peer of version 3."""
+    is_twin = False
+    """Whether the member ID is a duplicate: another process responds at that member's address."""
+    is_current = False
+    """Whether this is the connection from which the peer's messages are accepted."""
+    address = ""
+    """Where the peer says that it listens."""
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Accept, unless there are too many connections."""
+        super().connection_made(transport)
+        if len(self._peers.incoming) >= self._peers.limits.connections:
+            self.refuse(RejectReason.CROWDED, "too many connections")
+        self._peers.incoming.add(self)
+
+    def _check(self, hello: Hello) -> None:
+        """Check a peer's first frame; on a mismatch, send ours so it can log whom it reached."""
+        try:
+            super()._check(hello)
+        except HandshakeError:
+            self.transport.write(self._peers.greeting(hello.sender))
+            raise
+
+    def disconnect(self) -> None:
+        """End the connection when the last frame has left, or after ``handshake_s``."""
+        self.transport.close()
+        loop = asyncio.get_running_loop()
+        loop.call_later(self._peers.limits.handshake_s, self.transport.abort)
+
+    def on_hello(self, hello: Hello) -> None:
+        """Accept a member of the cluster."""
+        self._peers.accept(self, hello)
+
+    def _on_frame(self, peer: ServerId, body: bytes) -> None:
+        message = _decode(peer, body)
+        if isinstance(message, Offer):
+            self.offer = message
+            self._peers.on_incoming_offer(self, peer, message)
+            answer = self._peers.offer_to(peer, is_twin=self._peers.is_confirmed_duplicate(self))
+            self.transport.write(self._peers.frame_of(answer, message.newest))
+            return
+        if self.offer is None:
+            self.offer = Offer()
+            self._peers.on_incoming_offer(self, peer, self.offer)
+        if not self.is_current or self._peers.is_cut_off:
+            return
+        if isinstance(message, Health):
+            self._peers.on_health(peer, message)
+        else:
+            self._peers.deliver(peer, message)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Forget the connection; the peer will open another one."""
+        super().connection_lost(error)
+        self._peers.incoming.discard(self)
+        if self.peer is not None:
+            self._peers.lost(self, self.peer)
+
+
+class Dialer(Protocol):
+    """What an outgoing connection reports to: ``impl.consensus.transport.links.Link``."""
+
+    peer: ServerId
+
+    def on_handshake(self, connection: Outgoing) -> None:
+        """Use a connection whose handshake has succeeded."""
+
+    def on_answer(self, offer: Offer) -> None:
+        """Handle the peer's response to an offer."""
+
+
+class Outgoing(PeerConnection):
+    """A connection opened by this node, on which it sends its messages."""
+
+    def __init__(self, peers: Endpoint, link: Dialer) -> None:
+        super().__init__(peers)
+        self._link = link
+        self.refusal = ""
+        """Why this node has closed the connection."""
+        self.closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Send the first frame."""
+        super().connection_made(transport)
+        self.transport.write(self._peers.greeting(self._link.peer))
+
+    def on_hello(self, hello: Hello) -> None:
+        """Handle the peer's first frame, after which this connection may carry messages."""
+        self._link.on_handshake(self)
+
+    def _check(self, hello: Hello) -> None:
+        if hello.sender != self._link.peer:
+            text = f"n{hello.sender} answered at the address of n{self._link.peer}: see --members"
+            raise HandshakeError(RejectReason.MEMBER, text)
+        super()._check(hello)
+
+    def _on_frame(self, peer: ServerId, body: bytes) -> None:
+        """Handle the peer's handshake offer, the only frame an outgoing connection receives."""
+        offer = _decode(peer, body)
+        if not isinstance(offer, Offer):
+            raise Malformed("the peer sent a message on a connection on which it may only receive")
+        self._link.on_answer(offer)
+
+    def refuse(self, why: RejectReason, reason: str) -> None:
+        """Close the connection, and keep the reason to report why the peer is unreachable."""
+        self.refusal = reason
+        super().refuse(why, reason)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Let ``Link.run`` connect again."""
+        super().connection_lost(error)
+        if not self.closed.done():
+            self.closed.set_result(None)
+
+
+def _decode(peer: ServerId, body: bytes) -> LinkMessage:
+    message = unwrapped(PEER.value(body))
+    if type(message) is Offer and not message.is_from(peer):
+        raise Malformed(f"n{peer} sent a handshake offer that names another member as its sender")
+    return message
+
+
+def tune_socket(transport: asyncio.Transport, *, user_timeout_s: int = 10) -> None:
+    """Disable Nagle's algorithm, and enable keepalives that detect a dead idle peer in minutes.
+
+    A peer that accepts no data for ``user_timeout_s`` also counts as dead; 0 disables that limit.
+    """
+    sock = transport.get_extra_info("socket")
+    if sock is not None and sock.family in (socket.AF_INET, socket.AF_INET6):
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        if hasattr(socket, "TCP_KEEPIDLE"):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 10)
+        if hasattr(socket, "TCP_USER_TIMEOUT"):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 1000 * user_timeout_s)

@@ -1,0 +1,262 @@
+"""The link to one peer: it connects, reconnects, and queues what this node sends."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Protocol
+
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.health_conditions import SILENT
+from impl.consensus.transport.connections import Incoming, Outgoing
+from impl.consensus.transport.endpoint import Endpoint
+from impl.consensus.transport.resolver import Resolver
+from impl.consensus.transport.wire import (
+    PEER,
+    VERSION,
+    Health,
+    Offer,
+)
+from spec.state import ServerId
+
+log = logging.getLogger("impl.peers.transport")
+
+KEEP_ALIVE = b"\0\0\0\0"
+"""An empty frame: the sender is alive and has nothing to send."""
+HEALTH_SINCE = 4
+"""The first wire version that has ``Health``."""
+NO_HANDSHAKE = {
+    False: "did not answer the handshake: does it use TLS?",
+    True: "did not answer the handshake: does it accept this node's certificate?",
+}
+"""The likely cause, by whether this node uses TLS: a member that refuses TLS does not say why."""
+TIMED_OUT = "timed out"
+ONE_WAY = "does not connect to this node"
+"""Why a peer is unreachable that answers offers, but opens no connection of its own."""
+MAX_REPORTED_ADDRESSES = 3
+"""How many self-reported addresses of a peer are remembered."""
+
+
+class LinkOwner(Endpoint, Protocol):
+    """What a link needs of ``impl.consensus.transport.peers.Peers``."""
+
+    given: Mapping[ServerId, Address]
+    newest: int
+    resolver: Callable[[str], Resolver]
+    on_connected: Callable[[ServerId], None]
+    on_disconnected: Callable[[ServerId], None]
+
+    def health(self, peer: ServerId) -> Health | None:
+        """Return the periodic report to a peer, if this node makes any."""
+
+    def on_offer(self, peer: ServerId) -> None:
+        """Handle the arrival of a peer's offer."""
+
+    def recheck_duplicates(self, peer: ServerId) -> None:
+        """Close a peer's connections that are newly, or no longer, from a duplicate."""
+
+
+class Link:
+    """Keeps a connection to one peer for as long as the node runs."""
+
+    def __init__(
+        self, peers: LinkOwner, peer: ServerId, address: Address, *, is_trial: bool = False
+    ) -> None:
+        self.peer = peer
+        self.failure: str | None = "not connected yet"
+        self.version = VERSION
+        """The version of the newest messages that both members understand."""
+        self._peers = peers
+        self._known = address, peers.given.get(peer, address)
+        self.heard: deque[Address] = deque(maxlen=MAX_REPORTED_ADDRESSES)
+        """Addresses that the peer has reported. While it is unreachable, these are tried in
+        rotation with the last known address and the configured one.
+        """
+        self.address = address
+        self._is_trial = is_trial
+        """Whether reported addresses are ignored until the peer has been reached at this one."""
+        self._is_leaving = False
+        self.connection: Outgoing | None = None
+        self._queue: list[bytes] = []
+        self._queued = 0
+        self._sent_at = 0.0
+        self._offered: Offer | None = None
+        self.answer: Offer | None = None
+        """The last offer with which the process at the peer's address has answered."""
+        self.answered_at = -float("inf")
+        self.alone_since = 0.0
+        """Since when the peer could have connected to this node, if it has not."""
+
+    def remember_address(self, address: str) -> None:
+        """Remember the address that a connecting peer reports for itself."""
+        with suppress(ConfigError):
+            if (
+                address
+                and not self._is_trial
+                and (place := Address.parse(address)) not in (*self._known, *self.heard)
+            ):
+                self.heard.append(place)
+
+    def on_handshake(self, connection: Outgoing) -> None:
+        """Use a connection whose handshake has succeeded."""
+        self.connection = connection
+        self._is_trial = False
+        self.version = VERSION
+        self.failure = None
+        self.alone_since = self._peers.now()
+        self.offer(is_due=True)
+        log.info("connected to n%d at %s", self.peer, self.address)
+        self._peers.on_connected(self.peer)
+
+    def on_answer(self, offer: Offer) -> None:
+        """Store the peer's reply to our handshake, and agree on the wire version."""
+        self.answer, self.answered_at = offer, self._peers.now()
+        self._peers.recheck_duplicates(self.peer)
+        self._peers.on_offer(self.peer)
+        if (version := min(self._peers.newest, offer.newest)) != self.version:
+            self.version = version
+            self.keep_alive()
+
+    @property
+    def is_open(self) -> bool:
+        return self.connection is not None
+
+    def silence_reason(self, incoming: Incoming | None) -> str | None:
+        """Return why a connected peer counts as unreachable, if it has long been silent."""
+        longest_s = self._peers.limits.keep_alive_s * (1 if self.version >= HEALTH_SINCE else 2)
+        since = self._peers.now() - longest_s
+        if (incoming.heard_at if incoming else self.alone_since) >= since:
+            return None
+        return ONE_WAY if self.answered_at >= since and incoming is None else SILENT
+
+    def send(self, frame: bytes) -> bool:
+        """Queue a frame; return ``False`` if there is no connection or the queue is full."""
+        connection = self.connection
+        if connection is None:
+            return False
+        waiting = self._queued + connection.transport.get_write_buffer_size()
+        if waiting > self._peers.limits.queued_bytes:
+            return False
+        self._queue.append(frame)
+        self._queued += len(frame)
+        return True
+
+    def flush(self) -> None:
+        """Write all queued frames at once."""
+        if not self._queue:
+            return
+        connection = self.connection
+        if connection is not None and not connection.transport.is_closing():
+            connection.transport.write(b"".join(self._queue))
+            self._sent_at = self._peers.now()
+        self._queue.clear()
+        self._queued = 0
+
+    def offer(self, *, is_due: bool = False) -> None:
+        """Send this node's handshake if changed or due; wire version 3 gets it only once."""
+        connection = self.connection
+        if connection is None or connection.transport.is_closing():
+            return
+        offer = self._peers.offer_to(self.peer)
+        if is_due or (self.answer is not None and offer != self._offered):
+            self._offered = offer
+            connection.transport.write(self._peers.frame_of(offer, self.version))
+
+    def try_next_address(self) -> None:
+        """Disconnect from the wrong process, if the peer has other addresses to try."""
+        if self.connection is not None and len(self._places()) > 1:
+            self._is_leaving = True
+            self.connection.transport.abort()
+
+    def _places(self) -> list[Address]:
+        return [*dict.fromkeys((*self._known, *self.heard))]
+
+    def keep_alive(self) -> None:
+        """Send this node's health to the peer, or an empty frame to one of version 3."""
+        if self.connection is None or self.connection.transport.is_closing():
+            return
+        if self._peers.is_cut_off:
+            return
+        self.offer(is_due=self.answer is not None)
+        idle = self._peers.now() - self._sent_at
+        if self.version >= HEALTH_SINCE and (health := self._peers.health(self.peer)):
+            self.connection.transport.write(PEER.frame(health))
+            self._sent_at = self._peers.now()
+        elif idle >= self._peers.limits.keep_alive_s:
+            self.connection.transport.write(KEEP_ALIVE)
+            self._sent_at = self._peers.now()
+
+    async def run(self) -> None:
+        """Connect, and keep reconnecting, with exponential backoff while the peer is down."""
+        first, longest = self._peers.limits.reconnect_s
+        pause = first
+        while True:
+            was_up = await self._connect_once()
+            if not was_up or self._is_leaving:
+                places, self._is_leaving = self._places(), False
+                at = places.index(self.address) if self.address in places else -1
+                self.address = places[(at + 1) % len(places)]
+            pause = first if was_up else min(longest, 2 * pause)
+            await asyncio.sleep(pause)
+
+    async def _connect_once(self) -> bool:
+        """Try each IP address of the host until a handshake succeeds; return whether one did."""
+        resolver, reasons = self._peers.resolver(self.address.host), []
+        for host in await resolver.addresses():
+            if (reason := await self._connect(host)) is None:
+                resolver.prefer(host)
+                return True
+            reasons.append(reason)
+        unknown = f"has a name that cannot be looked up: {resolver.error}"
+        self._fail(min(reasons, key=TIMED_OUT.__eq__, default=unknown))
+        return False
+
+    async def _connect(self, host: str) -> str | None:
+        """Connect, and wait for the end of the connection; return why no handshake succeeded."""
+        context = self._peers.security.connecting()
+        try:
+            async with asyncio.timeout(self._peers.limits.handshake_s):
+                _, connection = await asyncio.get_running_loop().create_connection(
+                    lambda: Outgoing(self._peers, self),
+                    host,
+                    self.address.port,
+                    ssl=context,
+                    server_hostname=self.address.host if context else None,
+                )
+        except OSError as error:
+            return _why_not_connected(error)
+        try:
+            await connection.closed
+        finally:
+            connection.transport.abort()
+            was_up = self.connection is connection
+            self.connection = self.answer = None  # also if cancelled, or the two form a cycle
+        self._peers.recheck_duplicates(self.peer)
+        if not was_up:
+            return connection.refusal or NO_HANDSHAKE[context is not None]
+        self._fail(connection.refusal or "closed the connection")
+        self._peers.on_disconnected(self.peer)
+        return None
+
+    def _fail(self, failure: str) -> None:
+        if failure != self.failure:
+            log.info("cannot send to n%d at %s: %s", self.peer, self.address, failure)
+        self.failure = failure
+
+
+def _why_not_connected(error: OSError) -> str:
+    match error:
+        case TimeoutError():
+            return TIMED_OUT
+        case ConnectionRefusedError():
+            return "refused"
+        case ssl.SSLCertVerificationError():
+            return f"has a certificate that this node does not accept: {error.verify_message}"
+        case ssl.SSLError(reason="WRONG_VERSION_NUMBER") | ConnectionError():
+            return "closed the connection at once: do both nodes use TLS, or neither?"
+        case _:
+            return f"failed: {error.strerror or error}"

@@ -1,0 +1,452 @@
+"""The commands that inspect a running cluster, change its members, and read and write keys."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+import os
+from collections.abc import Callable, Sequence
+from functools import partial
+from statistics import mode
+from typing import Any
+
+import click
+
+from impl.client.connection import Connection
+from impl.consensus.config.address import Address, ConfigError, parse_members
+from impl.errors import Unavailable
+from impl.store.cli.common import (
+    ClusterAccess,
+    Refused,
+    Row,
+    ask_any,
+    ask_one,
+    connection_options,
+    exit_codes,
+    output_options,
+    show,
+    usage,
+)
+
+WATCH_MS = 10_000
+CATCH_UP_S = 600.0
+"""How long a command waits for a new member to catch up, or for a node to write a snapshot."""
+
+
+def _ask(access: ClusterAccess, *words: bytes | str) -> Any:
+    return asyncio.run(ask_any(access, *words))
+
+
+def _ask_once(access: ClusterAccess, *words: bytes | str, extra_s: float = 0.0) -> Any:
+    """Send a command that changes state, without retrying if its outcome is unknown."""
+    return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
+
+
+# --- Status -------------------------------------------------------------------------------------
+
+
+@click.command()
+@connection_options
+@output_options
+def status(form: str, access: ClusterAccess) -> None:
+    """Show the status of every node, or the reason why it is unreachable."""
+    answers = asyncio.run(_status_of_all(access))
+    running = {answer["member"] for answer in answers.values() if isinstance(answer, dict)}
+    show([_status_row(endpoint, answer, running) for endpoint, answer in answers.items()], form)
+    if not running:
+        raise SystemExit(3)
+
+
+@click.command()
+@click.option("--endpoints-only", is_flag=True, help="Do not check the other members.")
+@click.option("--strict", is_flag=True, help="Also fail for a warning, such as a slow disk.")
+@connection_options
+@output_options
+def health(endpoints_only: bool, strict: bool, form: str, access: ClusterAccess) -> None:
+    """Check that every member is ready, as /readyz does.
+
+    Exits with 0 if all are, with 1 if only some are, and with 3 if none is. A learner does not
+    count, unless it is one of the endpoints. A node of another cluster counts as not ready.
+    """
+    answers = asyncio.run(_status_of_all(access, discovers=not endpoints_only))
+    statuses = [answer for answer in answers.values() if isinstance(answer, dict)]
+    known = [entry for each in statuses for entry in each["addresses"]]
+    others = {entry["client"] for entry in known if entry["role"] in ("learner", "removed")}
+    others -= {entry["client"] for entry in known if entry["role"] in ("member", "leader")}
+    others -= set(map(str, access.endpoints))
+    rows = [_health_row(at, answer) for at, answer in answers.items() if at not in others]
+    if not endpoints_only:  # a member that has never run has announced no address for clients
+        placed = {entry["member"] for entry in known if entry["client"]}
+        seen = placed | {each["member"] for each in statuses}
+        unseen = sorted({m for each in statuses for m in each["members"]} - seen)
+        rows += [{**_health_row("-", "its address is not known"), "node": m} for m in unseen]
+    show(rows, form)
+    if not any(row["ready"] for row in rows):
+        raise SystemExit(3)
+    if any(not row["ready"] or (strict and row["problem"]) for row in rows):
+        raise SystemExit(1)
+
+
+def _health_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
+    if isinstance(answer, str):
+        return {"node": None, "endpoint": endpoint, "ready": False, "problem": answer}
+    problems = answer.get("problems", ())
+    return {
+        "node": answer["member"],
+        "endpoint": endpoint,
+        "ready": answer["leader"] is not None and all(each["is_ready"] for each in problems),
+        "problem": "; ".join(each["text"] for each in problems),
+    }
+
+
+async def _status_of_all(
+    access: ClusterAccess, discovers: bool = True
+) -> dict[str, dict[str, Any] | str]:
+    """Return the status or error of each endpoint, and of the members discovered through them."""
+    statuses: dict[str, dict[str, Any] | str] = {}
+    waiting = list(access.endpoints)
+    while waiting:
+        answers = await asyncio.gather(*(ask_one(access, at, "RAFT", "STATUS") for at in waiting))
+        statuses.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
+        named = {
+            member["client"]
+            for answer in answers
+            if isinstance(answer, dict)
+            for member in answer["addresses"]
+            if member["client"] and discovers
+        }
+        known = {answer["client"] for answer in statuses.values() if isinstance(answer, dict)}
+        waiting = [Address.parse(a) for a in sorted(named - known - set(statuses))]
+    removed = {
+        member["client"]
+        for answer in statuses.values()
+        if isinstance(answer, dict)
+        for member in answer["addresses"]
+        if member["role"] == "removed"
+    }
+    # An endpoint may be an alias of a node's advertised address, so list each node once.
+    by_node: dict[object, str] = {}
+    for endpoint, answer in statuses.items():
+        if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
+            continue  # a removed node is expected to be down
+        key = _node_of(answer) if isinstance(answer, dict) else endpoint
+        by_node.setdefault(key, endpoint)
+    _report_other_clusters({at: each for at, each in statuses.items() if isinstance(each, dict)})
+    return {by_node[key]: statuses[by_node[key]] for key in sorted(by_node, key=str)}
+
+
+def _node_of(answer: dict[str, Any]) -> str:
+    """Return what distinguishes a node from all others, even from one with its member number."""
+    names = "member", "cluster", "cluster_id", "server_id", "client"
+    return " ".join(str(answer.get(name)) for name in names)
+
+
+def _report_other_clusters(answers: dict[str, dict[str, Any]]) -> None:
+    """Add a problem to the status of each node that is not in the cluster of most nodes."""
+    for field in ("cluster_id", "cluster"):
+        clusters = {at: answer[field] for at, answer in answers.items() if answer.get(field)}
+        if len(set(clusters.values())) < 2:
+            continue
+        usual = mode(clusters.values())
+        example = next(at for at, cluster in clusters.items() if cluster == usual)
+        for at, cluster in clusters.items():
+            if cluster != usual:
+                text = f"it is in cluster {cluster}, but {example} is in cluster {usual}"
+                problem = {"kind": "foreign-cluster", "text": text, "is_ready": False}
+                answers[at].setdefault("problems", []).append(problem)
+        return
+
+
+def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
+    """Return the row of one endpoint. A node that answers may be unreachable for its peers."""
+    is_unreachable = isinstance(answer, str)
+    reply = {} if isinstance(answer, str) else answer
+    lags = {str(peer["member"]): peer["lag"] for peer in reply.get("peers", ())}
+    problems = [problem["text"] for problem in reply.get("problems", ())] or [
+        f"cannot reach n{peer['member']} at {peer['address']}: {peer['problem']}"
+        for peer in reply.get("peers", ())
+        if peer["problem"] and peer["member"] in running
+    ]
+    return {
+        "node": reply.get("member"),
+        "endpoint": endpoint,
+        "role": reply.get("role"),
+        "term": reply.get("term"),
+        "leader": reply.get("leader"),
+        "commit": reply.get("commit_index"),
+        "applied": reply.get("applied_index"),
+        "behind": [f"{m}:{lag}" for m, lag in lags.items() if lag is not None] or None,
+        "snapshot": reply.get("snapshot_index"),
+        "bytes": reply.get("log_bytes"),
+        "version": reply.get("version"),
+        "uptime_s": reply.get("uptime_s"),
+        "problem": answer if is_unreachable else "; ".join(problems),
+    }
+
+
+# --- Membership ---------------------------------------------------------------------------------
+
+
+@click.group()
+def member() -> None:
+    """List and change the members, one safe step at a time."""
+
+
+@member.command("list")
+@connection_options
+@output_options
+def member_list(form: str, access: ClusterAccess) -> None:
+    """List the members and the learners."""
+    show(json.loads(_ask(access, "RAFT", "MEMBER", "LIST")), form)
+
+
+def _change(access: ClusterAccess, words: Sequence[str], dry_run: bool, form: str) -> None:
+    dry = ["DRYRUN"] if dry_run else []
+    answer = _ask_once(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
+    show([json.loads(answer)], form)
+
+
+_NUMBER = click.argument("number", metavar="N", type=click.IntRange(min=1))
+
+
+def _changes_members(command: Callable[..., None]) -> Callable[..., None]:
+    dry_run = click.option("--dry-run", is_flag=True, help="Only print what would happen.")
+    return dry_run(connection_options(output_options(command)))
+
+
+def _one_member(text: str) -> str:
+    with usage():
+        if len(parse_members(text)) != 1:
+            raise ConfigError("specify exactly one member, as in 4=10.0.0.4:7001")
+    return text
+
+
+@member.command("add")
+@click.argument("new", metavar="N=HOST:PORT")
+@click.option("--learner", is_flag=True, help="Add it as a learner, and do not promote it.")
+@_changes_members
+def member_add(new: str, learner: bool, dry_run: bool, form: str, access: ClusterAccess) -> None:
+    """Add node N, at its peer address, as a voter once it has caught up.
+
+    Start the node first, with --join. It does not vote until it has caught up, so adding it cannot
+    cost the cluster its quorum.
+    """
+    words = ["LEARN" if learner else "ADD", _one_member(new)]
+    _change(access, words, dry_run, form)
+
+
+@member.command("promote")
+@_NUMBER
+@_changes_members
+def member_promote(number: int, dry_run: bool, form: str, access: ClusterAccess) -> None:
+    """Promote learner N to a voter once it has caught up."""
+    _change(access, ["PROMOTE", str(number)], dry_run, form)
+
+
+@member.command("remove")
+@_NUMBER
+@_changes_members
+def member_remove(number: int, dry_run: bool, form: str, access: ClusterAccess) -> None:
+    """Remove member N; the leader may remove itself."""
+    _change(access, ["REMOVE", str(number)], dry_run, form)
+
+
+@member.command("replace")
+@click.argument("number", metavar="OLD", type=click.IntRange(min=1))
+@click.argument("new", metavar="N=HOST:PORT")
+@_changes_members
+def member_replace(number: int, new: str, dry_run: bool, form: str, access: ClusterAccess) -> None:
+    """Replace member OLD, dead or alive, by node N in one change."""
+    _change(access, ["REPLACE", str(number), _one_member(new)], dry_run, form)
+
+
+@click.command()
+@_NUMBER
+@connection_options
+def transfer(number: int, access: ClusterAccess) -> None:
+    """Transfer leadership to member N."""
+    _ask_once(access, "RAFT", "TRANSFER", str(number))
+    click.echo(f"member {number} is the leader")
+
+
+# --- Without a quorum ---------------------------------------------------------------------------
+
+
+@click.command()
+@connection_options
+@output_options
+def init(form: str, access: ClusterAccess) -> None:
+    """Create a cluster from its initial members, once.
+
+    Start all of them first, with empty directories, the same --members, and --bootstrap false.
+    Exits with 1, and changes nothing, if one is missing or is in a cluster already.
+    """
+    show([json.loads(_ask_once(access, "RAFT", "INIT", extra_s=CATCH_UP_S))], form)
+
+
+@member.command("takeover")
+@_NUMBER
+@connection_options
+@output_options
+def member_takeover(number: int, form: str, access: ClusterAccess) -> None:
+    """Let member N of a pair continue alone, because the other's data is lost for good.
+
+    The other's directory is never admitted again. Started with an empty one, it rejoins by itself.
+    Never run this for both members, or for an older copy: acknowledged writes would be lost.
+    """
+    answers = asyncio.run(_status_of_all(access, discovers=False))
+    running = {at: answer for at, answer in answers.items() if isinstance(answer, dict)}
+    survivors = [at for at, answer in running.items() if answer["member"] == number]
+    if len(survivors) > 1:
+        raise Refused(f"{' and '.join(survivors)} run as n{number}: give only one as --endpoints")
+    if survivors:
+        access = dataclasses.replace(access, endpoints=(Address.parse(survivors[0]),))
+    _change(access, ["TAKEOVER", str(number)], False, form)
+
+
+@click.command("accept-rollback")
+@connection_options
+@output_options
+def accept_rollback(form: str, access: ClusterAccess) -> None:
+    """Continue from older copies of the data directories, such as volume snapshots.
+
+    All members must be running. The newest copy counts; writes that no copy has are lost.
+    """
+    show([json.loads(_ask_once(access, "RAFT", "ACCEPT-ROLLBACK", extra_s=CATCH_UP_S))], form)
+
+
+# --- Data, for scripts --------------------------------------------------------------------------
+
+
+@click.command("get")
+@click.argument("key")
+@connection_options
+def get_command(key: str, access: ClusterAccess) -> None:
+    """Print the value of KEY; exit 1 if there is none."""
+    value = _ask(access, "GET", key)
+    if value is None:
+        raise Refused(f"there is no key {key!r}")
+    click.echo(value)
+
+
+@click.command("set")
+@click.argument("key")
+@click.argument("value")
+@connection_options
+def set_command(key: str, value: str, access: ClusterAccess) -> None:
+    """Set KEY to VALUE."""
+    _ask_once(access, "SET", key, value)
+    click.echo("OK")
+
+
+@click.command("del")
+@click.argument("keys", metavar="KEY...", nargs=-1, required=True)
+@connection_options
+def del_command(keys: tuple[str, ...], access: ClusterAccess) -> None:
+    """Delete keys, and print how many existed."""
+    click.echo(_ask_once(access, "DEL", *keys))
+
+
+@click.command()
+@click.argument("prefix")
+@click.option(
+    "--after", default="$", show_default=True, help="Start after this revision; 0: oldest."
+)
+@connection_options
+def watch(prefix: str, after: str, access: ClusterAccess) -> None:
+    """Print every change to the keys that begin with PREFIX, as JSON lines, until Ctrl-C.
+
+    Only database 0 is watched. No change is skipped or repeated. To resume, on any node, pass the
+    revision of the last line to --after.
+    """
+    with contextlib.suppress(KeyboardInterrupt):
+        asyncio.run(_watch(access, prefix, after))
+
+
+async def _watch(access: ClusterAccess, prefix: str, after: str) -> None:
+    """Print changes, failing over to another node if necessary."""
+    if after == "$":  # pin the position, so that a failover cannot skip changes
+        after = str(await ask_any(access, "REVISION"))
+    reported = ""
+    with exit_codes(), contextlib.closing(access.failover()) as failover:
+        while True:
+            try:
+                poll = partial(_watch_once, os.fsencode(f"watch:{prefix}"), after)
+                after, lines = await failover.run(poll, extra_s=WATCH_MS / 1000)
+                reported = ""
+                for line in lines:
+                    click.echo(line)
+            except Unavailable as error:
+                if str(error) != reported:
+                    click.echo(f"{error}; trying again", err=True)
+                reported = str(error)
+                await asyncio.sleep(0.5)
+
+
+async def _watch_once(stream: bytes, after: str, node: Connection) -> tuple[str, list[str]]:
+    """Wait for changes; return the revision to resume from, and a line for each change."""
+    now, lines = str(await node.ask("REVISION")), []
+    reply = await node.ask("XREAD", "COUNT", 1000, "BLOCK", WATCH_MS, "STREAMS", stream, after)
+    for _, entries in reply or ():
+        for revision, fields in entries:
+            after = revision.decode()
+            change = dict(zip(fields[::2], fields[1::2], strict=True))
+            line = {name.decode(): _text(value) for name, value in change.items()}
+            lines.append(json.dumps({"revision": after, **line}))
+    return after if reply else now, lines  # skip past other keys' changes, which may be many
+
+
+def _text(data: bytes) -> str:
+    return data.decode("utf-8", "backslashreplace")
+
+
+# --- The log ------------------------------------------------------------------------------------
+
+
+@click.group()
+def log() -> None:
+    """Inspect the replicated log."""
+
+
+@log.command("dump")
+@click.option("--first", type=click.IntRange(min=1), help="First index (default: oldest kept).")
+@click.option("--count", type=click.IntRange(1, 10_000), default=100, show_default=True)
+@connection_options
+@output_options
+def log_dump(first: int | None, count: int, form: str, access: ClusterAccess) -> None:
+    """Show log entries of the first reachable node."""
+    words = ["RAFT", "LOG", str(first or 0), str(count)]
+    show(json.loads(_ask(access, *words)), form)
+
+
+@click.command()
+@connection_options
+@output_options
+def compact(form: str, access: ClusterAccess) -> None:
+    """Make every node compact its log into a snapshot now.
+
+    The nodes keep serving, and reuse the freed memory and disk space. A member that is down
+    receives the whole state when it returns, instead of the entries that it missed.
+    """
+    rows = asyncio.run(_compact_all(access))
+    show(rows, form)
+    if any(row["problem"] for row in rows):
+        raise SystemExit(3 if all(row["snapshot"] is None for row in rows) else 1)
+
+
+async def _compact_all(access: ClusterAccess) -> list[Row]:
+    members = json.loads(await ask_any(access, "RAFT", "MEMBER", "LIST"))
+    return await asyncio.gather(*(_compact(access, member) for member in members))
+
+
+async def _compact(access: ClusterAccess, member: dict[str, Any]) -> Row:
+    row: Row = {"node": member["member"], "endpoint": member["client"], "snapshot": None}
+    answer: Any = "it has not announced its client address"
+    if member["client"]:
+        address = Address.parse(member["client"])
+        answer = await ask_one(access, address, "RAFT", "COMPACT", extra_s=CATCH_UP_S)
+    if isinstance(answer, str):
+        return {**row, "problem": answer}
+    return {**row, "snapshot": answer["snapshot_index"], "problem": ""}

@@ -1,0 +1,91 @@
+"""Combines the requests that arrive in one iteration of the event loop into one for the node.
+
+Nothing waits here. The node decides when to send them (``impl.consensus.node.pacing``), and learns
+from here how many clients to expect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Protocol
+
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.node.pacing import Pacer
+from impl.consensus.node.requests import Answer, Done, NotDone, Outcome, Unknown
+from impl.machine import Result
+from impl.store.redis.fair_scheduling import LARGE
+
+
+class Requester(Protocol):
+    """A client whose request is part of a batch."""
+
+    def answer(self, results: Sequence[Result]) -> None:
+        """Receive the commands' results. For a read, the state machine may now be queried."""
+
+    def fail(self, outcome: NotDone | Unknown) -> None:
+        """Receive the outcome of commands that were not executed, or may not have been."""
+
+
+class Batcher:
+    """Combines the reads, or the writes, of many clients into one request to the Raft node.
+
+    A client is *prompt* if it sends its next request within the time that a batch may wait for it.
+    Other clients are not awaited.
+    """
+
+    def __init__(
+        self, ask: Callable[[Sequence[bytes], Answer], None], pacer: Pacer, clock: LoopClock
+    ) -> None:
+        self._pacer = pacer
+        self._clock = clock
+        self._ask = ask
+        self._clients: list[Requester] = []
+        self._ends: list[int] = []
+        """For each client, where its commands end in the batch."""
+        self._commands: list[bytes] = []
+        self._cost = 0
+        self._prompt_clients = 0
+        """The number of prompt clients in the next batch."""
+
+    def add(
+        self, client: Requester, commands: Sequence[bytes] = (), *, cost: int = 0, idle_s: float
+    ) -> None:
+        """Add the request of a client that was idle for ``idle_s``."""
+        self._clients.append(client)
+        self._commands += commands
+        self._ends.append(len(self._commands))
+        self._cost += cost
+        self._prompt_clients += idle_s <= self._pacer.service_s
+        if self._cost > LARGE:
+            self._submit()
+        elif len(self._clients) == 1:
+            self._clock.call_soon(self._submit)
+
+    def _submit(self) -> None:
+        if not self._clients:
+            return
+        self._pacer.on_joined(len(self._clients))
+        answer = partial(self._answer, self._clients, self._ends, self._prompt_clients)
+        commands = self._commands
+        self._clients, self._ends, self._commands = [], [], []
+        self._cost = self._prompt_clients = 0
+        self._ask(commands, answer)
+
+    def _answer(
+        self,
+        clients: Sequence[Requester],
+        ends: Sequence[int],
+        prompt_clients: int,
+        outcome: Outcome,
+    ) -> None:
+        if not isinstance(outcome, Done):
+            for client in clients:
+                client.fail(outcome)
+            return
+        start = 0
+        for client, end in zip(clients, ends, strict=True):
+            client.answer(outcome.results[start:end])
+            start = end
+        if prompt_clients:
+            self._pacer.expect(prompt_clients)

@@ -1,0 +1,94 @@
+"""The client listener: accepts connections, and closes them when the node stops."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import resource
+import ssl
+from collections import Counter
+from functools import partial
+
+from impl.consensus.config.address import Address
+from impl.consensus.node.requests import NotDone
+from impl.store.redis.connection import ClientConnection
+from impl.store.redis.entry_preparation import EntryPreparer
+from impl.store.redis.services import ClientServices
+from impl.store.redis.tls_layer import TlsLayer
+
+log = logging.getLogger("impl.redis.listener")
+
+OTHER_FILES = 120
+"""The file descriptors reserved for storage, peers and HTTP."""
+DRAIN_POLL_S = 0.01
+
+
+def raise_file_limit(wanted: int) -> int:
+    """Raise the limit on open files as needed, and return how many clients it allows."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    files = wanted + OTHER_FILES
+    if soft == resource.RLIM_INFINITY or soft >= files:
+        return wanted
+    allowed = files if hard == resource.RLIM_INFINITY else min(files, hard)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    max_clients = max(1, allowed - OTHER_FILES)
+    if max_clients < wanted:
+        log.warning(
+            "accepting at most %d clients: the system allows %d open files (ulimit -n)",
+            max_clients,
+            hard,
+        )
+    return min(wanted, max_clients)
+
+
+class ClientListener(ClientServices):
+    """The client port of a node, with the services behind it."""
+
+    _listener: asyncio.Server | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.node.prepare_with(EntryPreparer(self))
+
+    async def start(self, address: Address, tls: ssl.SSLContext | None) -> None:
+        """Start accepting connections."""
+        loop = asyncio.get_running_loop()
+        accept = partial(ClientConnection, self)
+        self._listener = await loop.create_server(
+            lambda: TlsLayer(tls, accept, self.limits.introduction_s) if tls else accept(),
+            address.bind_host,
+            address.port,
+            backlog=1024,
+        )
+
+    @property
+    def saturation(self) -> tuple[int, str, int] | None:
+        """Return ``None``, or at the connection limit (clients, busiest host, its clients)."""
+        if len(self.clients) < self.limits.connections:
+            return None
+        hosts = Counter(client.host for client in self.clients)
+        return len(self.clients), *hosts.most_common(1)[0]
+
+    def unblock(self, refusal: NotDone) -> None:
+        """End blocked reads and invalidate all caches, since this node may miss changes."""
+        for client in list(self.clients):
+            client.unblock(refusal)
+        self.tracking.invalidate(None)
+
+    async def drain(self, refusal: NotDone) -> None:
+        """Refuse further commands on data, and wait until those in flight are answered."""
+        self.refusal = refusal
+        self.unblock(refusal)
+        busy = list(self.clients)
+        while busy := [client for client in busy if client.awaits_replies]:
+            await asyncio.sleep(DRAIN_POLL_S)
+
+    async def close(self) -> None:
+        """Stop listening, then close the connections."""
+        if self._listener is not None:
+            self._listener.close()
+            await self._listener.wait_closed()
+        self.announcer.close()
+        for client in list(self.clients):
+            client.close()
+        self.interpreter.close()

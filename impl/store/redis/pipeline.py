@@ -1,0 +1,322 @@
+"""Executes the commands of one connection in their order, and renders their replies.
+
+Commands are executed in batches, and what follows a batch waits for its replies. So a client reads
+its own writes, and its commands enter the log in their order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from itertools import repeat
+from math import inf
+from typing import assert_never
+
+from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown
+from impl.machine import Result
+from impl.store.data.preconditions import refuse_unix_time
+from impl.store.redis.batching import Requester
+from impl.store.redis.client_interfaces import Connection
+from impl.store.redis.command_actions import (
+    Action,
+    Admin,
+    Local,
+    LoggedRead,
+    Place,
+    Read,
+    ReadChanges,
+    Script,
+    Unparsed,
+    Write,
+)
+from impl.store.redis.fair_scheduling import (
+    COMMAND_COST,
+    LARGE,
+)
+from impl.store.redis.pipeline_batches import (
+    COPYING,
+    Backlog,
+    extend_logged,
+    extend_unlogged,
+    limit_copying,
+    put_back,
+    put_back_last_reads,
+)
+from impl.store.redis.prepared_batches import PreparedBatch
+from impl.store.redis.replies import encode, failure_of
+from impl.store.redis.scripts import CONFLICT
+from impl.store.redis.services import ClientServices
+from impl.store.redis.session import Session
+from impl.store.redis.tracker import Tracker
+from impl.store.redis.xread_execution import StreamRead
+
+
+def _do_nothing() -> None:
+    """Stand in for a callback."""
+
+
+class Pipeline:
+    """The queued and the running commands of one connection.
+
+    The connection fills ``backlog`` and calls ``start_next``. When there are ``replies``, at once
+    or at a later call of its ``proceed``, it writes them and calls ``finish``.
+    """
+
+    def __init__(self, services: ClientServices, session: Session) -> None:
+        self._services = services
+        self._session = session
+        self._proceed: Callable[[], None] = _do_nothing
+        """Set only while commands run, since a reference cycle would outlive the connection."""
+        self.backlog = Backlog()
+        """The commands that have not begun."""
+        self.running: Sequence[Action] = ()
+        """The commands in flight, until their replies are written."""
+        self.replies: Iterator[bytes] | None = None
+        """Builds each reply, and evaluates each read, only when there is room for it."""
+        self.answered_at = -float("inf")
+        self._stream_read: StreamRead | None = None
+        self.tracker: Tracker | None = None
+        self._large_write: Callable[[], None] | None = None
+        """Begins the running commands, if they were put into ``LargeWriteQueue``."""
+
+    # --- From commands to requests --------------------------------------------------------------
+
+    def start_next(self, client: Connection, is_gone: bool) -> None:
+        """Start the next commands. If the client is gone, reads are skipped."""
+        self._proceed = client.proceed
+        services = self._services
+        first = self.backlog.popleft()
+        action = self._now(first) if isinstance(first, Unparsed) else first
+        self.running = running = [action]
+        if self._session.tracking is not None and self.tracker is None:
+            self.tracker = Tracker(services, client, self)
+        if self.tracker is not None:
+            self.tracker.update()
+        if isinstance(action, Write):  # the frequent kinds avoid the cost of class patterns
+            self._write(running, bool(self.backlog) and self._extend_logged(running))
+            return
+        if self.backlog and not isinstance(action, Admin | Script | ReadChanges):
+            extend_unlogged(running, self.backlog, services.limits.commands_at_once)
+        if isinstance(action, Read):
+            self._read(action, client, is_gone)
+        elif isinstance(action, Script):
+            self._script(action, running)
+        else:
+            self._run(action, client)
+
+    def _extend_logged(self, running: list[Action]) -> bool:
+        """Add the commands that can share a log entry; return whether they must be prepared."""
+        limit, scripts = self._services.limits.commands_at_once, self._services.scripts
+        is_prepared = extend_logged(running, self.backlog, limit, scripts)
+        if self.tracker is not None:  # the batch's own invalidations would evict what they read
+            put_back_last_reads(running, self.backlog)
+        return is_prepared
+
+    def _script(self, action: Script, running: list[Action]) -> None:
+        """Send a script to the leader if it writes or begins a pipeline, or else run it here."""
+        services, scripts = self._services, self._services.scripts
+        if scripts.may_run_at_leader(action):
+            if action.place is None:
+                self._extend_logged(running)
+            is_pipeline = any(isinstance(later, Write | Script) for later in running[1:])
+            if is_pipeline or scripts.needs_log(action):
+                self._write(running, is_prepared=True)
+                return
+            put_back(running, self.backlog, 1)
+        if services.refusal is not None:
+            self.replies = self._failures(services.refusal)
+            return
+        if self.tracker is not None:
+            self.tracker.hold(running)
+        services.in_background(scripts.run(action), partial(self._end_script, action, running))
+
+    def _end_script(self, action: Script, running: list[Action], outcome: Outcome) -> None:
+        """Reply to a script that has run at this node, or queue it for the leader."""
+        if outcome == CONFLICT and self._services.scripts.leader_prepares():
+            action.place = Place.LEADER
+            put_back(running, self.backlog, 0)
+            self.answer(())
+            return
+        self._services.commands["write"] += 1
+        if self.tracker is None:
+            self.end(outcome)
+        else:
+            self.tracker.end_script(action, self.end, outcome)
+
+    def _read(self, action: Read, client: Connection, is_gone: bool) -> None:
+        services = self._services
+        if (refusal := services.refusal or services.node.refusal) is not None:
+            self.replies = self._failures(refusal)
+        elif is_gone:
+            self.replies = iter(())
+        elif type(action) is not ReadChanges:
+            services.commands["read"] += len(self.running)
+            services.reads.add(self, idle_s=services.now() - self.answered_at)
+        elif client.has_ended and action.xread.block_ms is not None:
+            self.replies = iter((action.nothing(),))
+        else:
+            services.commands["read"] += 1
+            self._stream_read = StreamRead(services, action, self.reply, self.fail)
+            services.stream_queue.add(partial(services.reads.add, self._stream_read, idle_s=inf))
+
+    def _run(self, action: Local | Admin, client: Connection) -> None:
+        services = self._services
+        match action:
+            case Local():
+                self.replies = self._rendered(iter(()), services.query)
+                if action.follows:
+                    services.announcer.add(client)
+            case Admin():
+                services.commands["admin"] += 1
+                services.in_background(services.admin(action.args), self.reply)
+            case _:
+                assert_never(action)
+
+    def _now(self, later: Unparsed) -> Action:
+        action = self._session.now(later)
+        if type(action) is Local and action.close:
+            self._session.is_closed = True
+            self.backlog.clear()
+        return action
+
+    def _write(self, running: list[Action], is_prepared: bool) -> None:
+        services = self._services
+        if (refusal := services.refusal or services.node.refusal) is not None:
+            self.replies = self._failures(refusal)
+            return
+        cost = 0
+        if not COPYING.isdisjoint(map(type, running)):
+            cost = limit_copying(running, self.backlog, services.watchers.store)
+        requester: Requester = self if self.tracker is None else self.tracker
+        if is_prepared:
+            requester = batch = PreparedBatch(services, running, self.backlog, requester)
+            commands = batch.commands()
+            cost += sum(map(len, commands)) + COMMAND_COST * len(commands)
+        else:
+            commands = []
+            for action in running:
+                if isinstance(action, Write):
+                    commands.append(action.packed if type(action) is Write else action.command)
+                    cost += len(commands[-1]) + COMMAND_COST
+                    services.commands["read" if type(action) is LoggedRead else "write"] += 1
+            if services.node.time.is_ahead:
+                commands = [*map(refuse_unix_time, commands)]
+        if self.tracker is not None:
+            self.tracker.hold(running)
+            commands = self.tracker.enclose(commands)
+        if cost <= LARGE:
+            idle_s = services.now() - self.answered_at
+            services.writes.add(requester, commands, cost=cost, idle_s=idle_s)
+        else:
+            self._write_large(requester, commands, cost)
+
+    def _write_large(self, requester: Requester, commands: list[bytes], cost: int) -> None:
+        """Queue a large request behind those of other clients."""
+        queue = self._services.large_writes
+
+        def answer(outcome: Outcome) -> None:
+            self._large_write = None
+            queue.end(cost)
+            if isinstance(outcome, Done):
+                requester.answer(outcome.results)
+            else:
+                requester.fail(outcome)
+
+        self._large_write = partial(self._services.node.write, commands, answer)
+        queue.take(cost, self._large_write)
+
+    # --- Replies --------------------------------------------------------------------------------
+
+    def answer(self, results: Sequence[Result]) -> None:
+        """Reply to writes with their results, or to confirmed reads from the store."""
+        services = self._services
+        if services.is_log_late and any(map(self._awaits_tick, self.running)):
+            services.node.read((), self.end)
+        else:
+            self.replies = self._rendered(iter(results), services.query)
+            self._proceed()
+
+    def _awaits_tick(self, action: Action) -> bool:
+        query = self._services.query
+        return isinstance(action, Read) and bool(query(("awaits_tick", action.query)))
+
+    def fail(self, outcome: NotDone | Unknown) -> None:
+        """Reply with an error to all running commands."""
+        self.replies = self._failures(outcome)
+        self._proceed()
+
+    def _failures(self, outcome: NotDone | Unknown) -> Iterator[bytes]:
+        failure = failure_of(outcome)
+        return self._rendered(repeat(failure), lambda query: failure)
+
+    def end(self, outcome: Outcome) -> None:
+        """Reply to the running commands, whatever their outcome."""
+        if isinstance(outcome, Done):
+            self.replies = self._rendered(iter(outcome.results), self._services.query)
+            self._proceed()
+        else:
+            self.fail(outcome)
+
+    def reply(self, reply: bytes) -> None:
+        """Send the reply to the only running command."""
+        self.replies = iter((reply,))
+        self._proceed()
+
+    def _rendered(
+        self, results: Iterator[Result], query: Callable[[object], Result]
+    ) -> Iterator[bytes]:
+        """Yield the RESP replies to the running commands; reads are evaluated with ``query``.
+
+        ``results`` holds the results of the writes and scripts among them.
+        """
+        tracker = self.tracker
+        for action in self.running:
+            if tracker is not None and isinstance(action, Read):
+                self._services.tracking.note_reads(tracker, action.cached_keys)
+            if type(action) is Write:
+                yield encode(next(results), action.protocol)
+            elif type(action) is Read:
+                yield encode(query(action.query), action.protocol)
+            elif isinstance(action, Read):
+                yield action.render(query(action.query))
+            elif isinstance(action, Write | Script):
+                yield action.render(next(results))
+            elif isinstance(action, Local):
+                yield action.render()
+
+    def finish(self) -> None:
+        """End the running commands, whose replies are written."""
+        self.running, self.replies, self._stream_read = (), None, None
+        self._proceed = _do_nothing
+        self.answered_at = self._services.now()
+        if self.tracker is not None:
+            self.tracker.release()
+
+    # --- Ending commands early ------------------------------------------------------------------
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether an XREAD waits for a change."""
+        return (
+            self._stream_read is not None
+            and self._stream_read.blocks
+            and not self._stream_read.is_over
+        )
+
+    def unblock(self, refusal: NotDone | None) -> bool:
+        """End a blocked XREAD, with an error if one is given; return whether there was one."""
+        if self._stream_read is None or not self.is_blocked:
+            return False
+        if refusal is None:
+            self._stream_read.time_out()
+        else:
+            self._stream_read.fail(refusal)
+        return True
+
+    def cancel_large_write(self) -> bool:
+        """Drop all commands if a large write still awaits its turn; return whether one did."""
+        if self._large_write is None or not self._services.large_writes.cancel(self._large_write):
+            return False
+        self._large_write, self.running, self._proceed = None, (), _do_nothing
+        self.backlog.clear()
+        return True

@@ -1,0 +1,93 @@
+"""Encoding of results as RESP2 and RESP3 replies."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import assert_never
+
+import msgspec
+
+from impl.consensus.node.requests import NotDone, Unknown
+from impl.machine import Failure
+
+
+class Rendered(msgspec.Struct, frozen=True):
+    """A reply, or part of one, that is already encoded in RESP."""
+
+    data: bytes
+
+
+OK = b"+OK\r\n"
+NIL = b"$-1\r\n"
+NO_ARRAY = b"*-1\r\n"
+"""The null array of RESP2."""
+RETRIED = "TRYAGAIN"
+"""The prefix of an error after which the command can safely be retried.
+
+go-redis, rueidis and redis-rs retry this Redis error code automatically, as does this project's
+client. The code for the cause, such as NOLEADER, follows it, so programs can find it in the message
+even though redis-py strips the first code.
+"""
+CODES = (
+    *("ERR", "NOLEADER", "SHUTDOWN", "UNKNOWN", "DISKFULL", "OOM", "NOAUTH", "WRONGPASS"),
+    *("EXECABORT", "NOSCRIPT", "TRIMMED", "SESSIONEXPIRED", "REFUSED", "other"),
+)
+"""The labels of the error metric. The list is fixed because scripts can invent codes."""
+_HEADS = [b"$%d\r\n" % size for size in range(1 << 12)]
+
+
+def error(code: str, text: str = "") -> bytes:
+    """Encode an error reply, on one line whatever ``text`` is."""
+    line = " ".join((f"{code} {text}" if text else code).split("\r"))
+    return b"-%b\r\n" % " ".join(line.split("\n")).encode()
+
+
+def code_of(reply: bytes) -> str:
+    """Return the code of an error reply for the metrics, or "other" if it is not in ``CODES``."""
+    args = reply[1:40].decode("latin-1").removeprefix(f"{RETRIED} ").split()
+    return args[0] if args and args[0] in CODES else "other"
+
+
+def encode(value: object, protocol: int = 2) -> bytes:
+    """Encode a result of the state machine, or a mapping, in RESP2 or RESP3."""
+    if type(value) is bytes:
+        size = len(value)
+        head = _HEADS[size] if size < len(_HEADS) else b"$%d\r\n" % size
+        return head + value + b"\r\n"
+    match value:
+        case str():
+            return OK if value == "OK" else b"+%b\r\n" % value.encode()
+        case None:
+            return NIL if protocol == 2 else b"_\r\n"
+        case bool() if protocol == 3:
+            return b"#t\r\n" if value else b"#f\r\n"
+        case int():
+            return b":%d\r\n" % value
+        case float():
+            text = repr(value).encode()
+            return b"$%d\r\n%b\r\n" % (len(text), text) if protocol == 2 else b",%b\r\n" % text
+        case Failure():
+            return error(value.code, value.text)
+        case Rendered():
+            return value.data
+        case Mapping():
+            items = [encode(x, protocol) for item in value.items() for x in item]
+            mark = b"*%d\r\n" % len(items) if protocol == 2 else b"%%%d\r\n" % (len(items) // 2)
+            return mark + b"".join(items)
+        case Sequence():
+            return b"*%d\r\n" % len(value) + b"".join([encode(x, protocol) for x in value])
+    raise TypeError(f"{type(value).__name__} cannot be encoded in RESP")
+
+
+def failure_of(outcome: NotDone | Unknown) -> Failure:
+    """Return the error for a request without results."""
+    match outcome:
+        case NotDone(reason=reason, code=("NOLEADER" | "SHUTDOWN") as code):
+            return Failure(RETRIED, f"{code} {reason}")
+        case NotDone(reason=reason, code=code):
+            return Failure(code, reason)
+        case Unknown(reason=reason):
+            text = f"the command may or may not have been executed: {reason}"
+            return Failure("UNKNOWN", text)
+        case _:
+            assert_never(outcome)

@@ -1,0 +1,156 @@
+"""What all client connections of a node share: its Raft node, queues, tables and limits."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from impl.consensus.node.node import Node
+from impl.consensus.node.requests import Answer, NotDone, Outcome
+from impl.machine import Result
+from impl.store.data.batch_header import PREPARED_SINCE
+from impl.store.data.database import MAX_VALUE_BYTES
+from impl.store.redis.batching import Batcher
+from impl.store.redis.change_stream import Watchers
+from impl.store.redis.client_interfaces import Connection
+from impl.store.redis.client_memory_limit import ClientMemory
+from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.config_command import RedisConfig
+from impl.store.redis.fair_scheduling import LargeWriteQueue, LoopQueue
+from impl.store.redis.leader_announcements import LeaderAnnouncer
+from impl.store.redis.replies import CODES
+from impl.store.redis.script_workers import WorkerPool
+from impl.store.redis.scripts import Scripts
+from impl.store.redis.sentinel import Sentinel
+from impl.store.redis.session import InfoSections
+from impl.store.redis.tracking_table import TrackingTable
+
+K = TypeVar("K")
+
+MIN_ALLOWANCE = 1 << 10
+"""The bytes of commands that a connection may have in flight even when the node is overloaded."""
+TRACKING_SHARE = 16
+"""The table of cached keys may take this fraction of ``ClientLimits.memory``, in addition."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClientLimits:
+    """Limits on the resources that clients can use on a node."""
+
+    connections: int = 10_000
+    introduction_s: float = 10.0
+    """The time for the TLS handshake, and then for authentication."""
+    waiting_commands: int = 4096
+    """The number of unanswered commands above which reading from a connection pauses."""
+    waiting_bytes: int = 1 << 20
+    """The same limit in bytes."""
+    commands_at_once: int = 1024
+    """The most commands of one connection in one request to the node."""
+    value: int = MAX_VALUE_BYTES
+    """The maximum size of a key or value, in bytes."""
+    memory: int = 256 << 20
+    """The total bytes for all connections' unfinished and queued commands and unread replies."""
+
+
+@dataclass(eq=False, kw_only=True)
+class ClientServices:
+    """The parts of a node that execute the commands of its clients."""
+
+    node: Node
+    limits: ClientLimits
+    queued_bytes: int
+    about: Callable[[], InfoSections]
+    admin: Callable[[Sequence[bytes]], Awaitable[bytes]]
+    watchers: Watchers
+    query: Callable[[object], Result]
+    password: str | None = None
+    sentinel: Sentinel | None = None
+    interpreter: WorkerPool = field(default_factory=WorkerPool)
+
+    def __post_init__(self) -> None:
+        self.now = self.node.clock.now
+        self.commands = {"read": 0, "write": 0, "admin": 0}
+        """Commands that clients have sent, by kind."""
+        self.errors = Counter(dict.fromkeys(CODES, 0))
+        """Error replies, by code."""
+        self.min_allowance = min(
+            MIN_ALLOWANCE, self.limits.waiting_bytes, self.limits.waiting_commands
+        )
+        """Backpressure never applies to a client with at most this many unanswered bytes."""
+        self.memory = ClientMemory(self.limits.memory)
+        self.loop_queue = LoopQueue()
+        self.stream_queue = LoopQueue()
+        """For XREAD and invalidations, so that no other client queues behind thousands of them."""
+        self.large_writes = LargeWriteQueue()
+        self.writes = Batcher(self.node.write, self.node.write_pacer, self.node.clock)
+        self.reads = Batcher(self._confirm_reads, self.node.read_pacer, self.node.clock)
+        self.is_log_late = False
+        """See ``Node.is_log_late``."""
+        store = self.watchers.store
+        self.scripts = Scripts(
+            self.interpreter,
+            self.node.read,
+            self.query,
+            self.node.write,
+            self.limits.value,
+            lambda: (store.quota, store.used_bytes),
+            lambda: self.node.time.is_ahead,
+            lambda: self.node.leader_version >= PREPARED_SINCE,
+        )
+        self.interpreter.max_copied_bytes = self.limits.memory
+        self.clients: set[Connection] = set()
+        self.tracking = TrackingTable(self.limits.memory // TRACKING_SHARE)
+        self.registry = ClientRegistry(self.clients, self.now)
+        self.configuration = RedisConfig(
+            store,
+            {"maxclients": self.limits.connections, "maxmemory-clients": self.limits.memory},
+            self.tracking,
+        )
+        self.refusal: NotDone | None = None
+        """The error for the commands that have not begun, once the node is stopping."""
+        self.admitted = 0
+        """The number of connections ever accepted."""
+        self.announcer = LeaderAnnouncer(self.node, self.registry, self.sentinel)
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def _confirm_reads(self, queries: Sequence[object], answer: Answer) -> None:
+        """Confirm with the Raft node that a batch of reads is linearizable, then call ``answer``.
+
+        Only a read of a key that is due to expire awaits a tick, an entry that advances the time.
+        """
+
+        def confirmed(outcome: Outcome) -> None:
+            self.is_log_late = self.node.is_log_late
+            answer(outcome)
+
+        self.node.read(queries, confirmed, awaits_tick=False)
+
+    def is_overloaded(self) -> bool:
+        """Return whether the node's write queue is full."""
+        return self.node.queued_bytes > self.queued_bytes
+
+    def admit(self, client: Connection) -> bool:
+        """Register a client; return ``False`` if there is no room for it."""
+        if len(self.clients) >= self.limits.connections:
+            return False
+        self.clients.add(client)
+        self.admitted += 1
+        return True
+
+    def forget(self, client: Connection) -> None:
+        """Unregister a closed connection."""
+        self.clients.discard(client)
+        self.registry.followers.discard(client)
+
+    def in_background(self, work: Awaitable[K], done: Callable[[K], None]) -> None:
+        """Run slow work in a task, and pass its result to ``done``."""
+
+        async def run() -> None:
+            done(await work)
+
+        task = asyncio.get_running_loop().create_task(run())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)

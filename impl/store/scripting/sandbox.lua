@@ -1,0 +1,217 @@
+-- A script's environment, as in Redis 7.2. ``impl/store/scripting/lua.py`` runs this for each script.
+--
+-- Scripts read the globals and the libraries, but cannot change them. Lua 5.1 cannot lock a table,
+-- so a script gets an empty proxy table in place of the real one.
+local code, name, keys, arguments, node = ...
+local error, getinfo, loadstring, pcall, setfenv = error, debug.getinfo, loadstring, pcall, setfenv
+local HERE = getinfo(1, 'S').source
+local READ_ONLY = 'Attempt to modify a readonly table'
+
+-- Return the stack frame that called into the sandbox: the first one outside the sandbox's code,
+-- also skipping C functions if ``skips_c`` is set.
+local function caller(skips_c)
+  local level, place = 1
+  repeat
+    level = level + 1
+    place = getinfo(level, 'Sl')
+  until not place
+    or place.source ~= HERE and place.what ~= 'tail' and not (skips_c and place.what == 'C')
+  return place
+end
+
+-- Raise a library error, prefixed with the calling line.
+local function fail(text, ...)
+  local place = caller()
+  local is_known = place and place.currentline > 0
+  local line = is_known and ('%s:%d: '):format(place.short_src, place.currentline) or ''
+  error(line .. text:format(...), 0)
+end
+
+-- --- The globals --------------------------------------------------------------------------------
+
+local function refuse_change() fail(READ_ONLY) end
+
+local behind, guard = {}, setmetatable({}, {__newindex = refuse_change})
+
+local function locked(fields)
+  local front = {}
+  behind[front] = fields
+  return setmetatable(front, {__index = fields, __newindex = refuse_change, __metatable = guard})
+end
+
+local globals = {_VERSION = _VERSION, KEYS = keys, ARGV = arguments}
+for known in ([[
+  assert collectgarbage error gcinfo getmetatable ipairs rawequal select tonumber tostring type
+  unpack xpcall
+]]):gmatch('%S+') do globals[known] = _G[known] end
+
+-- These functions operate on the real table behind a proxy.
+for known, changes in pairs({
+  next = false, pairs = false, rawget = false, rawset = true, setmetatable = true,
+}) do
+  local call = _G[known]
+  globals[known] = function(...)
+    local subject, kind = ..., type((...))
+    if kind ~= 'table' then
+      kind = select('#', ...) == 0 and 'no value' or kind
+      fail("bad argument #1 to '%s' (table expected, got %s)", known, kind)
+    end
+    if changes and behind[subject] then error(READ_ONLY, 0) end
+    if behind[subject] == globals then local _ = globals.cjson end
+    return call(behind[subject] or subject, select(2, ...))
+  end
+end
+
+-- Return an error's message without the sandbox's line number.
+local function text_of(problem)
+  return (tostring(problem):gsub('^redis:%d+: ', ''))
+end
+
+-- ``redis.call`` raises tables, but ``pcall`` returns their message, as in older Redis versions.
+local function plain(is_done, problem, ...)
+  if not is_done then
+    local kind = type(problem)
+    if kind == 'table' then problem = problem.err or problem end
+    if kind == 'string' or kind == 'userdata' then problem = text_of(problem) end
+  end
+  return is_done, problem, ...
+end
+
+function globals.pcall(...)
+  return plain(pcall(...))
+end
+
+function globals.loadstring(text, title)
+  local loaded, problem = loadstring(' ' .. text, title or text) -- the space rules out bytecode
+  if loaded then setfenv(loaded, globals._G) end
+  return loaded, problem
+end
+
+function globals.load(read, title)
+  if type(read) ~= 'function' then
+    fail("bad argument #1 to 'load' (function expected, got %s)", type(read))
+  end
+  local pieces = {}
+  for piece in read do
+    if piece == '' then break end
+    pieces[#pieces + 1] = piece
+  end
+  return globals.loadstring(table.concat(pieces), title or '=(load)')
+end
+
+-- --- redis --------------------------------------------------------------------------------------
+
+local redis = {
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
+  REDIS_VERSION = '7.2.0', REDIS_VERSION_NUM = 0x070200,
+}
+
+local function refuse(text)
+  error({err = 'ERR ' .. text})
+end
+
+function redis.pcall(...)
+  local count = select('#', ...)
+  if count < 100 then return node.call(...) end
+  return node.call_many({...}, count)
+end
+
+function redis.call(...)
+  local reply = redis.pcall(...)
+  if type(reply) == 'table' and reply.err then error(reply) end
+  return reply
+end
+
+local function single(field, ...)
+  if select('#', ...) ~= 1 or type(...) ~= 'string' then
+    return {err = 'ERR wrong number or type of arguments'}
+  end
+  return {[field] = ...}
+end
+
+function redis.error_reply(...)
+  local reply = single('err', ...)
+  if reply.err ~= ... then return reply end
+  local text = reply.err:gsub('^%-', '')
+  local code, rest = text:match('^([^ ]*) (.*)')
+  return {err = (code or 'ERR') .. ' ' .. (rest or text):match('^[\r\n]*(.-)[\r\n]*$')}
+end
+
+function redis.status_reply(...) return single('ok', ...) end
+
+function redis.sha1hex(...)
+  if select('#', ...) ~= 1 then refuse('wrong number of arguments') end
+  return node.digest(... and tostring(...) or '')
+end
+
+function redis.log(...)
+  local words = {...}
+  local level = tonumber(words[1])
+  if select('#', ...) < 2 then refuse('redis.log() requires two arguments or more.') end
+  if not level then refuse('First argument must be a number (log level).') end
+  if level < 0 or level > 3 then refuse('Invalid debug level.') end
+  for place = 2, select('#', ...) do words[place] = tostring(words[place]) end
+  node.note(level, table.concat(words, ' ', 2))
+end
+
+function redis.setresp(...)
+  if select('#', ...) ~= 1 then refuse('redis.setresp() requires one argument.') end
+  if ... ~= 2 and ... ~= 3 then refuse('RESP version must be 2 or 3.') end
+  node.set_protocol(...)
+end
+
+function redis.set_repl(...)
+  if select('#', ...) ~= 1 then refuse('redis.set_repl() requires one argument.') end
+  if not ({[0] = 1, 1, 1, 1})[...] then -- the flag has no effect: everything is replicated
+    refuse('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
+  end
+end
+
+function redis.acl_check_cmd(...)
+  if node.knows(tostring((...))) then return true end
+  refuse('Invalid command passed to redis.acl_check_cmd()')
+end
+
+function redis.replicate_commands() return true end
+function redis.breakpoint() return false end
+function redis.debug() end
+
+-- --- Running a script ---------------------------------------------------------------------------
+
+globals.redis = locked(redis)
+for title in ('coroutine math string table'):gmatch('%S+') do
+  globals[title] = locked(_G[title])
+end
+getmetatable('').__metatable = guard
+math.randomseed(node.seed)
+setmetatable(globals, {__index = function(_, variable)
+  if ({cjson = 1, cmsgpack = 1, struct = 1, bit = 1})[variable] then -- few scripts need them
+    local make = loadstring(node.libraries())
+    for title, library in pairs(make(fail, node.bytes_of, node.number_from, node.bits())) do
+      globals[title] = locked(library)
+    end
+    return globals[variable]
+  end
+  fail("Script attempted to access nonexistent global variable '%s'", tostring(variable))
+end})
+globals._G = locked(globals)
+
+local script = setfenv(loadstring(code), globals._G)
+
+local function result()
+  local is_done, reply = xpcall(script, function(problem)
+    if type(problem) ~= 'table' then problem = {err = 'ERR ' .. text_of(problem)} end
+    local place = caller(true)
+    if place then problem.source, problem.line = place.source, place.currentline end
+    return problem
+  end)
+  if is_done then return reply end
+  if type(reply) ~= 'table' then return {err = 'ERR ' .. tostring(reply)} end
+  local text = type(reply.err) == 'string' and reply.err or 'ERR unknown error'
+  if not reply.line then return {err = text} end
+  return {err = ('%s script: %s, on %s:%d.'):format(text, name, reply.source, reply.line)}
+end
+
+-- Return the script's result, and a function that removes a table's metatable for raw reads.
+return result(), function(value) return debug.setmetatable(value, nil) end

@@ -1,0 +1,32 @@
+"""All limits of a server's queues, buffers and tables, as one value."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from impl.consensus.config.settings import Settings
+from impl.consensus.member import MemberLimits, limits_of
+from impl.store.data.limits import StoreLimits
+from impl.store.redis.listener import raise_file_limit
+from impl.store.redis.services import ClientLimits
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerLimits(MemberLimits):
+    """The limits of a member, and of the store and the client port around it."""
+
+    clients: ClientLimits = field(default_factory=ClientLimits)
+    store: StoreLimits = field(default_factory=StoreLimits)
+
+    @classmethod
+    def of(cls, settings: Settings) -> ServerLimits:
+        """Derive the limits from the settings, and allow as many open files as the clients need."""
+        return cls(
+            node=limits_of(settings),
+            clients=ClientLimits(
+                connections=raise_file_limit(settings.max_clients),
+                value=settings.max_value,
+                memory=settings.max_client_memory,
+            ),
+            store=StoreLimits(history_bytes=settings.history_bytes, quota=settings.quota),
+        )

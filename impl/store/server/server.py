@@ -1,0 +1,503 @@
+"""The server process: a Raft member, the key-value store, the Redis port and the HTTP port."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import logging
+import os
+import re
+import secrets
+import signal
+import socket
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import fields, replace
+from functools import partial
+from itertools import count
+from typing import Any
+
+from aiohttp.web import AppRunner
+
+from impl.consensus.backup.snapshot_download import Exports
+from impl.consensus.clock.local import LoopClock
+from impl.consensus.config import tls
+from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.mistakes import open_access
+from impl.consensus.config.settings import Settings, read_password
+from impl.consensus.health.checks import check_certificates, check_clients, check_memory
+from impl.consensus.health.logging_setup import set_level
+from impl.consensus.health.metrics import Metrics, application, serve_http
+from impl.consensus.health.status import PeerStatus, Status, resident_bytes, version
+from impl.consensus.health_conditions import Problem, printable
+from impl.consensus.member import Member, open_directory
+from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, was_removed
+from impl.consensus.membership.invitation import show_cluster
+from impl.consensus.membership.reachability import reaches_quorum
+from impl.consensus.node.node import Observer, Probes
+from impl.consensus.node.requests import NotDone, outcome_of
+from impl.consensus.storage.snapshots import Reference
+from impl.consensus.storage.storage import SqliteStorage
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.auth import VERSION
+from impl.store.redis.change_stream import Watchers
+from impl.store.redis.listener import ClientListener
+from impl.store.redis.script_workers import WorkerPool
+from impl.store.redis.sentinel import Members, Sentinel
+from impl.store.redis.session import InfoSections
+from impl.store.server.clock_correction import correct_clock, share_skew
+from impl.store.server.limits import ServerLimits
+from impl.store.server.raft_commands import Administration
+from spec.log import base_index, last_index
+from spec.quorum import members
+from spec.recovery.identity import member_numbers, member_of, numbers_in
+from spec.recovery.replacement import is_voter
+from spec.state import Leader, ServerId
+
+log = logging.getLogger("impl.admin.server")
+CERTIFICATES_S = 1.0
+"""How often the certificate files are checked for changes."""
+STOPPING = "this node is shutting down"
+PARTITION_SIGNALS = "RAFTCTL_PARTITION_SIGNALS"
+"""The variable by which ``cluster up`` lets its page partition the nodes."""
+_RUN = secrets.token_hex(20)
+"""INFO's ``run_id``, by which clients detect that a node restarted and lost its script cache."""
+
+
+class Server:
+    """One process; ``run`` serves until it is stopped."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        storage: SqliteStorage,
+        reload_settings: Callable[[], Settings],
+        clock: LoopClock | None = None,
+        observe: Observer | None = None,
+        interpreter: WorkerPool | None = None,
+        limits: ServerLimits | None = None,
+    ) -> None:
+        """Assemble a server. ``clock`` gives time and randomness; ``interpreter`` runs Lua."""
+        limits = limits or ServerLimits.of(settings)
+        self._settings = settings
+        self._reload_settings = reload_settings
+        self._loop = asyncio.get_running_loop()
+        self._failure: asyncio.Future[str] = self._loop.create_future()
+        self._tls = (tls.for_members(settings), tls.for_clients(settings))
+        self._unusable: dict[str, str] = {}
+        """The error for each item that could not be reloaded."""
+        self._is_stopping = False
+        self.metrics = Metrics()
+        self._store = store = KeyValueStore(limits.store)
+        self.machine = WithAddresses(store)
+        self.member = member = Member(
+            settings,
+            storage,
+            self.machine,
+            on_failure=self._fail,
+            contexts=self._tls[0],
+            probes=Probes(
+                committed=self.metrics.commit_seconds.observe,
+                leader=self.metrics.note_leader,
+                refuses=lambda refusal: self.listener.unblock(refusal),
+            ),
+            synced=self.metrics.sync_seconds.observe,
+            clock=clock,
+            observe=observe,
+            limits=limits,
+        )
+        self.node, self.peers = member.node, member.peers
+        share_skew(self.node, store)
+        self._started_at = self.node.clock.now()
+        self.peers.on_refused = self.metrics.count_refused
+        self.health = member.health
+        self.health.sources.append(self._problems)
+        self.health.on_stale = lambda refusal: self.listener.unblock(refusal)
+        self.peers.report = self._report
+        self.exports = Exports(
+            node=self.node,
+            directory=settings.data_dir / "snapshots",
+            cluster=settings.cluster,
+            member=settings.member,
+            count_keys=lambda: self.machine.key_count,
+            now_ms=lambda: self.node.time.median_wall_ms(self.node.server.configuration),
+        )
+        self.administration = Administration(
+            member=member,
+            machine=self.machine,
+            own=self._own_place,
+            status=self.status,
+            exports=self.exports,
+        )
+        self._sentinel = Sentinel(settings.cluster, self._client_addresses)
+        self.listener = ClientListener(
+            node=self.node,
+            limits=limits.clients,
+            queued_bytes=limits.node.queued_bytes,
+            about=self.about,
+            admin=self.administration.answer,
+            watchers=Watchers(store),
+            query=lambda query: store.query(self.node.time.exact_ms(), query),
+            password=read_password(settings.password_file) if settings.password_file else None,
+            sentinel=self._sentinel,
+            interpreter=interpreter or WorkerPool(),
+        )
+        self.metrics.observe(self, self.listener.commands, self.listener.errors)
+
+    def _own_place(self) -> MemberAddresses:
+        """Return this node's advertised addresses.
+
+        Resolve a wildcard host from the address book.
+        """
+        peers, clients = self._settings.advertised_peer_address, self._settings.client_address
+        if peers.is_wildcard and (known := self.machine.book.get(self._settings.member)):
+            peers = known.peers
+        return MemberAddresses(
+            peers, Address(peers.host, clients.port) if clients.is_wildcard else clients
+        )
+
+    def _report(self, peer: ServerId) -> tuple[tuple[str, ...], bool]:
+        """Return what to tell a peer: this node's lasting problems, and if the peer was removed."""
+        is_removed = self.node.leads and was_removed(self.node.server, self.machine.book, peer)
+        is_awaited = peer in self.member.admission.evidence.awaited
+        return self.health.lasting(), is_removed and not is_awaited
+
+    @property
+    def _validities(self) -> list[tls.Validity]:
+        return [validity for contexts in self._tls if contexts for validity in contexts.validities]
+
+    def _problems(self) -> Iterator[Problem]:
+        """Yield the health conditions that only a server has."""
+        if self._is_stopping:
+            yield Problem(kind="stopped", text=STOPPING, is_ready=False)
+        if (text := open_access(self._settings)) and not self._settings.insecure_clients:
+            yield Problem(kind="open-access", text=text)
+        yield from check_memory(self._store.used_bytes, self._store.quota)
+        yield from check_certificates(self._validities, self.node.clock.wall_ms())
+        for error in self._unusable.values():
+            text = f"the next start would fail: {error}; correct it, and send SIGHUP"
+            yield Problem(kind="settings", text=text)
+        yield from check_clients(self.listener.saturation, self._settings.max_clients)
+
+    async def run(self, stop: asyncio.Event) -> str | None:
+        """Serve until ``stop`` is set or a fatal error occurs; return the error, if any."""
+        _, contexts = self._tls
+        settings = self._settings
+        with listening("listen-peers", settings.peer_address):
+            await self.member.start()
+        with listening("listen-clients", settings.listen_clients):
+            await self.listener.start(
+                settings.listen_clients, contexts.server if contexts else None
+            )
+        http = await self._start_http()
+        scheme = "rediss" if contexts else "redis"
+        log.info("serving %s://%s", scheme, self._settings.listen_clients)
+        notify_systemd("READY=1")
+        self.member.run_in_background(self.administration.announce_addresses())
+        self.member.run_in_background(correct_clock(self.node))
+        if any(self._tls):
+            self.member.run_in_background(self._watch_certificates())
+        stopping = self._loop.create_task(stop.wait())
+        ends: list[asyncio.Future[Any]] = [stopping, self._failure]
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        if not self._failure.done():
+            await self._drain()
+        stopping.cancel()
+        failure = self._failure.result() if self._failure.done() else None
+        self.node.stop(failure or STOPPING)
+        if http is not None:
+            await http.cleanup()
+        await self.listener.close()
+        self.exports.close()
+        await self.member.close()
+        return failure
+
+    async def _drain(self) -> None:
+        """Become unready, transfer leadership, and complete the requests that have begun."""
+        self._is_stopping = True
+        was_leader = self.node.leads
+        await self.administration.transfer_before_exit()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._settings.request_timeout):
+                await self.listener.drain(NotDone(STOPPING, "SHUTDOWN"))
+        if was_leader and not self.node.leads:
+            # Followers await the outcomes of the writes that they forwarded. After a read through
+            # the new leader, this node knows them all. Those still on their way are then rejected.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self._settings.election_timeout_max):
+                    await outcome_of(partial(self.node.read, ()))
+            await asyncio.sleep(self._settings.heartbeat)
+
+    async def _start_http(self) -> AppRunner | None:
+        """Open the HTTP port, if one is configured."""
+        address = self._settings.listen_http
+        if address is None:
+            return None
+        app = application(self, self.metrics, self._settings.election_timeout_max, address)
+        with listening("listen-http", address):
+            runner, port = await serve_http(app, address)
+        log.info("serving metrics and status at http://%s", Address(address.host, port))
+        return runner
+
+    def cut_off(self, is_cut_off: bool) -> None:
+        """Start or end a simulated network partition between this node and the other members."""
+        self.peers.is_cut_off = is_cut_off
+        if is_cut_off:
+            log.warning("simulated partition started: cut off from the other members")
+        else:
+            log.warning("simulated partition ended: reconnected to the other members")
+
+    def reload(self) -> None:
+        """Reload certificates, password and log level; log the settings that need a restart."""
+        self._reload_certificates()
+        if (file := self._settings.password_file) is not None:
+            with self._keeping_previous_on_error("password"):
+                self.listener.password = read_password(file)
+                log.info("reloaded the password")
+        with self._keeping_previous_on_error("settings"):
+            self._apply_settings(self._reload_settings())
+
+    def _reload_certificates(self) -> None:
+        if any(self._tls):
+            with self._keeping_previous_on_error("certificates"):
+                for contexts in filter(None, self._tls):
+                    contexts.reload()
+                log.info("reloaded the certificates")
+
+    async def _watch_certificates(self) -> None:
+        """Reload certificates whose files have changed and then stayed the same for a moment.
+
+        Files that could not be used are tried again, since a certificate may not be valid yet.
+        """
+        used = [*filter(None, self._tls)]
+        seen = tried = [each.stamp for each in used]
+        for turn in count():
+            await asyncio.sleep(CERTIFICATES_S)
+            before, seen = seen, await asyncio.to_thread(lambda: [c.files.stamp() for c in used])
+            is_changed = seen == before and seen != [each.stamp for each in used]
+            if is_changed and (seen != tried or turn % 30 == 0):
+                tried = seen
+                self._reload_certificates()
+
+    @contextmanager
+    def _keeping_previous_on_error(self, subject: str) -> Iterator[None]:
+        self._unusable.pop(subject, None)
+        try:
+            yield
+        except ConfigError as error:
+            log.error("reload failed, keeping the previous %s: %s", subject, error)
+            self._unusable[subject] = str(error)
+
+    def _apply_settings(self, settings: Settings) -> None:
+        before = self._settings
+        self._settings = replace(before, log_level=settings.log_level)
+        if settings.log_level != before.log_level:
+            set_level(settings.log_level)
+            log.warning("log-level is %s, it was %s", settings.log_level, before.log_level)
+        waiting = [
+            f.name.replace("_", "-")
+            for f in fields(settings)
+            if getattr(settings, f.name) != getattr(self._settings, f.name)
+        ]
+        if waiting:
+            log.warning("a restart is needed to apply the changes to %s", ", ".join(waiting))
+
+    def _fail(self, reason: str) -> None:
+        if not self._failure.done():
+            log.critical("%s", reason)
+            self._failure.set_result(reason)
+
+    def status(self) -> Status:
+        node, server = self.node, self.node.server
+        joining = self.member.reconciler.joining if node.leads else frozenset()
+        everyone = numbers_in(server.configuration)
+        identity, problems = self.member.admission.identity, self.health.problems()
+        unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
+        validities = sorted(self._validities, key=lambda validity: validity.not_after)
+        return Status(
+            member=self._settings.member,
+            cluster=self._settings.cluster,
+            version=version(),
+            uptime_s=self.node.clock.now() - self._started_at,
+            role=type(server.role).__name__.lower(),
+            term=server.current_term,
+            leader=node.leader,
+            members=everyone,
+            joint=server.configuration.new is not None,
+            learners=tuple(sorted(member_numbers(joining) - set(everyone))),
+            commit_index=server.commit_index,
+            applied_index=node.applied_index,
+            last_index=last_index(server.log),
+            snapshot_index=base_index(server.log),
+            log_bytes=self.member.storage.journal_bytes,
+            snapshot_bytes=Reference.of(server.log.snapshot.data).size
+            if server.log.snapshot
+            else 0,
+            keys=self.machine.key_count,
+            data_bytes=self._store.used_bytes,
+            maxmemory=self._store.quota,
+            certificates={
+                validity.description: validity.not_after.timestamp()
+                for validity in reversed(validities)
+            },
+            clients=len(self.listener.clients),
+            open_access=bool(open_access(self._settings)),
+            queued=node.queued,
+            quorum_contact_s=self.health.quorum_contact_s(),
+            clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
+            voter=node.fence is None and is_voter(server),
+            cluster_id=show_cluster(identity.cluster),
+            server_id=f"{identity.server_id:x}" if identity.server_id else "",
+            stopped=unready if self.health.is_stopped else "",
+            problems=problems,
+            peers=tuple(
+                self._peer_status(peer, address)
+                for peer, address in self.peers.addresses.items()
+                if not was_removed(server, self.machine.book, peer)
+            ),
+        )
+
+    def _peer_status(self, peer: ServerId, address: Address) -> PeerStatus:
+        server = self.node.server
+        match_index = server.role.match_index if isinstance(server.role, Leader) else {}
+        known = [i for i in members(server.configuration) if member_of(i) == peer]
+        server_id = self.member.admission.server_at(peer) or next(iter(known), peer)
+        problem = self.peers.failures().get(peer, "")
+        heard = self.peers.heard.get(peer)
+        return PeerStatus(
+            member=peer,
+            address=str(address),
+            connected=not problem,
+            problem=problem,
+            match_index=match_index.get(server_id),
+            lag=last_index(server.log) - match_index[server_id]
+            if server_id in match_index
+            else None,
+            heard_s=self.peers.heard_s().get(peer),
+            problems=heard.health.problems if heard else (),
+            round_trip_s=heard.round_trip_s if heard else None,
+            speaks=self.peers.versions().get(peer),
+        )
+
+    def _client_addresses(self) -> Members:
+        """Return the members' client addresses and the leader's, for SENTINEL and ROLE.
+
+        During an election this node names itself as the leader.
+        """
+        book, leader = self.machine.book, self.node.leader
+        own = self._own_place().clients or self._settings.client_address
+        addresses = {
+            m: book[m].clients or own
+            for m in numbers_in(self.node.server.configuration)
+            if m in book and book[m].clients
+        }
+        addresses[self._settings.member] = own
+        offers, failures = self.peers.offers(), self.peers.failures()
+        down = {m for m in addresses if m in failures or (m in offers and offers[m].is_down)}
+        if self.health.is_down:
+            down.add(self._settings.member)
+        is_lost = False
+        if leader is None or leader in failures:  # this node forwards once there is a leader
+            leader, is_lost = self._settings.member, self.health.is_down
+        return Members(
+            own=own,
+            leader=None if is_lost else addresses.get(leader, own),
+            everyone=tuple(addresses.values()),
+            down=frozenset(addresses[m] for m in down),
+            has_quorum=reaches_quorum(self.member),
+        )
+
+    def about(self) -> InfoSections:
+        """Return the fields of INFO. Fields that Redis also has keep their Redis meaning."""
+        node, server, problems = self.node, self.node.server, self.health.problems()
+        return {
+            "Server": {
+                "redis_version": VERSION,
+                "redis_mode": "standalone",
+                "arch_bits": sys.maxsize.bit_length() + 1,
+                "process_id": os.getpid(),
+                "run_id": _RUN,
+                "tcp_port": self._settings.listen_clients.port,
+                "uptime_in_seconds": int(self.node.clock.now() - self._started_at),
+            },
+            "Clients": {
+                "connected_clients": len(self.listener.clients),
+                "maxclients": self.listener.limits.connections,
+                "blocked_clients": len(self.listener.watchers) + self.listener.registry.waiting,
+                "tracking_clients": len(self.listener.tracking),
+            },
+            "Memory": {
+                "used_memory": self._store.used_bytes,
+                "used_memory_rss": resident_bytes(),
+                "used_memory_dataset": self._store.used_bytes,
+                "maxmemory": self._store.quota,
+                "maxmemory_policy": "noeviction",
+            },
+            "Stats": {
+                "total_connections_received": self.listener.admitted,
+                "total_commands_processed": sum(self.listener.commands.values()),
+                "total_error_replies": self.listener.errors.total(),
+                **self.listener.tracking.statistics(),
+            },
+            "Persistence": {"loading": 0, "aof_enabled": 1},
+            "Replication": self._sentinel.replication(),
+            "Cluster": {"cluster_enabled": 0},
+            "Keyspace": {
+                f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0"
+                for number, (keys, expiring) in self._store.key_counts.items()
+            },
+            "Raft": {
+                "member": self._settings.member,
+                "raft_role": type(server.role).__name__.lower(),
+                "term": server.current_term,
+                "leader": node.leader,
+                "commit_index": server.commit_index,
+                "applied_index": node.applied_index,
+                "last_index": last_index(server.log),
+                "ready": int(all(problem.is_ready for problem in problems)),
+                **{f"problem_{p.kind}": printable(p.text).replace(",", ";") for p in problems},
+            },
+        }
+
+
+async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> str | None:
+    """Open the data directory and serve until SIGTERM or SIGINT; return the fatal error, if any.
+
+    On SIGHUP, ``reload_settings`` returns the current settings or raises ``ConfigError``. SIGUSR1
+    and SIGUSR2 are ignored, except under ``cluster up``: there they begin and end a partition.
+    """
+    stop = asyncio.Event()
+    loop = asyncio.get_running_loop()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    for number in (signal.SIGUSR1, signal.SIGUSR2):
+        signal.signal(number, signal.SIG_IGN)
+    loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
+    server: Server = Server(settings, open_directory(settings), reload_settings)
+    if PARTITION_SIGNALS in os.environ:
+        loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
+        loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)
+    return await server.run(stop)
+
+
+def notify_systemd(state: str) -> None:
+    """Send a state to systemd, if it has started this process (``Type=notify``)."""
+    if place := os.environ.get("NOTIFY_SOCKET"):
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notifier, suppress(OSError):
+            notifier.sendto(state.encode(), re.sub("^@", "\0", place))
+
+
+@contextmanager
+def listening(flag: str, address: Address) -> Iterator[None]:
+    """Turn a failure to open a port into a ``ConfigError`` that names its setting."""
+    try:
+        yield
+    except OSError as error:
+        # uvloop's message repeats the address. A failed name lookup has a negative errno.
+        number = error.errno or 0
+        cause = os.strerror(number) if number > 0 else error.strerror
+        if number == errno.EADDRNOTAVAIL or number < 0:  # as behind a forwarded port, or a service
+            remedy = f"give --{flag} 0.0.0.0:{address.port}"
+            cause = f"{cause}; if others reach this node there, {remedy}"
+        raise ConfigError(f"{flag} {address}: {cause}") from None
