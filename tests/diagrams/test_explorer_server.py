@@ -13,7 +13,7 @@ from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.model_imports import is_edited
 from model_check.core.errors import ModelError
 from model_check.explorer.server import Explorer, PageServer, ReloadingExplorer
-from tests.server.test_trace_validation import record_run
+from tests.impl.consensus.test_trace_validation import record_run
 from tests.support.doc_runner import ROOT
 
 

@@ -1,6 +1,6 @@
 """The data directories and saved snapshots of earlier releases open with all their data.
 
-``record_release.py`` made the archives. ``tests/server/test_old_formats.py`` covers 256bd4b.
+``record_release.py`` made the archives. ``tests/impl/test_old_formats.py`` covers 256bd4b.
 """
 
 from __future__ import annotations

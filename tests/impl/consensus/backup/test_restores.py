@@ -1,0 +1,126 @@
+"""A restored cluster has its ID from the start, and shares no number with the old one."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+from impl.client import Client
+from impl.consensus.backup.saved_snapshots import verify
+from impl.consensus.config.address import Address, parse_members
+from impl.store.cli.cluster_commands import _health_row, _status_of_all
+from impl.store.cli.common import ClusterAccess
+from impl.store.cli.snapshots import _fetch
+from impl.store.server.offline_backup import restore
+from impl.testing import Operator, ServerNode
+from tests.impl.consensus.membership.test_lost_data import all_have, start, until, wipe
+
+
+def access_to(*nodes: ServerNode) -> ClusterAccess:
+    return ClusterAccess(endpoints=tuple(Address("127.0.0.1", node.clients) for node in nodes))
+
+
+async def save(node: ServerNode, path: Path) -> Path:
+    with open(path, "wb") as file:
+        await _fetch(access_to(node), file, False)
+    return path
+
+
+def restore_on(path: Path, *nodes: ServerNode) -> None:
+    for node in nodes:
+        wipe(node)
+        members = dict(parse_members(node.flags["members"]))
+        restore(verify(path), cluster="new", members=members, directories={node.member: node.data})
+        node.settle()
+        node.flags |= {"cluster": "new", "bootstrap": "false"}
+
+
+async def ready(*nodes: ServerNode) -> None:
+    await until(lambda: all(node.is_ready for node in nodes))
+
+
+def test_a_restored_cluster_survives_a_lost_disk_before_all_members_have_run(
+    run_scenario, tmp_path
+) -> None:
+    async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
+        restore_on(await save(n1, tmp_path / "saved"), n1, n2, n3)
+        start(n1, n3)
+        await ready(n1, n3)
+        assert n1.server.status().cluster_id
+        assert await n1.ask("SET", "k", "v") == b"OK"
+        n1.kill()
+        wipe(n3)
+        start(n2, n3)
+        await asyncio.sleep(3)
+        assert "NOLEADER" in await n2.ask("GET", "k")
+        n1.start()
+        await all_have(operator, b"v")
+
+    run_scenario(scenario)
+
+
+def test_a_host_that_restores_another_file_is_in_another_cluster(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, n1: ServerNode, n2: ServerNode, n3: ServerNode) -> None:
+        earlier = await save(n1, tmp_path / "earlier")
+        assert await n1.ask("SET", "k", "later") == b"OK"
+        restore_on(await save(n1, tmp_path / "later"), n3)
+        restore_on(earlier, n1, n2)
+        start(n1, n2, n3)
+        await asyncio.sleep(3)
+        assert [node.is_ready for node in operator.nodes] == [True, True, False]
+        assert all("foreign-cluster" in node.problems() for node in operator.nodes)
+
+    run_scenario(scenario)
+
+
+def test_a_session_from_after_the_backup_is_not_given_out_again(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
+        saved, address = await save(node, tmp_path / "saved"), f"127.0.0.1:{node.clients}"
+        async with Client(address) as old, Client(address) as new:
+            await old.set("before", "v")
+            restore_on(saved, node)
+            node.start()
+            await ready(node)
+            for _ in range(2):
+                await new.set("after", "v")
+            await old.get("k")  # it reconnects
+            await old.set("k", "v")
+            assert await node.ask("GET", "k") == b"v"
+
+    run_scenario(scenario, 1)
+
+
+def test_one_file_restored_twice_under_one_name_repeats_no_number(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
+        assert await node.ask("SET", "k", "saved") == b"OK"
+        saved, address = await save(node, tmp_path / "saved"), f"127.0.0.1:{node.clients}"
+        revisions = []
+        async with Client(address) as first, Client(address) as second:
+            for client, writes in ((first, 1), (second, 2)):
+                restore_on(saved, node)
+                node.start()
+                await ready(node)
+                for _ in range(writes):
+                    await client.set("k", "other")
+                    revisions += await node.ask("REVISIONS", "k")
+            await first.get("k")  # it reconnects
+            await first.set("k", "v")
+            assert await node.ask("GET", "k") == b"v"
+        assert revisions == sorted(set(revisions))
+
+    run_scenario(scenario, 1)
+
+
+def test_health_reports_endpoints_of_two_clusters(run_scenario) -> None:
+    async def scenario(operator: Operator, node: ServerNode) -> None:
+        other = operator.twin(node)
+        other.start()
+        await ready(node, other)
+        answers = await _status_of_all(access_to(node, other))
+        rows = {at: _health_row(at, answer) for at, answer in answers.items()}
+        assert rows[f"127.0.0.1:{node.clients}"]["ready"]
+        odd = rows[f"127.0.0.1:{other.clients}"]
+        assert not odd["ready"]
+        assert all(n.server.status().cluster_id in odd["problem"] for n in (node, other))
+
+    run_scenario(scenario, 1)

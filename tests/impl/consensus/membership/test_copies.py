@@ -1,0 +1,134 @@
+"""An operator does anything with copies of directories: writes may be lost, but never silently.
+
+``StoreMachine`` lets a copy vote only when no write can be lost, since it checks linearizability.
+For a longer run: ``python -m impl.testing --machine
+tests.impl.consensus.membership.test_copies:Copies``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import sys
+from contextlib import ExitStack
+from itertools import count
+
+import pytest
+from hypothesis import strategies as st
+from hypothesis.stateful import initialize, invariant, rule
+
+from impl.testing import Operator, fencing_checks, impostors, simulate
+from impl.testing.runner import StateMachine
+from impl.testing.stateful import SEEDS, StoreMachine, check, replay
+
+NODES = st.sampled_from([0, 1, 2])
+
+
+class Copies(StateMachine):
+    """Three nodes, of which any two run at a time, on their own directories or on any copies."""
+
+    @initialize(seed=SEEDS)
+    def start(self, seed) -> None:
+        self.stack, self.numbers, self.handled = ExitStack(), count(), sys.exception()
+        simulation = self.stack.enter_context(simulate(seed))
+        self.run, self.operator = simulation.run, Operator(*simulation, 3, heartbeat="100ms")
+        self.nodes = self.operator.nodes
+        self.run(self.operator.start())
+        self.copies = [[], [], []]
+        for node in range(3):
+            self.copy(node)
+
+    @rule(node=NODES)
+    def copy(self, node) -> None:
+        copy = self.nodes[node].copy()
+        self.copies[node].append(copy.rename(copy.with_suffix(f".{next(self.numbers)}")))
+
+    @rule(absent=NODES, stale=st.none() | NODES, age=st.integers(1, 3), compacts=st.booleans())
+    def restart_two_and_write(self, absent, stale, age, compacts) -> None:
+        for node in self.nodes:
+            node.lose_power()
+        if stale is not None:
+            copy = self.copies[stale][-age:][0]
+            self.nodes[stale].restore(shutil.copytree(copy, copy.with_suffix(".restored")))
+        running = self.operator.others(self.nodes[absent])
+        for node in running:
+            node.start()
+        self.run(asyncio.sleep(1.5))
+        for node in filter(lambda node: node.is_ready, running):
+            self.run(node.ask("APPEND", "k", f"{next(self.numbers)} "))
+            if compacts:
+                self.run(node.ask("RAFT", "COMPACT"))
+
+    @rule(node=NODES)
+    def lose_marks(self, node) -> None:
+        self.nodes[node].lose_power()
+        self.nodes[node].remove("store/marks")
+
+    @rule(node=NODES)
+    def accept_rollback(self, node) -> None:
+        self.start_all()
+        self.run(self.nodes[node].ask("RAFT", "ACCEPT-ROLLBACK"))
+
+    def start_all(self) -> None:
+        for node in self.nodes:
+            node.start()
+        self.run(asyncio.sleep(2.5))
+        if not all(node.is_ready for node in self.nodes):
+            self.run(asyncio.sleep(5))
+        is_reported = any("lost-data" in node.problems() for node in self.nodes)
+        assert is_reported or all(node.is_ready for node in self.nodes), "an outage is unexplained"
+
+    @invariant()
+    def intact_nodes_are_not_fenced(self) -> None:
+        fencing_checks.check_intact_nodes(self.nodes)
+
+    @invariant()
+    def ready_replicas_agree(self) -> None:
+        fencing_checks.check_ready_replicas(self.nodes)
+        replies = {self.run(node.ask("GET", "k")) for node in self.nodes if node.is_ready}
+        values = [reply for reply in replies if not isinstance(reply, str)]
+        assert len(values) <= 1, f"ready nodes answer differently: {values}"
+
+    def teardown(self) -> None:
+        if hasattr(self, "stack"):
+            with self.stack:
+                if sys.exception() is self.handled:
+                    self.start_all()
+                    self.intact_nodes_are_not_fenced()
+                    self.ready_replicas_agree()
+
+
+@pytest.mark.slow
+def test_copies_never_cause_a_silent_divergence_or_fence_an_intact_node() -> None:
+    check(Copies, examples=6, steps=8, seed=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize(
+    ("name", "arguments"),
+    [
+        ("restore_backup", {"loses_disk": True}),
+        ("start_stale_copy", {"was_alone": True, "isolated": True}),
+        ("start_stale_copy", {"was_alone": False, "isolated": False}),
+        ("start_duplicate", {"copy": True}),
+        ("start_duplicate", {"copy": False}),
+        ("start_stranger", {}),
+        ("add_stuck_node", {}),
+    ],
+)
+def test_a_cluster_survives_a_mistake_of_its_operator(name, arguments, size) -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=size, seed=0)
+        state.copy_directory(node=2)
+        getattr(state, name)(node=2, **arguments)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", impostors.KINDS)
+def test_a_cluster_survives_an_impostor_amid_other_faults(kind) -> None:
+    with replay(StoreMachine) as state:
+        state.start(size=3, seed=0)
+        state.start_impostor(node=2, kind=kind, wait=0.8)
+        state.process_fault(fault="power_loss", node=1, lasts=0.3, variant=0, wait=0.1)
+        state.network_fault(fault="isolate", node=3, lasts=1, variant=0, wait=0.8)

@@ -1,0 +1,280 @@
+"""The log is bounded in bytes, whatever the size of its entries."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from impl.consensus.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
+from impl.consensus.node.limits import Limits
+from impl.consensus.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
+from impl.consensus.storage.files import StorageError
+from impl.consensus.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
+from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece
+from impl.store.data import database
+from impl.store.data.limits import StoreLimits
+from impl.store.data.store import KeyValueStore
+from spec.log import base_index, last_index
+from spec.messages import InstallSnapshot
+from spec.state import (
+    Command,
+    Configuration,
+    Index,
+    IndexOf,
+    Leader,
+    Log,
+    ServerId,
+    Snapshot,
+    Term,
+)
+from tests.support.scripted_cluster import ScriptedCluster
+from tests.support.spec_cluster import S1, S2, S3, follower
+
+FIRST = Configuration(old=frozenset({S1}))
+KB = 1 << 10
+LIMITS = Limits(
+    compaction=CompactionLimits(
+        bytes=64 * KB, trailing_bytes=16 * KB, max_bytes=256 * KB, pause_s=0.5
+    )
+)
+"""A thousandth of the defaults."""
+
+
+def size(log: Log) -> int:
+    """Return the total size of the commands in a log."""
+    return sum(len(e.payload.data) for e in log.entries if isinstance(e.payload, Command))
+
+
+def longest_log(cluster: ScriptedCluster, writes: int) -> int:
+    """Overwrite one key with 4 KB values, and return the largest log size in bytes."""
+    leader = next(server for server, node in cluster.nodes.items() if node.leads)
+    longest = 0
+    for _ in range(writes):
+        assert cluster.write(leader, b"SET", b"k", bytes(4 * KB)).result is None
+        cluster.run(0.01)
+        longest = max(longest, *(size(node.server.log) for node in cluster.nodes.values()))
+    return longest
+
+
+def cluster_with(limits: Limits) -> ScriptedCluster:
+    """Start a cluster whose history is short, so that its snapshots are small."""
+    return ScriptedCluster(limits=limits, store=StoreLimits(history_bytes=4 * KB))
+
+
+def start_cluster() -> ScriptedCluster:
+    cluster = cluster_with(LIMITS)
+    return cluster
+
+
+def test_overwriting_one_key_keeps_the_log_small() -> None:
+    assert longest_log(start_cluster(), 100) < 112 * KB
+
+
+def test_a_new_member_takes_no_snapshot_before_it_knows_the_configuration() -> None:
+    """The spec would reject the snapshot, and the log size accounting would be wrong."""
+    cluster = cluster_with(LIMITS)
+    longest_log(cluster, 3)
+    new = cluster.simulation.run(cluster.operator.add()).raft
+    cluster.run(1.0)
+    new._compaction.ask(Index(2))
+    assert new._compaction.next_event(new.server, Index(2)) is None
+    assert not new._compaction._is_saving
+    cluster.call(4, new.compact)
+    cluster.run(1.0)
+    assert base_index(new.server.log) == new.applied_index
+
+
+def test_total_snapshot_bytes_are_proportional_to_the_bytes_written(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The state keeps growing; after a flush, the log is compacted too."""
+    monkeypatch.setattr(database, "MAX_EVENTS", 10)
+    cluster = start_cluster()
+    (leader, node), *_ = sorted(cluster.nodes.items(), key=lambda item: not item[1].leads)
+    images = set()
+    for number in range(100):
+        cluster.write(leader, b"SET", b"k%d" % number, bytes(8 * KB))
+        cluster.run(0.01)
+        snapshot = node.server.log.snapshot
+        images.add(snapshot.data if snapshot else b"")
+    written = sum(Reference.of(data).size for data in images if data)
+    assert len(images) > 2
+    assert written < 2 * 100 * 8 * KB
+    cluster.write(leader, b"FLUSHALL")
+    cluster.run(1.0)
+    assert size(node.server.log) == 0
+
+
+def test_the_log_grows_large_without_byte_limits() -> None:
+    waits = CompactionLimits(bytes=64 * KB, trailing_bytes=1 << 40, max_bytes=1 << 40)
+    cluster = cluster_with(Limits(compaction=waits))
+    assert longest_log(cluster, 100) > 300 * KB
+
+
+def test_a_leader_delays_writes_while_a_snapshot_is_slow(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = start_cluster()
+    begin = Compaction._begin
+    monkeypatch.setattr(
+        Compaction, "_begin", lambda self, index: None
+    )  # no snapshot ever completes
+    assert longest_log(cluster, 100) < 270 * KB
+    monkeypatch.setattr(Compaction, "_begin", begin)
+    cluster.run(1.0)
+    values = [o.result for o in cluster.operations]
+    assert values == ["OK"] * 100, "all are answered in the end"
+
+
+def test_a_leader_without_disk_space_for_a_snapshot_gives_up_leadership() -> None:
+    cluster = start_cluster()
+    leader = next(server for server, node in cluster.nodes.items() if node.leads)
+    node = cluster.nodes[leader]
+    node._compaction.files.save = lambda chunks, done: done(StorageError("the disk is full"))
+    longest_log(cluster, 100)
+    cluster.run(1.0)
+    assert (node.leads, "full" in node.snapshot_failure) == (False, True)
+    assert [operation.result for operation in cluster.operations] == ["OK"] * 100
+    del node._compaction.files.save
+    cluster.run(1.0)
+    assert node.snapshot_failure == ""
+    assert size(node.server.log) < LIMITS.compaction.bytes, "the next snapshot succeeds"
+
+
+@pytest.mark.slow
+def test_a_failed_snapshot_download_is_retried_after_a_pause() -> None:
+    cluster = start_cluster()
+    longest_log(cluster, 3)
+    lagging, node = next((server, node) for server, node in cluster.nodes.items() if not node.leads)
+    cluster.lost = {way for other in cluster.nodes for way in ((other, lagging), (lagging, other))}
+    longest_log(cluster, 50)
+    cluster.lost.clear()
+    receive, asked = node._fetching.receive, []
+
+    def refuse(data: bytes) -> SnapshotFileReceiver:
+        asked.append(data)
+        raise StorageError("the disk is full")
+
+    node._fetching.receive = refuse
+    cluster.run(PAUSE_S + 1)
+    assert (len(asked), "full" in node.snapshot_failure) == (2, True)
+    node._fetching.receive = receive
+    finish, refused = node._fetching.finish, []
+
+    def find_damage(_: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
+        node._fetching.finish = finish
+        refused.append(True)
+        done(False)
+
+    node._fetching.finish = find_damage
+    cluster.run(PAUSE_S)
+    assert refused
+    assert "arrived damaged" in node.snapshot_failure
+    cluster.run(PAUSE_S + 1)  # then it is asked for again
+    assert (node.applied_index, node.snapshot_failure) == (last_index(node.server.log), "")
+
+
+def test_compaction_waits_for_a_snapshot_transfer_over_a_slow_link() -> None:
+    cluster = cluster_with(Limits(compaction=replace(LIMITS.compaction, piece_bytes=160, pieces=1)))
+    leader, lagging = sorted(cluster.nodes, key=lambda server: not cluster.nodes[server].leads)[:2]
+    cluster.crash(lagging)
+    for number in range(200):
+        cluster.write(leader, b"SET", b"k%d" % (number % 40), bytes(KB))
+        cluster.run(0.01)
+    cluster.start(lagging)
+    written = 0
+    while "received a snapshot" not in cluster[lagging].logged():
+        cluster.write(leader, b"SET", b"k", bytes(2 * KB))
+        cluster.run(0.01)
+        written += 2 * KB
+        assert written < 256 * KB, "the transfer never completes"
+    assert written > 64 * KB, "a snapshot became due during the transfer"
+
+
+@pytest.mark.parametrize("then", ["it catches up", "it is removed"])
+def test_compaction_waits_for_a_follower_to_catch_up_after_a_snapshot(then: str) -> None:
+    """Otherwise it would need the next snapshot too, and so on forever."""
+    now = [0.0]
+    compaction = Compaction(
+        core=None,
+        before_compacting=None,
+        files=SimpleNamespace(
+            read=lambda *_: b"piece", save=lambda image, done: done(b"reference")
+        ),
+        machine=KeyValueStore(),
+        clock=SimpleNamespace(now=lambda: now[0]),
+        limits=CompactionLimits(entries=4, trailing_entries=0),
+        send=lambda to, piece: None,
+    )
+    everyone = IndexOf.of({S1: Index(4), S3: Index(4)})
+    late = everyone.put(S3, Index(3))
+    one = replace(
+        follower(term=1, log=(1, 1, 1, 1)),
+        role=Leader(next_index=everyone, match_index=late),
+    )
+    assert compaction.next_event(one, Index(4)) is None
+    compaction.on_fetch(S3, FetchSnapshot(reference=b"", offset=0))
+    now[0] += 2 * TRANSFER_IDLE_S
+    assert compaction.next_event(one, Index(4)) is None
+    if then == "it catches up":
+        one = replace(one, role=Leader(next_index=everyone, match_index=everyone))
+    else:
+        one = replace(one, configuration=Configuration(old=frozenset({S1, S2})))
+    assert compaction.next_event(one, Index(4)) is not None
+
+
+def test_the_log_is_compacted_on_request() -> None:
+    cluster = start_cluster()
+    longest_log(cluster, 3)
+    cluster.run(0.1)
+    for member, node in cluster.nodes.items():
+        assert base_index(node.server.log) == 0
+        cluster.call(member, node.compact)
+    cluster.run(0.5)
+    for node in cluster.nodes.values():
+        assert base_index(node.server.log) == last_index(node.server.log) > 3
+    assert cluster.read(ServerId(1), b"STRLEN", b"k")
+    cluster.run(0.1)
+    assert cluster.operations[-1].result == 4 * KB
+
+
+def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_path) -> None:
+    """The newer one has not been downloaded, so it could not be restored."""
+    sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
+    snapshots = []
+    for index in (1, 2):
+        writer = sender.begin()
+        writer.write(bytes(index))
+        kept = Snapshot(
+            last_included_index=Index(index),
+            last_included_term=Term(1),
+            configuration=FIRST,
+            data=writer.finish(),
+        )
+        snapshots.append(kept)
+    asked: list[FetchSnapshot] = []
+    installed: list[Snapshot] = []
+
+    def finish(file: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
+        file.finish()
+        done(True)
+
+    fetching = SnapshotFetcher(
+        receive=receiver.receive,
+        finish=finish,
+        clock=SimpleNamespace(now=lambda: 0.0),
+        lost_after_s=1.0,
+        max_pieces=32,
+        send=lambda to, wanted: asked.append(wanted),
+        install=lambda source, message: installed.append(message.snapshot),
+    )
+    for kept in snapshots:
+        message = InstallSnapshot(term=Term(1), leader_id=S1, snapshot=kept)
+        fetching.on_install(S1, message, follower(term=1))
+    while asked:
+        wanted = asked.pop(0)
+        data = sender.read(wanted.reference, wanted.offset, 1)
+        piece = SnapshotPiece(reference=wanted.reference, offset=wanted.offset, data=data)
+        fetching.on_piece(piece)
+    assert installed == snapshots[:1]

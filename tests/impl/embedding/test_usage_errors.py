@@ -1,0 +1,275 @@
+"""Mistakes in a user's class are reported at startup, or by the first command in a simulation."""
+
+from __future__ import annotations
+
+import logging
+import os
+import random
+import time
+from collections import defaultdict, deque
+from dataclasses import dataclass, field, make_dataclass
+from datetime import datetime
+from decimal import Decimal
+from itertools import count
+from typing import Any
+from uuid import UUID, uuid4
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis.errors import FailedHealthCheck
+from hypothesis.stateful import run_state_machine_as_test
+
+from checked_raft import ConfigError, Replicated, Stopped, command, now
+from checked_raft.testing import ObjectStateMachine, Simulation, state_machine
+from tests.impl.embedding.sample_objects import DoublingShop, Order, OutOfStock, Shop, till_version
+
+PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
+
+
+def nothing(self) -> None: ...
+def untyped(self, count): ...
+def variadic(self, *counts: int) -> None: ...
+
+
+def made(*fields, method=nothing, **more):
+    return make_dataclass("Made", fields, namespace={"change": command(method), **more})
+
+
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        (Shop(), "pass the class Shop"),
+        (OutOfStock, "not a dataclass"),
+        (make_dataclass("Made", [("x", int, 0)]), "no method with @command"),
+        (made(("x", int)), "Made.x needs a default"),
+        (made(("x", dict[str, set[int]], field(default_factory=dict))), "Made.x .* order of a set"),
+        (made(("x", deque[int], field(default_factory=deque))), "deque has no encoding"),
+        (made(("x", dict, field(default_factory=lambda: defaultdict(int)))), "a defaultdict would"),
+        (made(("x", str, field(default_factory=lambda: uuid4().hex))), "not deterministic"),
+        (made(("x", int, None)), "cannot keep Made.x: Expected `int`"),
+        (made(items=[]), "Made.items belongs to the class"),
+        (made(__post_init__=lambda self: setattr(self, "cache", {})), "would lose Made.cache"),
+        (made(method=untyped), "annotation for count and return"),
+        (made(method=variadic), r"without \*"),
+        (type("Child", (Shop,), {"add": nothing}), "overrides a command"),
+    ],
+)
+def test_a_class_that_cannot_be_replicated_is_refused(kind, text):
+    with pytest.raises(TypeError, match=text):
+        Replicated(kind, **PLACE)
+
+
+def test_a_command_cannot_be_async():
+    async def change(self) -> None: ...
+
+    with pytest.raises(TypeError, match="cannot be async"):
+        command(change)
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ({"listen_http": "127.0.0.1:2"}, "listen_http is a setting of the server"),
+        ({"request_timout": 2}, "did you mean request_timeout"),
+        ({"member": 2}, "member 2 is not among members"),
+        ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
+        ({"members": {1: "127.0.0.1:1", 2: "127.0.0.1:1"}}, "n1 and n2 have the same address"),
+        ({"max_bytes": "much"}, "max_bytes: 'much' is not a size"),
+        ({"skip_entries": 7}, "skip_entries must be a list"),
+        ({"member": []}, "member is empty"),
+    ],
+)
+def test_a_wrong_setting_is_refused(options, text):
+    with pytest.raises(ConfigError, match=text):
+        Replicated(Shop, **PLACE | options)
+
+
+SERIAL = count()
+
+
+@dataclass
+class Flawed:
+    """Each command but the last has one mistake."""
+
+    values: dict[str, Any] = field(default_factory=dict)
+    orders: list[Order] = field(default_factory=list)
+
+    @command
+    def clock(self) -> None:
+        self.values["at"] = int(time.time()) // 3600
+
+    @command
+    def today(self) -> int:
+        return datetime.now().year
+
+    @command
+    def local_time(self) -> datetime:
+        return datetime.fromtimestamp(now())
+
+    @command
+    def environment(self) -> str:
+        return os.environ.get("REGION", "")
+
+    @command
+    def coin(self) -> None:
+        self.values["side"] = random.choice("aa")
+
+    @command
+    def number(self) -> None:
+        self.values["serial"] = next(SERIAL)
+
+    @command
+    def half(self) -> None:
+        self.values["done"] = True
+        raise KeyError("late")
+
+    @command
+    def attribute(self) -> None:
+        self.total = 1
+
+    @command
+    def nested(self) -> None:
+        self.orders.append(Order("tea", Decimal(1)))
+        self.orders[0].is_paid = True
+
+    @command
+    def pair(self) -> None:
+        self.values["pair"] = {1, 2}
+
+    @command
+    def alias(self) -> None:
+        self.values["a"] = self.values["b"] = []
+
+    @command
+    def logs(self) -> None:
+        logging.getLogger("impl.example").warning("this reads the clock")
+
+
+@pytest.mark.parametrize(
+    ("method", "text"),
+    [
+        (Flawed.clock, r"Flawed.clock\(\) is not deterministic: it calls time.time"),
+        (Flawed.today, "it calls datetime.now"),
+        (Flawed.local_time, "two runs gave different results"),
+        (Flawed.environment, "it calls os.getenv"),
+        (Flawed.coin, "it calls random.getrandbits"),
+        (Flawed.number, "two runs left different values"),
+        (Flawed.half, "changed values, and then raised KeyError"),
+        (Flawed.attribute, "would lose Flawed.total"),
+        (Flawed.nested, r"cannot keep Flawed.orders\[0\].is_paid"),
+        (Flawed.pair, r"Flawed.values\['pair'\]: a set would not come back"),
+        (Flawed.alias, "are one object"),
+    ],
+)
+def test_simulation_reports_each_kind_of_flawed_command(method, text):
+    with Simulation(Flawed, members=1) as simulation:
+        simulation.call(Flawed.logs)
+        with pytest.raises(AssertionError, match=text):
+            simulation.call(method)
+
+
+def test_a_read_that_changes_the_object_is_reported():
+    with Simulation(Flawed, members=1) as simulation:  # noqa: SIM117
+        with pytest.raises(AssertionError, match="a read has changed the object"):
+            simulation.read(lambda flawed: flawed.values.setdefault("a", 1))
+
+
+@dataclass
+class Dated(Shop):
+    """Its default is the time at which each process has imported it."""
+
+    at: datetime = datetime.now()  # noqa: RUF009
+
+
+def test_a_default_that_differs_between_processes_is_reported(caplog):
+    with pytest.raises(TypeError, match=r"default datetime.now\(\) in Dated differs"):
+        Simulation(Dated)
+    Replicated(make_dataclass("Heir", [], bases=(Dated,)), **PLACE)
+    assert "default datetime.now() in Dated differs" in caplog.text
+
+
+def run(machine, examples):
+    base = machine.TestCase.settings
+    quick = settings(base, max_examples=examples, derandomize=True, phases=[Phase.generate])
+    run_state_machine_as_test(machine, settings=quick)
+
+
+@dataclass
+class Tree:
+    """Its command takes nested arguments."""
+
+    children: list[Tree] = field(default_factory=list)
+
+    @command
+    def graft(self, tree: Tree, labels: dict, *, weight: float | None = None) -> None:
+        self.children.append(tree)
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_draws_nested_arguments():
+    with pytest.raises(AssertionError, match="returned False"):
+        run(state_machine(Tree, check=lambda tree: not tree.children, raises=()), 20)
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_passes_a_correct_object():
+    run(state_machine(Shop, raises=OutOfStock), 3)
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_finds_a_violated_invariant_and_an_unexpected_exception():
+    with pytest.raises(AssertionError, match="returned False"):
+        run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
+    with pytest.raises(OutOfStock):
+        run(state_machine(Shop, raises=()), 50)
+
+
+@dataclass
+class Ledger:
+    """Only a result of ``open`` names an account."""
+
+    accounts: dict[UUID, int] = field(default_factory=dict)
+
+    @command
+    def open(self) -> UUID:
+        self.accounts[account := UUID(int=1000 + len(self.accounts))] = 100
+        return account
+
+    @command
+    def burn(self, account: UUID) -> None:
+        self.accounts[account] -= 1
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_reuses_results_as_arguments():
+    class Machine(
+        ObjectStateMachine[Ledger], kind=Ledger, check=lambda s: 99 not in s.accounts.values()
+    ):
+        pass
+
+    with pytest.raises(AssertionError, match="returned False"):
+        run(Machine, 200)
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_fails_if_a_command_never_succeeds(monkeypatch):
+    def misspelt(self) -> None:
+        self.totl += 1
+
+    for name in "EXAMPLES", "MOST_EXAMPLES":
+        monkeypatch.setattr(f"impl.testing.stateful_user_objects.{name}", 2)
+    machine = state_machine(made(method=misspelt))
+    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
+        run(machine, 2)
+    machine.TestCase.settings = settings(
+        machine.TestCase.settings, max_examples=1, derandomize=True
+    )
+    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
+        machine.TestCase().runTest()
+
+
+@pytest.mark.slow
+def test_generated_stateful_test_runs_two_versions_together():
+    run(state_machine(till_version(1), upgrade=till_version(2), raises=()), 6)
+    with pytest.raises((AssertionError, Stopped), match="field stock"):
+        run(state_machine(Shop, upgrade=DoublingShop), 200)

@@ -1,1 +1,0 @@
-"""Tests of the key-value server and its command line."""

@@ -1,1 +1,0 @@
-"""Scenarios and stateful tests of whole servers and replicas, on ``impl.testing``."""
