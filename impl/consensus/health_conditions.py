@@ -22,7 +22,7 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """The description of one kind of problem, from which docs/reference.md is generated."""
+    """The description of one kind of problem, from which docs/store/reference.md is generated."""
 
     meaning: str
     ready: str

@@ -319,8 +319,8 @@ async def stale_copy(nemesis: Nemesis, node: Node, random: Random) -> AsyncItera
     """Restore a copy from before the latest writes, and perhaps start it in isolation first.
 
     It is not in ``FAULTS``, because it must not be combined with them: if all peers that have seen
-    the node's later state are down, acknowledged writes can be lost (docs/guarantees.md). Clients
-    must be writing meanwhile.
+    the node's later state are down, acknowledged writes can be lost (docs/store/guarantees.md).
+    Clients must be writing meanwhile.
     """
     copy, restarts = node.copy(), random.choice([0, 1, 8])
     await asyncio.sleep(1.5)

@@ -3,8 +3,8 @@
 An election timeout may fire at any moment. A follower then forgets that it heard from a leader, and
 a leader forgets who has responded. So the model makes servers forget both after every step: a
 server that has heard nothing can do everything that it could have done before, and more.
-``spec.properties.reduction_hints`` defines what is forgotten, and docs/reductions.md gives the
-argument.
+``spec.properties.reduction_hints`` defines what is forgotten, and docs/internals/reductions.md
+gives the argument.
 
 The argument rests on ``hearing_only_hinders``, which every run checks for each step and for each
 state that the server may have had before the timeout. All action properties are checked for these

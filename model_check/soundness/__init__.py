@@ -4,5 +4,5 @@
 processes changes nothing, on the whole ``orbits`` of all values. ``obsolete_messages`` verifies
 that dropping obsolete messages and past facts loses no behaviour; ``read_set_cache`` lets it skip
 calls that must have the same result. ``purity`` verifies that steps are functions of their
-arguments. docs/reductions.md has the proofs.
+arguments. docs/internals/reductions.md has the proofs.
 """

@@ -1,4 +1,4 @@
-"""The properties beyond Figure 3, a file for each topic; ``docs/invariants.md`` lists them by tier.
+"""The properties beyond Figure 3, a file for each topic; docs/raft/invariants.md lists them.
 
 They are read like those of ``spec.invariants``. The decorator of each names its ``Tier``.
 

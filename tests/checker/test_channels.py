@@ -138,7 +138,9 @@ def test_goal_reachability_matches_the_reference_search(others_reply):
 
 
 DOCUMENTED_COUNTS = re.findall(
-    r"^\| `(\w+)\.py:(\w+)` \| ([\d,]+) \|", (ROOT / "docs/modelling.md").read_text(), re.MULTILINE
+    r"^\| `(\w+)\.py:(\w+)` \| ([\d,]+) \|",
+    (ROOT / "docs/checker/modelling.md").read_text(),
+    re.MULTILINE,
 )
 
 

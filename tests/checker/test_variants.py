@@ -147,7 +147,7 @@ def test_a_difference_is_listed_and_does_not_end_the_check(variant):
     assert "next_index begins after the log" in out.partition("differ from Figure 2")[2]
     assert "hold up to 2/2/1" in out.splitlines()[-1]
     assert "not covered: membership" in out.splitlines()[-1]
-    page = (ROOT / "docs/variants.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/raft/variants.md").read_text(encoding="utf-8")
     assert [name for name in (*result, *result["searches"][0]) if f"`{name}`" not in page] == []
 
 

@@ -188,7 +188,7 @@ def test_simulated_replicas_agree_after_a_fault_of_the_nemesis() -> None:
 
 
 class WithScripts(StoreMachine):
-    """The subclass that ``docs/testing.md`` shows."""
+    """The subclass that ``docs/internals/testing.md`` shows."""
 
     @rule(node=NODES)
     def script(self, node):
@@ -277,7 +277,7 @@ class OutOfStock(Exception):
 
 @dataclass
 class Inventory:
-    """The object that ``docs/embedding.md`` tests."""
+    """The object that ``docs/library/embedding.md`` tests."""
 
     stock: dict[str, int] = field(default_factory=dict)
 

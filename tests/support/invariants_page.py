@@ -1,4 +1,4 @@
-"""Generate docs/invariants.md from the properties of ``spec`` and their docstrings."""
+"""Generate docs/raft/invariants.md from the properties of ``spec`` and their docstrings."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def prose(docstring):
 
 
 def source_of(definition):
-    return f"../{definition.__module__.replace('.', '/')}.py"
+    return f"../../{definition.__module__.replace('.', '/')}.py"
 
 
 def code_of(predicate):
@@ -77,7 +77,7 @@ def references(one, tier, function, killed):
     return (
         f"<sub>{tier.capitalize()}, {EVIDENCE.get(one.name, 'model-checked')}. "
         f"{one.paper}; {one.thesis}. Source: [`{one.name}`]({source_of(function)}). "
-        f"Kills [{mutant.name}](../model_check/raft/mutants/{mutant.name}.toml): "
+        f"Kills [{mutant.name}](../../model_check/raft/mutants/{mutant.name}.toml): "
         f"{mutant.title}.</sub>"
     )
 

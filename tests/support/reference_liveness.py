@@ -1,4 +1,4 @@
-"""Fair runs in the graph of ``reference_search``, by the definitions in docs/modelling.md.
+"""Fair runs in the graph of ``reference_search``, by the definitions in docs/checker/modelling.md.
 
 A run is described by the *events* that occur in it infinitely often. Instead of refining components
 as the checker does, this tries every set of events that a run may avoid.

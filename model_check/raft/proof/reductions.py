@@ -1,4 +1,4 @@
-"""Prove that dropping and merging messages is sound for any protocol (``docs/reductions.md``).
+"""Prove that dropping and merging messages is sound in general (docs/internals/reductions.md).
 
 The proof assumes only the side conditions, which every reduced run checks. One process is in state
 s. ``sent`` holds for the messages ever sent to it, and ``kept`` for those that the reduced system

@@ -29,7 +29,7 @@ from tests.support.processes import PATIENCE_S, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
-PAGE = ROOT / "docs" / "embedding.md"
+PAGE = ROOT / "docs/library/embedding.md"
 ENVIRONMENT = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), *sys.path[1:]])}
 
 

@@ -71,7 +71,7 @@ def test_stateful_cli_shrinks_a_failure_and_respects_preconditions() -> None:
 
 @pytest.mark.slow
 def test_the_programs_in_the_manual_run() -> None:
-    page = (ROOT / "docs/testing.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/internals/testing.md").read_text(encoding="utf-8")
     simulation, subclass = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     exec(simulation, {})
     exec(subclass, names := {})

@@ -1,4 +1,4 @@
-"""docs/reference.md is generated from the settings, problem kinds and metrics, and is up to date.
+"""docs/store/reference.md is generated from the settings, problem kinds and metrics.
 
 Rewrite it by ``pytest tests/impl/consensus/config/test_reference_docs.py --rewrite-figures``.
 """
@@ -102,4 +102,4 @@ def test_the_reference_page_is_up_to_date(pytestconfig: pytest.Config) -> None:
         *("## Alerts", "These Prometheus rules are a starting point."),
         table(("Expression", "For", "Meaning"), *alerts),
     ]
-    check_generated(ROOT / "docs" / "reference.md", "\n\n".join(parts), pytestconfig)
+    check_generated(ROOT / "docs/store/reference.md", "\n\n".join(parts), pytestconfig)

@@ -1,4 +1,4 @@
-"""Each of the "Risks of data loss" in docs/guarantees.md: the loss, and how it is reported."""
+"""Each of the "Risks of data loss" in docs/store/guarantees.md: the loss, and its report."""
 
 from __future__ import annotations
 

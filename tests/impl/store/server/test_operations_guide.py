@@ -32,12 +32,12 @@ def free_port_prefix() -> str:
 def test_every_command_prints_the_documented_output(tmp_path: Path) -> None:
     moved = partial(PORT.sub, free_port_prefix())
     with shell(tmp_path) as reader:
-        for command in commands(ROOT / "docs" / "operations.md"):
+        for command in commands(ROOT / "docs/store/operations.md"):
             reader.check(Command(moved(command.text), tuple(map(moved, command.output))))
 
 
 def test_the_documented_line_enables_bash_completion(tmp_path: Path) -> None:
-    (enable,) = (c for c in commands(ROOT / "docs" / "operations.md") if "_COMPLETE" in c.text)
+    (enable,) = (c for c in commands(ROOT / "docs/store/operations.md") if "_COMPLETE" in c.text)
     complete = "COMP_WORDS=(raftctl member re) COMP_CWORD=2; _raftctl_completion raftctl"
     with shell(tmp_path) as reader:
         reader.check(enable)
