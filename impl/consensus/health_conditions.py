@@ -1,4 +1,4 @@
-"""The type and the kinds of health conditions. ``impl.consensus.health.monitor`` keeps a node's list."""
+"""The type and the kinds of health conditions. ``health.monitor`` keeps a node's list."""
 
 from __future__ import annotations
 

@@ -128,7 +128,7 @@ class Node:
         self.refusal: NotDone | None = None
         """The error for every request, while this node can serve none."""
         self.explain: Callable[[], NotDone] = lambda: NotDone("no leader has responded")
-        """Returns the error for a request that cannot be served; see ``impl.consensus.health.monitor``."""
+        """Returns the error for a request that cannot be served; see ``health.monitor``."""
 
         core = self._core = RaftCore(server, options, observe, self._execute, self._schedule_turn)
         last_id = RequestId(
@@ -334,7 +334,7 @@ class Node:
     # --- Beginning and end ------------------------------------------------------------------
 
     def prepare_with(self, preparer: Preparer) -> None:
-        """Have entries with conditional commands prepared; see ``impl.consensus.node.preparation``."""
+        """Have entries with conditional commands prepared; see ``node.preparation``."""
         self._proposer.preparation.preparer = preparer
 
     def start(self) -> None:
@@ -440,7 +440,7 @@ class Node:
             self._schedule_turn()
 
     def begin_export(self) -> tuple[Snapshot, Iterator[bytes]] | None:
-        """Return the metadata and the chunks of a snapshot of the state, for ``impl.consensus.backup``."""
+        """Return the metadata and the chunks of a snapshot of the state, for ``backup``."""
         chunks = self._compaction.begin_export()
         if chunks is None:
             return None

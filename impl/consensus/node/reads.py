@@ -54,7 +54,7 @@ class Reads:
         self.confirmed: deque[tuple[Index, list[PendingRead]]] = deque()
         """Reads that wait until an index is applied."""
         self.awaiting_tick: deque[tuple[int, PendingRead]] = deque()
-        """Reads that wait until the log has reached a time; see ``impl.consensus.node.applying``."""
+        """Reads that wait until the log has reached a time; see ``node.applying``."""
         self.may_ask = True
         """False after a rejection, until the next commit or heartbeat."""
 

@@ -66,7 +66,7 @@ FORMS = {
 
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add ``--config``, and one flag for each field of ``impl.consensus.config.settings.Settings``."""
+    """Add ``--config``, and one flag for each field of ``config.settings.Settings``."""
     for setting in reversed(fields(Settings)):
         flag = "--" + setting.name.replace("_", "-")
         kind = str(setting.type).partition(" ")[0]

@@ -1,4 +1,4 @@
-"""What preconditions and dry runs use of ``impl.store.data.store.KeyValueStore``, which calls them."""
+"""What preconditions and dry runs use of ``data.store.KeyValueStore``, which calls them."""
 
 from __future__ import annotations
 

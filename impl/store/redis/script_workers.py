@@ -1,4 +1,4 @@
-"""The processes that run Lua scripts (``impl.store.scripting.lua``), and the messages to and from them.
+"""The processes that run Lua scripts (``scripting.lua``), and the messages to and from them.
 
 A script may use undeclared keys: its worker then queries the node, and waits.
 """

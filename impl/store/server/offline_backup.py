@@ -1,4 +1,4 @@
-"""Save and restore data directories of the key-value store, with ``impl.consensus.backup.restore``."""
+"""Save and restore data directories of the key-value store, with ``backup.restore``."""
 
 from __future__ import annotations
 

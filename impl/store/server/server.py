@@ -65,7 +65,7 @@ _RUN = secrets.token_hex(20)
 """INFO's ``run_id``, by which clients detect that a node restarted and lost its script cache."""
 
 
-class Server:
+class StoreServer:
     """One process; ``run`` serves until it is stopped."""
 
     def __init__(
@@ -474,7 +474,7 @@ async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> 
     for number in (signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
     loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
-    server: Server = Server(settings, open_directory(settings), reload_settings)
+    server: StoreServer = StoreServer(settings, open_directory(settings), reload_settings)
     if PARTITION_SIGNALS in os.environ:
         loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
         loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)

@@ -1,4 +1,4 @@
-"""The data commands: each is converted to an operation of ``impl.store.data.database``, or rejected.
+"""The data commands: each is converted to an operation of ``data.database``, or rejected.
 
 Names, options and error messages are those of Redis 7, so that its clients work unchanged.
 ``impl/store/redis/session.py`` has the commands that depend on the connection (MULTI, HELLO, ...).

@@ -10,16 +10,16 @@ import hiredis
 import pytest
 
 from impl.client import Client
-from impl.store.server.server import Server
+from impl.store.server.server import StoreServer
 from impl.testing import Operator, simulate
 from spec.log import last_index
 
 
 @pytest.fixture(scope="module")
-def servers() -> Iterator[list[Server]]:
+def servers() -> Iterator[list[StoreServer]]:
     """Yield a leader, a follower, and a partitioned node that missed the last writes."""
 
-    async def scenario(operator: Operator) -> list[Server]:
+    async def scenario(operator: Operator) -> list[StoreServer]:
         loop, nodes = operator.loop, operator.nodes
         await operator.start()
         await asyncio.sleep(2)
@@ -37,7 +37,7 @@ def servers() -> Iterator[list[Server]]:
         yield simulation.run(scenario(Operator(*simulation, 3)))
 
 
-def test_status_describes_the_node_and_each_peer(servers: list[Server]) -> None:
+def test_status_describes_the_node_and_each_peer(servers: list[StoreServer]) -> None:
     numbers = [server.node.server.server_id for server in servers]
     for server, number in zip(servers, numbers, strict=True):
         status, raft = server.status(), server.node.server
@@ -59,7 +59,7 @@ def test_status_describes_the_node_and_each_peer(servers: list[Server]) -> None:
     assert [peer.lag for peer in follower.status().peers] == [None, None], "only a leader knows"
 
 
-def test_every_node_reports_the_same_member_addresses_and_roles(servers: list[Server]) -> None:
+def test_every_node_reports_the_same_member_addresses_and_roles(servers: list[StoreServer]) -> None:
     leader = servers[0].node.server.server_id
     for server in servers:
         parser = hiredis.Reader()
