@@ -7,6 +7,7 @@
 """
 
 from checked_raft import _import_shadowing  # noqa: F401  # isort: skip
+from checked_raft._restore import restore
 from impl.client import Client, CommandFailed, WatchTrimmed
 from impl.client.blocking import BlockingClient
 from impl.consensus.config.address import ConfigError
@@ -14,7 +15,7 @@ from impl.consensus.storage.files import DirectoryInUse, StorageError
 from impl.embedding.blocking import Blocking
 from impl.embedding.commands import command, now
 from impl.embedding.lifecycle import Status
-from impl.embedding.offline_backups import backup_directory, restore
+from impl.embedding.offline_backups import backup_directory
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.errors import (

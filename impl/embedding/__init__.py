@@ -10,7 +10,7 @@ For every embedded member, also that of ``impl.replica``:
 ``base_state_machine``       the state machine around the user's code, and freezing its state
 ``checksums``                comparing the copies while they run
 ``backups``                  saving a running member
-``offline_backups``          saving a stopped one, and restoring
+``offline_backups``          saving a stopped one
 
 For a ``Replica``:
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import redis
 
+import checked_raft
 from impl.consensus.backup.restore import stopped
 from impl.consensus.backup.saved_snapshots import verify
 from impl.consensus.config.address import Address
@@ -66,6 +67,16 @@ def test_old_saved_snapshot_opens_with_all_its_data(stored: Path) -> None:
     saved = verify(stored / "saved.snap")
     assert saved.about.members == [1, 2]
     assert_is_intact(read_state(saved))
+
+
+def test_the_library_restores_the_backup_of_a_server(stored: Path) -> None:
+    members = {n: f"127.0.0.1:700{n}" for n in (1, 2, 3)}
+    new = stored / "new"
+    checked_raft.restore(
+        stored / "saved.snap", cluster="new", member=1, members=members, data_dir=new
+    )
+    with stopped(new) as (owner, storage):
+        assert_is_intact(replayed(storage, owner)[1])
 
 
 @pytest.fixture
