@@ -7,7 +7,7 @@ shares no code with ``model_check``, so that each can expose a mistake in the ot
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -99,8 +99,6 @@ def choices(
 IN_FORCE = [prop for prop in PROPERTIES if prop.in_force(SERVER)]
 ON_STEPS = [prop for prop in IN_FORCE if SHAPES[prop.name] is Shape.STEP]
 ON_STATES = [prop for prop in IN_FORCE if SHAPES[prop.name] is not Shape.STEP]
-SAMPLE = 7
-"""Of the routine steps of one kind, so many are checked at first, and then one in so many."""
 
 
 @dataclass(slots=True)
@@ -120,7 +118,7 @@ class Monitor:
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
         self._clusters: defaultdict[ClusterId | None, _Observed] = defaultdict(_Observed)
-        self._routine_steps: Counter[tuple[object, ...]] = Counter()
+        self._last_steps: dict[Node, Step] = {}
         self.voters: set[ServerId] = set()
         """The servers that have been in a committed configuration that is not joint."""
 
@@ -128,7 +126,11 @@ class Monitor:
         """Check the action properties on one step. Use it as ``Node.observe``."""
         if node.is_stale:  # it is outside Raft's model, and must be fenced instead
             return
-        for prop in ON_STEPS if self._is_selected(step) else ():
+        last = self._last_steps.get(node)
+        if last and last.before is step.before is step.after and last.event == step.event:
+            return  # the same heartbeat again
+        self._last_steps[node] = step
+        for prop in ON_STEPS:
             if prop.predicate(step) is False:
                 self._report(prop, f"{node} handles {step.event}")
         if step.after is not step.before:
@@ -137,20 +139,6 @@ class Monitor:
             lost = node.process.admission.evidence.declared_lost
             if isinstance(step.event, Receive) and step.event.source in lost:
                 self._mirror_lost_partner(cluster, step.after, step.event.source)
-
-    def _is_selected(self, step: Step) -> bool:
-        """Select each step that changes the log, term, vote, role or commit index, and some others.
-
-        The others are routine, such as heartbeats. Their kind is the server and its term, with the
-        types of the event and of the effects, so an unusual reaction is always checked.
-        """
-        before, after = step.before, step.after
-        if after.log is not before.log or _standing(after) != _standing(before):
-            return True
-        types = [type(getattr(each, "message", each)) for each in (step.event, *step.effects)]
-        kind = before.server_id, before.current_term, *types
-        self._routine_steps[kind] = count = self._routine_steps[kind] + 1
-        return count < SAMPLE or count % SAMPLE == 0
 
     def _mirror_lost_partner(self, cluster: _Observed, survivor: Server, source: ServerId) -> None:
         """Model a lost server of a two-node cluster as a copy of the peer that responds for it."""
@@ -203,10 +191,6 @@ def _cluster_of(node: Node) -> ClusterId | None:
     identity = node.process.admission.identity
     lacks_id = identity.cluster is None and last_index(node.raft.server.log) > 0
     return frozenset() if identity.is_upgraded or lacks_id else identity.cluster
-
-
-def _standing(server: Server) -> tuple[object, ...]:
-    return server.current_term, server.voted_for, type(server.role), server.commit_index
 
 
 def _describe(value: object) -> str:
