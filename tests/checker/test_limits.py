@@ -157,6 +157,7 @@ class Slow(Model):
 HOW = {"alone": {}, "with a worker": {"workers": 2}, "unreduced": {"reductions": NONE}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", HOW)
 @pytest.mark.parametrize("slow", ["step", "state", "action", "dropped message", "goal", "liveness"])
 def test_the_time_limit_stops_a_slow_function_of_the_model(slow, how, monkeypatch):

@@ -40,6 +40,7 @@ def long_if(is_long: bool) -> list[pytest.MarkDecorator]:
     return [pytest.mark.long] * is_long
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=long_if(name not in QUICK_SCENARIOS)) for name in SCENARIOS]
 )
@@ -52,6 +53,7 @@ def test_scenario_is_exhausted_and_reaches_its_listed_witnesses_and_goals(name: 
     assert sorted(reached) == sorted(scenario.reaches)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "mutant", [pytest.param(m, marks=long_if(m.name in SLOW_MUTANTS), id=m.name) for m in MUTANTS]
 )

@@ -27,6 +27,7 @@ def test_an_asymmetric_predicate_has_the_verdict_that_its_model_implies(model):
     assert is_found(model, check(model)) == model.is_reachable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["property", "witness"])
 @pytest.mark.parametrize("chosen", range(4))
 def test_an_asymmetric_action_property_is_found_after_thousands_of_steps(role, chosen):

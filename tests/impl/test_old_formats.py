@@ -88,6 +88,7 @@ def node(stored: Path) -> Iterator[Node]:
         found.process.wait()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_restored", [False, True], ids=["directory", "saved"])
 def test_a_node_runs_on_the_old_data(stored: Path, node: Node, is_restored: bool) -> None:
     """Sessions survive too: a completed request is not executed again."""

@@ -204,6 +204,7 @@ class Failing(StoreMachine):
         assert self.system.run(self.system.node("leader").ask("PING")) != b"PONG", "it answers"
 
 
+@pytest.mark.slow
 def test_subclass_of_the_store_machine_is_checked_and_replayed() -> None:
     stateful.check(WithScripts, examples=2, steps=3, seed=1)
     with replay(WithScripts) as state:

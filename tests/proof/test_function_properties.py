@@ -68,6 +68,7 @@ def test_update_term_never_lowers_the_term() -> None:
         assert is_valid(z3.Implies(condition, as_term(after) == z3.If(s > n, s, n)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("new", [None, frozenset({1, 2, 4})])
 def test_agreed_index_is_the_highest_of_a_quorum(new: frozenset[ServerId] | None) -> None:
     servers = [ServerId(i) for i in (1, 2, 3, *([4] if new else []))]

@@ -37,6 +37,7 @@ A, B = z3.Ints("a b")
 # --- False obligations are not proved -----------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("event", ALL)
 def test_a_false_obligation_is_not_proved_for_any_event(event: str) -> None:
     """It fails as a guard and as an obligation; an exception does not make a path infeasible."""

@@ -10,6 +10,7 @@ from tests.support.subset_comparison import compare
 BATCH = 40
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::SyntaxWarning")
 @pytest.mark.parametrize(
     "batch",

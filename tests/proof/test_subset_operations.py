@@ -93,6 +93,7 @@ def test_every_operation_of_the_subset_is_compared() -> None:
     assert len([each for each in BINARY if each.startswith("V ")]) == operators + 1  # and `is`
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "expression",
     [

@@ -47,6 +47,7 @@ def test_a_rule_is_proved_for_every_combination_of_options(capsys) -> None:
     assert "1 of 1 events proved" in output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "event", "guard", "line"),
     [
@@ -155,6 +156,7 @@ WITHOUT_VALUES = {"it is among them", "all others, too", "first of term"}
 """Symbols about untracked requests, servers or entries, which have no concrete values."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "event", [*QUICK, *(pytest.param(e, marks=pytest.mark.long) for e in EVENTS if e not in QUICK)]
 )

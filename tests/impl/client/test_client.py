@@ -138,6 +138,7 @@ def run(test: Callable[[], Awaitable[T]]) -> T:
     return asyncio.run(main())
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(st.lists(st.sampled_from(FAULTS), max_size=12), st.integers(1, 4))
 def test_every_write_is_applied_exactly_once_despite_faults(faults: list[str], tasks: int) -> None:

@@ -254,6 +254,7 @@ def test_receiving_an_existing_snapshot_makes_its_directory_entry_durable(scratc
     SnapshotFiles(scratch / "after", cluster_id="blue").verify(reference)
 
 
+@pytest.mark.slow
 def test_a_full_disk_at_any_step_of_a_snapshot_loses_nothing(scratch: Path) -> None:
     steps = 1
     while survives_a_full_disk(scratch, steps):
