@@ -486,6 +486,8 @@ def test_snapshots_and_exports_never_run_concurrently() -> None:
     """The copy-on-write map supports one reader at a time: a second would corrupt the first."""
     saving: list[Callable[[bytes | None], None]] = []
     compaction = Compaction(
+        core=None,
+        before_compacting=None,
         files=cast(SnapshotThread, SimpleNamespace(save=lambda chunks, done: saving.append(done))),
         machine=state_of({b"a": b"1"}),
         clock=cast(LoopClock, SimpleNamespace(now=lambda: 0.0)),
@@ -545,6 +547,8 @@ def test_no_half_restored_state_is_exported() -> None:
     later: list[Callable[[], None]] = []
     clock = SimpleNamespace(now=lambda: 0.0, call_later=lambda delay, call: later.append(call))
     compaction = Compaction(
+        core=None,
+        before_compacting=None,
         files=cast(SnapshotThread, SimpleNamespace(chunks=lambda data: [])),
         machine=cast(
             StateMachine,
