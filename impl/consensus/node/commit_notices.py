@@ -56,7 +56,11 @@ class CommitNotices:
 
     def _on_timeout(self) -> None:
         self._timer = None
-        if not self.pacer.is_collecting:  # otherwise an entry is about to follow
+        if self.pacer.is_collecting:
+            return  # an entry is about to follow
+        if wait_s := self.pacer.expecting_s:  # applying and replying have used up the wait
+            self._timer = self.clock.call_later(wait_s, self._on_timeout)
+        else:
             self._announce()
 
     def _announce(self) -> None:

@@ -27,7 +27,7 @@ SPACING = 0.8
 """The interval between batches, in service times. Below 1, a delay fades instead of recurring."""
 BATCHES_PER_ROUND = 12
 """At most this many batches overlap, which adds a 24th of a round to the mean latency."""
-FULL_BATCH = 128
+FULL_BATCH = 512
 """A batch with this many clients expects no more, since the cost per client is already small."""
 
 
@@ -49,6 +49,7 @@ class Pacer:
         self.service_s = MIN_WAIT_S
         """The service time of the last batch, within the bounds of a wait."""
         self._round_s = 0.0
+        self._round_began_at = 0.0
         self._sent_at: float | None = None
         """When the latest batch was sent, if it is unanswered."""
         self._clients = 0
@@ -71,6 +72,11 @@ class Pacer:
     def is_collecting(self) -> bool:
         """Whether a batch has begun, and is waiting for its time."""
         return self._timer is not None and not self._has_waited
+
+    @property
+    def expecting_s(self) -> float:
+        """How much longer clients that were answered are expected to send again."""
+        return max(0.0, self._expected_until - self._clock.now())
 
     def may_send(self) -> bool:
         """Return whether the next batch is due; if not, make sure that its wait will end."""
@@ -110,18 +116,24 @@ class Pacer:
 
     def on_answered(self, sent_at: float) -> None:
         """Measure the round of a batch whose clients are about to be answered."""
-        self._round_s = self._clock.now() - sent_at
-        service_s = self._round_s - self._round_trips.network_s
-        self.service_s = min(max(MIN_WAIT_S, service_s), self._max_wait_s)
+        self._round_began_at = sent_at
+        self._measure_round(self._clock.now())
         if sent_at == self._sent_at:
             self._sent_at = None
             if self._timer is not None:
                 self._wake()
 
+    def _measure_round(self, now: float) -> None:
+        self._round_s = now - self._round_began_at
+        service_s = self._round_s - self._round_trips.network_s
+        self.service_s = min(max(MIN_WAIT_S, service_s), self._max_wait_s)
+
     def expect(self, clients: int) -> None:
         """Let the next batch wait for clients that were just answered."""
+        now = self._clock.now()
+        self._measure_round(now)  # with many clients, writing the replies is most of it
         self._expected = min(max(self._expected, self._clients) + clients, FULL_BATCH)
-        self._expected_until = self._clock.now() + self.service_s
+        self._expected_until = now + self.service_s
         if self._timer is not None and not self._is_extended:
             self._is_extended = True
             self._cancel_timer()

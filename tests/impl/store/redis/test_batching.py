@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
+from types import SimpleNamespace
 
+from impl.consensus.node.commit_notices import CommitNotices
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.pacing import FULL_BATCH
+from impl.consensus.node.pacing import FULL_BATCH, Pacer
 from impl.consensus.node.requests import Done, NotDone
 from impl.store.redis.batching import Batcher
 from impl.store.redis.fair_scheduling import LARGE
@@ -131,3 +133,30 @@ def test_each_client_gets_its_own_results():
     leader.cluster.run(0.02)
     requests[1](NotDone("nobody leads"))
     assert clients[0].failures == [NotDone("nobody leads")]
+
+
+def test_time_spent_on_replies_counts_as_service_time():
+    clock = SimpleNamespace(now=lambda: 0.0)
+    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), 0.010, lambda: None)
+    sent_at = pacer.on_sent()
+    clock.now = lambda: 0.002
+    pacer.on_answered(sent_at)
+    clock.now = lambda: 0.006
+    pacer.expect(200)
+    assert pacer.service_s == 0.006
+
+
+def test_a_commit_waits_for_the_next_entry_although_replying_took_long():
+    timers, replication = [], SimpleNamespace(announced=0)
+    clock = SimpleNamespace(now=lambda: 0.0, call_later=lambda _, call: timers.append(call))
+    pacer = Pacer(clock, SimpleNamespace(network_s=0.0), 0.010, lambda: None)
+    notices = CommitNotices(clock, pacer, replication, lambda: None)
+    notices.on_committed(1)
+    notices.on_committed(2)
+    clock.now = lambda: 0.004
+    pacer.expect(200)
+    timers.pop()()
+    assert replication.announced == 1
+    clock.now = lambda: 0.008
+    timers.pop()()
+    assert replication.announced == 2, "no client has returned"
