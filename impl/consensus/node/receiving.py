@@ -59,7 +59,7 @@ class Receiver:
         """Handle a message from a peer."""
         if self.core.fence is not None:
             return
-        if isinstance(message, NodeMessage):
+        if not isinstance(message, Message):
             self._on_node_message(source, message)
         elif isinstance(message, InstallSnapshot):
             self.fetching.on_install(source, message, self.core.server)

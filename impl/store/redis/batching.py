@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from math import inf
 from typing import Protocol
 
 from impl.consensus.clock.local import LoopClock
@@ -49,14 +50,15 @@ class Batcher:
         """The number of prompt clients in the next batch."""
 
     def add(
-        self, client: Requester, commands: Sequence[bytes] = (), *, cost: int = 0, idle_s: float
+        self, client: Requester, commands: Sequence[bytes] = (), cost: int = 0, idle_s: float = inf
     ) -> None:
         """Add the request of a client that was idle for ``idle_s``."""
         self._clients.append(client)
         self._commands += commands
         self._ends.append(len(self._commands))
         self._cost += cost
-        self._prompt_clients += idle_s <= self._pacer.service_s
+        if idle_s <= self._pacer.service_s:
+            self._prompt_clients += 1
         if self._cost > LARGE:
             self._submit()
         elif len(self._clients) == 1:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import Enum, auto
-from typing import TypeAlias, cast
+from typing import TypeAlias, cast, final
 
 import msgspec
 
@@ -51,12 +51,14 @@ class Admin(msgspec.Struct, frozen=True):
     args: list[bytes]
 
 
-class _Cacheable(msgspec.Struct, eq=False, kw_only=True):
+class _Notes(msgspec.Struct, eq=False, kw_only=True):
     cached_keys: Sequence[bytes] = ()
     """The keys that it reads, if the client is to be notified when they change."""
+    postponements: int = 0
+    """How often the leader has postponed a whole batch that began with it."""
 
 
-class _Request(_Cacheable):
+class _Request(_Notes):
     protocol: int
 
     def render(self, result: Result) -> bytes:
@@ -103,6 +105,7 @@ class Queued(Script):
         return b"+QUEUED\r\n"
 
 
+@final
 class Unparsed(msgspec.Struct, frozen=True):
     """A command whose parsing waits for an earlier EXEC, which may select another database."""
 

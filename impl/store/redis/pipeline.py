@@ -6,10 +6,10 @@ its own writes, and its commands enter the log in their order.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
-from math import inf
 from typing import assert_never
 
 from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown
@@ -67,7 +67,7 @@ class Pipeline:
         self._session = session
         self._proceed: Callable[[], None] = _do_nothing
         """Set only while commands run, since a reference cycle would outlive the connection."""
-        self.backlog = Backlog()
+        self.backlog: Backlog = deque()
         """The commands that have not begun."""
         self.running: Sequence[Action] = ()
         """The commands in flight, until their replies are written."""
@@ -85,15 +85,17 @@ class Pipeline:
         """Start the next commands. If the client is gone, reads are skipped."""
         self._proceed = client.proceed
         services = self._services
-        first = self.backlog.popleft()
-        action = self._now(first) if isinstance(first, Unparsed) else first
+        action = self.backlog.popleft()
+        if type(action) is Unparsed:
+            action = self._now(action)
         self.running = running = [action]
         if self._session.tracking is not None and self.tracker is None:
             self.tracker = Tracker(services, client, self)
         if self.tracker is not None:
             self.tracker.update()
-        if isinstance(action, Write):  # the frequent kinds avoid the cost of class patterns
-            self._write(running, bool(self.backlog) and self._extend_logged(running))
+        # A failing isinstance() is slow for these classes, and a class pattern is slower still.
+        if type(action) is not Read and isinstance(action, Write):
+            self._write(running, self._extend_logged(running) if self.backlog else False)
             return
         if self.backlog and not isinstance(action, Admin | Script | ReadChanges):
             extend_unlogged(running, self.backlog, services.limits.commands_at_once)
@@ -151,13 +153,13 @@ class Pipeline:
             self.replies = iter(())
         elif type(action) is not ReadChanges:
             services.commands["read"] += len(self.running)
-            services.reads.add(self, idle_s=services.now() - self.answered_at)
+            services.reads.add(self, (), 0, services.now() - self.answered_at)
         elif client.has_ended and action.xread.block_ms is not None:
             self.replies = iter((action.nothing(),))
         else:
             services.commands["read"] += 1
             self._stream_read = StreamRead(services, action, self.reply, self.fail)
-            services.stream_queue.add(partial(services.reads.add, self._stream_read, idle_s=inf))
+            services.stream_queue.add(partial(services.reads.add, self._stream_read))
 
     def _run(self, action: Local | Admin, client: Connection) -> None:
         services = self._services
@@ -185,8 +187,10 @@ class Pipeline:
             self.replies = self._failures(refusal)
             return
         cost = 0
-        if not COPYING.isdisjoint(map(type, running)):
-            cost = limit_copying(running, self.backlog, services.watchers.store)
+        for action in running:
+            if type(action) in COPYING:
+                cost = limit_copying(running, self.backlog, services.watchers.store)
+                break
         requester: Requester = self if self.tracker is None else self.tracker
         if is_prepared:
             requester = batch = PreparedBatch(services, running, self.backlog, requester)
@@ -196,8 +200,9 @@ class Pipeline:
             commands = []
             for action in running:
                 if isinstance(action, Write):
-                    commands.append(action.packed if type(action) is Write else action.command)
-                    cost += len(commands[-1]) + COMMAND_COST
+                    command = action.packed if type(action) is Write else action.command
+                    commands.append(command)
+                    cost += len(command) + COMMAND_COST
                     services.commands["read" if type(action) is LoggedRead else "write"] += 1
             if services.node.time.is_ahead:
                 commands = [*map(refuse_unix_time, commands)]
@@ -205,8 +210,7 @@ class Pipeline:
             self.tracker.hold(running)
             commands = self.tracker.enclose(commands)
         if cost <= LARGE:
-            idle_s = services.now() - self.answered_at
-            services.writes.add(requester, commands, cost=cost, idle_s=idle_s)
+            services.writes.add(requester, commands, cost, services.now() - self.answered_at)
         else:
             self._write_large(requester, commands, cost)
 

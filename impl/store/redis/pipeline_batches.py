@@ -30,12 +30,8 @@ from impl.store.redis.scripts import Scripts
 COPYING = frozenset({Rewrite, Execute})
 """The kinds of writes that can store more than their commands contain."""
 
-
-class Backlog(deque[Action | Unparsed]):
-    """The commands of a connection that have not begun."""
-
-    postponements = 0
-    """How often the leader has postponed the first of them."""
+Backlog = deque[Action | Unparsed]
+"""The commands of a connection that have not begun."""
 
 
 def extend_unlogged(running: list[Action], backlog: Backlog, limit: int) -> None:

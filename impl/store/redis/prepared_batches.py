@@ -64,7 +64,7 @@ class PreparedBatch:
     def commands(self) -> list[bytes]:
         """Return the header and the commands."""
         commands = [self._command(*numbered) for numbered in enumerate(self._actions)]
-        postponements = self._backlog.postponements
+        postponements = self._actions[0].postponements
         return [HEADER + pack(Header(len(commands), self._scripts, postponements)), *commands]
 
     def _command(self, position: int, action: Write | Script) -> bytes:
@@ -95,14 +95,15 @@ class PreparedBatch:
             if isinstance(action, Script) and request is not None:
                 result = logged_reply(action, request.job, result)
             executed.append(result)
-        self._backlog.postponements = 0 if executed else self._backlog.postponements + 1
+        if not executed:
+            self._actions[0].postponements += 1
         self._count(self._actions[: len(executed)])
         self._client.answer([*results[:margin], *executed, *results[end:]])
 
     def _postpone(self, first: Action, reason: Failure, request: ScriptRequest | None) -> None:
         if isinstance(first, Script) and request is not None and reason != POSTPONED:
             first.place = Place.HERE
-            self._backlog.postponements = 0
+            first.postponements = 0
             if reason == TOO_SLOW:
                 self._services.interpreter.note_slow(request.job)
         kept = next(index for index, action in enumerate(self._running) if action is first)

@@ -54,9 +54,11 @@ def encode(value: object, protocol: int = 2) -> bytes:
         size = len(value)
         head = _HEADS[size] if size < len(_HEADS) else b"$%d\r\n" % size
         return head + value + b"\r\n"
+    if value == "OK":
+        return OK
     match value:
         case str():
-            return OK if value == "OK" else b"+%b\r\n" % value.encode()
+            return b"+%b\r\n" % value.encode()
         case None:
             return NIL if protocol == 2 else b"_\r\n"
         case bool() if protocol == 3:

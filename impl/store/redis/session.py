@@ -223,8 +223,10 @@ class Session:
                 raise Refused(Failure("ERR", args.problem))
             if not command.min_args <= len(args) <= command.max_args:
                 raise Refused(wrong_number(command.name))
-            if command.writes and max(map(len, args)) > self._max_value:
-                self._reject_too_long(args)
+            if command.writes:
+                for argument in args:
+                    if len(argument) > self._max_value:
+                        self._reject_too_long(args)
             if self._transaction is not None:
                 operation = within(self.database, operation_in_queue(command, args))
                 self._transaction.add(operation, sum(map(len, args)))
