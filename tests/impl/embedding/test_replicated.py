@@ -442,6 +442,20 @@ def test_a_removed_member_raises_stopped(is_leader):
             simulation.run(member, lambda shop: shop.call(Shop.add, "tea"))
 
 
+def test_a_member_that_joined_and_was_removed_stops_again_after_a_restart():
+    with Simulation(Shop, members=1) as simulation:
+        simulation.start(2)
+        simulation.run(1, lambda shop: shop.add_member(2, simulation.address(2)))
+        simulation.run(1, lambda shop: shop.remove_member(2))
+        simulation.wait(0.2)
+        simulation.crash(2)
+        simulation.start(2)
+        serving = simulation.spawn(2, lambda shop: shop.serve_forever())
+        simulation.wait(8)
+        assert serving.done()
+        assert "was removed" in str(serving.exception())
+
+
 def test_the_survivor_of_a_pair_takes_over_by_command():
     with Simulation(Shop, members=2) as simulation:
         simulation.call(Shop.add, "tea")
