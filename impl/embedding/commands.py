@@ -28,7 +28,9 @@ from impl.embedding.codec.containers import Row
 from impl.embedding.codec.delegated import decode_with
 from impl.embedding.codec.descriptions import describe
 from impl.embedding.codec.hints import codec_of
+from impl.embedding.codec.native import native_encoder
 from impl.embedding.codec.recursion import with_deep_stack
+from impl.embedding.codec.scalars import Scalar
 from impl.errors import TooLarge
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -46,7 +48,8 @@ Call = tuple[str, int, bytes]
 """The name of a command, the *form* of its arguments, and their encoding.
 
 In format 1, the form is the number of arguments. In format 2 it is ``GENERAL``, or a lower number
-that identifies the caller's types: a reader with the same types may then use msgspec's decoder.
+that identifies the caller's types: a member with the same types may then let msgspec decode the
+arguments and encode the result.
 """
 GENERAL = -1
 
@@ -125,7 +128,10 @@ class Command:
         """Runs the method, given the object and all arguments by position."""
         self.result = codec_for(hints["return"], f"the result of {title}")
         self.returns_none = hints["return"] is NoneType
-        self._decode_old_result = format_1.decoder(hints["return"]) or self.result.decode
+        typed_decoder = format_1.decoder(hints["return"])
+        self.decode_native_result = typed_decoder or self.result.decode
+        has_shortcut = typed_decoder and not isinstance(self.result, Scalar)
+        self._encode_native = native_encoder(self.result) if has_shortcut else None
         self.parameters = {p.name: hints[p.name] for p in parameters}
         """The type of each parameter, by name."""
         self._define_arguments()
@@ -139,7 +145,8 @@ class Command:
         self.arguments.define(codecs, self._least)
         self.description = describe(self.arguments)
         self.versions = [format_1.version(hint) for hint in hints]
-        self._ordinary_form = GENERAL - 1 - (crc32(encode(self.description)) << 16)
+        self.signature_checksum = crc32(encode((self.description, describe(self.result))))
+        self._ordinary_form = GENERAL - 1 - (self.signature_checksum << 16)
         self._decoders: dict[int, Callable[[bytes], tuple[Any, ...]]] = {}
         for count in range(self._least, len(hints) + 1):
             if decoder := format_1.decoder(GenericAlias(tuple, hints[:count])):
@@ -194,9 +201,15 @@ class Command:
                     return tuple(with_deep_stack(decode_with, decoder, data))
         return tuple(self.arguments.decode(data))
 
+    def encode_native_result(self, form: int, value: object) -> bytes | None:
+        """Encode a result as in ``codec.native``, if it is native and the caller has its type."""
+        if self._encode_native and form in self._decoders:
+            return self._encode_native(value)
+        return None
+
     def decode_result(self, form: int, data: bytes) -> Any:
         if is_format_1(form):
-            return with_deep_stack(self._decode_old_result, data)
+            return with_deep_stack(self.decode_native_result, data)
         return self.result.decode(data)
 
     def _run_with_keywords(self, target: object, *args: Any) -> object:

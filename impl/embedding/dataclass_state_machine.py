@@ -18,7 +18,6 @@ from msgspec.msgpack import Decoder, encode
 from impl.consensus.sessions import Sessions
 from impl.embedding import format_1, object_snapshots, result_encoding
 from impl.embedding.base_state_machine import Application, Digest, describe, is_local
-from impl.embedding.codec import descriptions
 from impl.embedding.codec.base import ChecksumPacking, Unreadable, parse
 from impl.embedding.codec.delegated import check_nothing_dropped
 from impl.embedding.codec.recursion import with_deep_stack
@@ -84,10 +83,7 @@ class ObjectMachine(Application):
         self.on_release: Callable[[str], None] = lambda lock: None
         self.members: Callable[[], Iterable[int]] = lambda: ()
         """Returns the current members, which only the host knows. An offline backup has none."""
-        signatures = [
-            (name, command.description, descriptions.describe(command.result))
-            for name, command in sorted(schema.commands.items())
-        ]
+        signatures = sorted((name, c.signature_checksum) for name, c in schema.commands.items())
         self.version = f"{crc32(encode(signatures)):x}"
         self._sessions = Sessions()
         self.replies = KeptReplies()

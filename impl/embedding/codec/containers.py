@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import Any
 
 from msgspec.msgpack import Ext
@@ -60,15 +61,22 @@ class Dictionary(Codec):
         self.hint, self.name = hint, f"dict[{key.name}, {item.name}]"
         self.key, self.item = key, item
 
+    @cached_property
+    def _other_keys(self) -> Any:
+        return other_keys(self.key.plain_test, self.item.plain_test)
+
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not dict:
             raise self.wrong_class(value)
         packing.enter(len(value), levels)
+        others = self._other_keys(value)
+        if others == []:
+            return value
         pack = self.item.pack
         try:
-            if self.key.are_plain(value):
+            if others is not None:
                 plain = value.copy()
-                for key in other_keys(self.item.plain_test)(value):
+                for key in others:
                     plain[key] = pack(value[key], packing, levels - 1)
             else:
                 plain = {}

@@ -27,10 +27,31 @@ def all_pass(items):
 OTHER_KEYS = """
 def other_keys(mapping):
     keys = []
-    for key, item in mapping.items():
-        if not ({test}):
+    for item, value in mapping.items():
+        if not ({key_test}):
+            return None
+        key, item = item, value
+        if not ({item_test}):
             keys.append(key)
     return keys
+"""
+SMALL_TREE = 64
+COUNT_IF_PLAIN = """
+def count_if_plain(root):
+    count, containers = 1, [root]
+    for items in containers:  # the list grows meanwhile
+        kind = type(items)
+        if kind is not dict and kind is not list or (count := count + len(items)) > {limit}:
+            return 0
+        if kind is dict:
+            for item in items:
+                if not ({test}):
+                    return 0
+            items = items.values()
+        for item in items:
+            if not ({test}):
+                containers.append(item)
+    return count
 """
 
 
@@ -50,6 +71,14 @@ def all_pass(test: str) -> Callable[[Iterable[Any]], bool]:
 
 
 @cache
-def other_keys(test: str) -> Any:
-    """Return a function that lists the keys of a dict whose ``item`` fails a test."""
-    return compile_function(OTHER_KEYS.format(test=test), {})
+def other_keys(key_test: str, item_test: str) -> Any:
+    """Return a function that lists the keys whose items fail a test; ``None`` if a key fails."""
+    return compile_function(OTHER_KEYS.format(key_test=key_test, item_test=item_test), {})
+
+
+def tree_counter(test: str) -> Any:
+    """Return a function that counts the values in nested lists and dicts whose leaves pass a test.
+
+    It returns 0 for any other value, and for more than ``SMALL_TREE`` values.
+    """
+    return compile_function(COUNT_IF_PLAIN.format(test=test, limit=SMALL_TREE), {})

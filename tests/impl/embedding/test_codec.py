@@ -19,7 +19,11 @@ from impl.embedding import format_1
 from impl.embedding.codec.base import Packing, Refused, Unreadable
 from impl.embedding.codec.descriptions import check_readable, describe
 from impl.embedding.codec.hints import codec_of
+from impl.embedding.codec.native import native_encoder
 from impl.embedding.codec.pieces import Splitter
+from impl.embedding.commands import Command, command
+from impl.embedding.result_encoding import NATIVE, of_value, unpack
+from impl.errors import CommandRaised
 from tests.impl.embedding.generated_types import picture, types
 
 T = TypeVar("T")
@@ -49,6 +53,8 @@ def assert_comes_back(hint, value):
     check_readable(codec, value, describe(codec_of(hint)))
     if packing.is_ordinary and (decode := format_1.decoder(hint)):
         assert picture(decode(data)) == picture(value)
+    if (decode := format_1.decoder(hint)) and (native := native_encoder(codec)(value)):
+        assert picture(decode(native)) == picture(value)
 
 
 @EXAMPLES
@@ -70,6 +76,7 @@ def test_ill_typed_values_come_back_identical_or_are_refused(examples):
         except Refused:
             with pytest.raises(Refused):
                 list(Splitter(Packing()).pieces(codec_of(hint), value))
+            assert native_encoder(codec_of(hint))(value) is None
         else:
             assert_comes_back(hint, value)
 
@@ -280,3 +287,38 @@ def test_another_version_reads_exactly_the_values_that_are_admitted(
         check_readable(writer, [value], describe(reader))
     with pytest.raises(Unreadable):
         reader.decode(writer.encode([value]))
+
+
+@dataclass
+class Inherited:
+    """One field has its value from the class, so it is not in ``__dict__``."""
+
+    _private: int
+    shared: int = field(default=1, init=False)
+
+
+def test_an_attribute_cannot_hide_behind_a_field_that_only_the_class_has():
+    value, codec = Inherited(7), codec_of(Inherited)
+    assert format_1.decoder(Inherited)(native_encoder(codec)(value)) == value
+    value.extra = 2
+    assert native_encoder(codec)(value) is None
+    with pytest.raises(Refused, match="extra"):
+        codec.encode(value)
+
+
+def command_that_returns(hint):
+    def get(self) -> hint: ...
+
+    return Command("get", command(get))
+
+
+def test_a_caller_with_an_earlier_result_type_gets_no_data_dropped():
+    old = make_dataclass("Item", [("count", int)])
+    new = make_dataclass("Item", [("count", int), ("note", str, "")])
+    caller, leader = command_that_returns(old), command_that_returns(new)
+    _, form, _ = caller.encode((), {})
+    assert of_value(caller, form, old(1)).startswith(NATIVE)
+    assert unpack(caller, form, of_value(caller, form, old(1))) == old(1)
+    assert unpack(caller, form, of_value(leader, form, new(1))) == old(1)
+    with pytest.raises(CommandRaised, match="note"):
+        unpack(caller, form, of_value(leader, form, new(1, "fragile")))
