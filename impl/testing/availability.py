@@ -1,4 +1,4 @@
-"""Check that the clients of the other nodes do not notice the fault of one follower."""
+"""Check that the others serve while one node fails: at once, or after a failover."""
 
 from __future__ import annotations
 
@@ -16,6 +16,9 @@ FAULTS = [
     *("crash", "power_loss", "restart", "reset_connections"),
     *("pause", "isolate", "slow_link", "hung_disk", "full_disk"),
 ]
+LEADER_FAULTS = ["crash", "restart", "pause", "isolate", "hung_disk", "hung_disk"]
+FAILOVER_S = 6.0
+"""Long enough to recognize a hung disk, and for several split votes."""
 COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
 """What each client sends as the fault begins, and again as it ends."""
 
@@ -57,6 +60,25 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
     has_stayed = leader.leads and leader.raft.server.current_term == term
     assert has_stayed, f"the fault of a follower deposes the leader: {description}"
     system.situations.reach(Situation.FAULT_MASKED)
+
+
+async def fail_leader(system: System, fault: str, variant: int) -> None:
+    """Inject a fault into the leader of a healed cluster, until the others serve without it."""
+    if not can_check(system):
+        return
+    await promptness.check_prompt(system.loop, system.voters())
+    leader = system.node("leader")
+    others = [node for node in system.voters() if node is not leader]
+    system.injector.record(fault, leader)
+    async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
+        system.note(description)
+        deadline = system.loop.now + FAILOVER_S
+        while not any(node.leads for node in others):
+            assert system.loop.now < deadline, f"a faulty leader is not replaced: {description}"
+            await system.traffic.request(others[0], b"SET", b"failover")
+            await asyncio.sleep(0.2)
+        await promptness.check_prompt(system.loop, others)
+    system.note(f"ends: {description}")
 
 
 async def _use(system: System, nodes: list[ServerNode]) -> str:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Iterator, Mapping, Sequence, Set
 from itertools import compress
 from pathlib import Path
 
+from impl.consensus.membership import address_book
 from impl.consensus.node.compaction import CompactionLimits
 from impl.consensus.storage.files import locked_descriptors
 from impl.consensus.storage.snapshots import Reference
@@ -156,6 +158,22 @@ async def check_compacted(
         assert loop.now < deadline, f"a log is not compacted: at {long_logs()}"
         await nodes[0].ask("SET", "probe", "1")  # a snapshot is used once some entries follow it
         await asyncio.sleep(0.1)
+
+
+async def check_metadata_stored(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
+    """Check that the files which are written in the background catch up with the nodes."""
+    committed = {node: node.raft.server.commit_index for node in nodes}
+
+    def outdated() -> Iterator[str]:
+        for node in nodes:
+            if address_book.load(node.data) != node.server.machine.book:
+                yield f"the address book of {node}"
+            evidence = json.loads(node.process.storage.read_marks() or "{}").get("evidence") or {}
+            if not any(index >= committed[node] for index, _ in evidence.get("history", ())):
+                yield f"the marks of {node}"
+
+    await until(loop, lambda: not any(outdated()), RECOVERY_S)
+    assert not any(outdated()), f"a file stays outdated: {', '.join(outdated())}"
 
 
 async def check_descriptors(loop: NetworkLoop, nodes: Sequence[Node]) -> None:

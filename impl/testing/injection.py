@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from random import Random
 
-from impl.testing.background import Background
+from impl.testing.background import Background, until
 from impl.testing.clusters import Operator
 from impl.testing.faults import FAULTS, Nemesis
 from impl.testing.nodes import Node, ServerNode
@@ -15,6 +17,8 @@ from impl.testing.workloads.traffic import Traffic
 
 LAST_CHANCE_S = 0.7
 FIRST_DOUBLE_VARIANT = 5
+ELECTION_S = 1.0
+"""How long to wait for a leader, which other faults may prevent."""
 REACTION_S = 0, 0.003, 0.006
 """The delays after a moment: before the write that it causes, during it, and just after it."""
 RECOVERY_MOMENTS = [
@@ -72,6 +76,26 @@ class Injector:
         await asyncio.sleep(0.001 * variant)
         await self._keep_active(name, node, lasts_s, variant)
 
+    async def depose_leader(self, name: str, variant: int) -> None:
+        """Keep a fault active at the leader until another is elected. Clients write there in vain.
+
+        The node returns before a snapshot can hide that its log conflicts with its successor's.
+        """
+        loop = self._cluster.loop
+        if not await until(loop, self._leaders, ELECTION_S):
+            return
+        leader = max(self._leaders(), key=lambda node: node.raft.server.current_term)
+        self._background.start(self._traffic.write_in_a_row(leader, 3 + variant))
+        await asyncio.sleep(0.002 * variant)
+        if not self._can_inject(name, leader):
+            return
+        async with self._active(name, leader, variant):
+            await until(loop, lambda: self._leaders() not in ([], [leader]), ELECTION_S)
+            await asyncio.sleep(REACTION_S[variant % len(REACTION_S)])
+
+    def _leaders(self) -> list[ServerNode]:
+        return [node for node in self._cluster.nodes if node.leads]
+
     def inject_at(self, moment: str, name: str, lasts_s: float, variant: int) -> None:
         """Inject a fault into the next node that gets into a situation, however late that is."""
         self._waiting.append((Situation(moment), name, lasts_s, variant))
@@ -125,13 +149,18 @@ class Injector:
         if not self._can_inject(name, node):
             self._timeline.note(f"skipped: {name} of {node}")
             return
-        self.record(name, node)
         if isinstance(node, ServerNode):
             self._background.start(self._traffic.burst(node))
+        async with self._active(name, node, variant):
+            await self._background.sleep(lasts_s)
+
+    @asynccontextmanager
+    async def _active(self, name: str, node: Node, variant: int) -> AsyncIterator[None]:
+        self.record(name, node)
         with self._traffic.busy():
             async with self.nemesis.inject(name, node, Random(variant)) as description:
                 self._timeline.note(description)
-                await self._background.sleep(lasts_s)
+                yield
         self._timeline.note(f"ends: {description}")
 
     def record(self, name: str, node: Node) -> None:

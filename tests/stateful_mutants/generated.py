@@ -50,4 +50,5 @@ def bug_of(file, old, new) -> tuple[str, Bug]:
     text = ast.unparse(new) if isinstance(new, ast.stmt) else f"({ast.unparse(new)})"
     changed = source[:start] + text.encode() + source[end:]
     patch = Patch(name, source.decode(), changed.decode())
-    return f"{name}:{old.lineno}:{old.col_offset}", Bug(f"{ast.unparse(old)} -> {text}", (patch,))
+    place = f"{name}:{old.lineno}:{old.col_offset}:{type(new).__name__}"
+    return place, Bug(f"{ast.unparse(old)} -> {text}", (patch,))
