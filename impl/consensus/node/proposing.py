@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
+from math import inf
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.node.applying import Applier
@@ -23,12 +24,14 @@ from spec.events import ClientRequest, ClientRequestAccepted
 from spec.log import last_index
 from spec.membership import peers
 from spec.recovery.identity import member_of
-from spec.state import Term
+from spec.state import Index, Term
 
 TICKS = 4
 """While the state machine has a backlog, this many ticks may follow an entry."""
 BYTES_PER_TICK = 2000
 """One more tick may follow per this many bytes, which add no more keys than one tick expires."""
+UNCERTAIN_ROOM = 64 << 10
+"""The most bytes of commands that follow an entry of unknown growth without a check of a quota."""
 
 
 @dataclass(eq=False, kw_only=True)
@@ -51,6 +54,9 @@ class Proposer:
         self.preparation = Preparation(self.writes, self.schedule_turn)
         self._announced = Term(0)
         """The last term that this node announced to its leader, as it must before forwarding."""
+        self._proposed_in = Term(0)
+        self._uncertain = Index(0)
+        """The last entry of unknown growth: a conditional one, or one of an earlier leader."""
 
     def submit(self) -> None:
         """Propose or forward the queued writes."""
@@ -72,6 +78,8 @@ class Proposer:
             return  # until a later turn
         if self.preparation.is_running:
             return
+        if self._proposed_in != server.current_term:
+            self._proposed_in, self._uncertain = server.current_term, last_index(server.log)
         if (prepared := self.preparation.result(server)) is not None:
             writes = self.writes.take_first(len(prepared.writes))
             self._append(writes, prepared.time_ms, prepared.commands)
@@ -85,6 +93,8 @@ class Proposer:
     def _decide(self, writes: Sequence[PendingWrite], commands: Sequence[bytes]) -> None:
         """Propose commands that depend on the state, or have them prepared, or let them wait."""
         server, preparer, now_ms = self.core.server, self.preparation.preparer, self.time.now_ms()
+        if _has_conditional(commands):
+            self._uncertain = Index(last_index(server.log) + 1)
         is_applied = self.applying.index == last_index(server.log)
         if is_applied and not (preparer and preparer.is_needed(commands)):
             self._append(writes, now_ms, self._decided(commands, now_ms))
@@ -122,9 +132,12 @@ class Proposer:
 
     def _need_decision(self, commands: Sequence[bytes]) -> bool:
         """Return whether one of the commands has a precondition, or they may exceed a quota."""
-        if sum(map(len, commands)) + self.writes.open_bytes > room_of(self.machine):
+        room = room_of(self.machine)
+        if self.applying.index < self._uncertain and room != inf:
+            room = min(room, UNCERTAIN_ROOM)
+        if sum(map(len, commands)) + self.writes.open_bytes > room:
             return bool(commands)
-        return any(map(bytes.startswith, commands, repeat(CONDITIONAL)))
+        return _has_conditional(commands)
 
     def _oldest_recipient(self) -> tuple[int, int]:
         """Return the oldest wire version among the recipients, and a member that has it."""
@@ -139,3 +152,7 @@ class Proposer:
             return commands
         version, member = self._oldest_recipient()
         return decided(self.machine, commands, version, member, self.core.leads, time_ms)
+
+
+def _has_conditional(commands: Sequence[bytes]) -> bool:
+    return any(map(bytes.startswith, commands, repeat(CONDITIONAL)))

@@ -44,6 +44,19 @@ def test_concurrent_pipelines_exceed_the_quota_by_one_command(run_scenario, plac
     run_scenario(scenario, maxmemory="1M")
 
 
+def test_a_write_behind_uncommitted_growth_is_held_against_the_quota(run_scenario) -> None:
+    async def scenario(operator, *nodes):
+        leader = operator.by_role()[0]
+        for node in nodes:
+            node.disk.takes_s = 0.08, 0.08
+        growing = asyncio.create_task(leader.ask("SETRANGE", "large", 5 * MB, "x"))
+        await asyncio.sleep(0.02)
+        assert is_oom(await leader.ask("SET", "k", VALUE))
+        assert await growing == 5 * MB + 1
+
+    run_scenario(scenario, maxmemory="5M")
+
+
 def test_store_over_its_quota_warns_and_still_allows_reads_and_deletes(run_scenario) -> None:
     async def scenario(operator, *nodes):
         node = operator.by_role()[1]
