@@ -39,6 +39,8 @@ NodeSelector = int | Literal["leader"]
 
 HEARTBEAT = "100ms"
 """Idle heartbeats are much of the cost of an example."""
+SCRIPT_S = 0, 0.001, 0.004, 0.03
+"""While a leader runs a script, its log, its role and its queue may change."""
 DISTANCE_S = 0.02
 """The extra latency of a distant node's links, by which it lags behind the others."""
 
@@ -100,6 +102,7 @@ class System:
 
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
+        node.script_s = Random(f"scripts {self.seed} {node}").choice(SCRIPT_S)
         node.on_start.append(watch_deadlines)
         disk = DiskModel(self._simulation, node, self.situations)
         self._monitors[node] = disk, ReadMonitor(self.loop, node)
