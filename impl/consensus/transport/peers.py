@@ -196,7 +196,7 @@ class Peers:
         A message that is sent to several peers in a row is encoded only once.
         """
         link = self.links.get(to)
-        if link is None or link.connection is None or self.is_cut_off:
+        if link is None or not link.is_open or self.is_cut_off:
             return False
         translated = for_version(message, link.version)
         last, frame = self._last
