@@ -654,11 +654,12 @@ class Journal:
         """Checkpoint the write-ahead log once it is full; the next commit restarts it."""
         if self._db.status(apsw.SQLITE_DBSTATUS_CACHE_WRITE)[0] < self._wal_bytes // _PAGE:
             return
-        is_untouched = self.file_stamps() == self.last_stamps
+        if self.file_stamps() != self.last_stamps:
+            return  # modified externally: it could copy damaged pages before check_files has run
         try:
             self._db.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
         finally:
-            self.last_stamps = self.file_stamps() if is_untouched else self.last_stamps
+            self.last_stamps = self.file_stamps()
         self._watermark.sync()
         self._db.status(apsw.SQLITE_DBSTATUS_CACHE_WRITE, reset=True)
 

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from errno import ENOSPC
 from functools import reduce
 from itertools import pairwise
@@ -732,3 +733,17 @@ def test_an_emptied_wal_is_detected_even_after_an_append_restores_its_size(tmp_p
     storage.check_files()
     assert storage.gone is not None
     storage.close()
+
+
+@pytest.mark.parametrize("earlier_writes", range(1, 10))
+def test_an_emptied_journal_is_reported_even_if_a_write_comes_first(tmp_path, earlier_writes):
+    """One of these writes is due to begin with a checkpoint, which would read the emptied file."""
+    batch = [PersistTermAndVote(current_term=Term(1), voted_for=None)]
+    with closing(opened(tmp_path)) as storage:
+        storage.load()
+        for _ in range(earlier_writes):
+            storage.write(batch)
+        (tmp_path / "store/journal.db-wal").write_bytes(b"")
+        storage.write(batch)
+        storage.check_files()
+        assert storage.gone
