@@ -178,9 +178,11 @@ class Compaction:
         """Return whether a peer still needs the last snapshot, or the entries up to ``index``.
 
         Without this delay, a server on a slow link would never catch up. The log stays bounded.
+        A requested compaction waits only for a transfer in progress, since the peer may be down.
         """
         is_transferring = self.clock.now() - self._asked_at < TRANSFER_IDLE_S
-        if isinstance(server.role, Leader) and self._receiver in peers(server):
+        is_wanted = base_index(server.log) < self._wanted
+        if isinstance(server.role, Leader) and self._receiver in peers(server) and not is_wanted:
             is_transferring |= server.role.match_index.get(self._receiver, index) < index
         budget = self._max_bytes - self._due_bytes  # leave room for the next snapshot
         return is_transferring and self.log_bytes < budget

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 from types import SimpleNamespace
@@ -278,3 +279,19 @@ def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_pat
         piece = SnapshotPiece(reference=wanted.reference, offset=wanted.offset, data=data)
         fetching.on_piece(piece)
     assert installed == snapshots[:1]
+
+
+def test_requested_compaction_does_not_wait_for_a_dead_member_that_once_fetched_a_snapshot(
+    run_scenario,
+) -> None:
+    async def scenario(operator, leader, follower, _other) -> None:
+        for value in b"1", b"2":
+            follower.kill()
+            assert await leader.ask("SET", "k", value) == b"OK"
+            async with asyncio.timeout(10):
+                assert b"snapshot_index" in await leader.ask("RAFT", "COMPACT")
+            follower.start()
+            await asyncio.sleep(6)
+            assert await follower.ask("GET", "k") == value
+
+    run_scenario(scenario, 3)
