@@ -178,9 +178,7 @@ def _reported(nodes: Sequence[ServerNode]) -> str:
     for node in nodes:
         status = node.server.status()
         texts = [problem.text for problem in status.problems]
-        # Known defect: a node with a new disk lists removed members of its --members as peers.
-        peers = [peer for peer in status.peers if peer.member in status.members]
-        texts += [f"n{peer.member}: {peer.problem}" for peer in peers if peer.problem]
+        texts += [f"n{peer.member}: {peer.problem}" for peer in status.peers if peer.problem]
         if texts:
             return f"{node} reports {texts}"
     return ""

@@ -129,6 +129,21 @@ def check_resources(nodes: Sequence[ServerNode]) -> None:
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
 
 
+async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
+    """Check that the status of each node lists no missing peer, now that all members run."""
+
+    def missing() -> list[str]:
+        return [
+            f"{node} misses n{peer.member}"
+            for node in nodes
+            for peer in node.server.status().peers
+            if not peer.connected
+        ]
+
+    await until(loop, lambda: not missing(), RECOVERY_S)
+    assert not missing(), f"a status lists a missing peer: {', '.join(missing())}"
+
+
 async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
     """Check that nodes without clients count no queued requests, which would slow later ones."""
 

@@ -231,6 +231,7 @@ class System:
         await promptness.check_prompt(self.loop, self.voters())
         await final_checks.check_compacted(self.loop, self.voters(), self.limits.node.compaction)
         await final_checks.check_metadata_stored(self.loop, self.voters())
+        await final_checks.check_listed_peers(self.loop, self.voters())
         self.note("all nodes lose power")
         for node in self.operator.nodes:
             self.injector.record("blackout", node)

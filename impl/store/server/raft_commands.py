@@ -29,7 +29,12 @@ from impl.consensus.config.address import ConfigError, parse_member, whole
 from impl.consensus.health.status import Status
 from impl.consensus.member import Member
 from impl.consensus.membership import recovery_commands
-from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, address_command
+from impl.consensus.membership.address_book import (
+    AddressBook,
+    MemberAddresses,
+    WithAddresses,
+    address_command,
+)
 from impl.consensus.membership.change_commands import (
     MembershipChanges,
     Refusal,
@@ -149,6 +154,13 @@ class Administration:
             "addresses": [self._row(m, p) for m, p in sorted(book.items())],
         }
 
+    def _known_addresses(self) -> AddressBook:
+        """Return the address book, plus the members that have not announced an address yet."""
+        known = {peer: MemberAddresses(address) for peer, address in self.network.addresses.items()}
+        known[self.member.settings.member] = self.own()
+        voters = numbers_in(self.node.server.configuration)
+        return {m: place for m, place in known.items() if m in voters} | self.machine.book
+
     def _row(self, member: ServerId, place: MemberAddresses) -> dict[str, Any]:
         is_member = member in numbers_in(self.node.server.configuration)
         is_joining = place.is_joining or member in self.member.admission.evidence.awaited
@@ -168,7 +180,7 @@ class Administration:
                 await self._confirm()  # a follower may otherwise miss the latest change
             # A new cluster has a leader a moment before its log has the addresses of its members.
             await wait_until(lambda: self.machine.book, TRANSFER_S)
-            rows = [self._row(m, p) for m, p in sorted(self.machine.book.items())]
+            rows = [self._row(m, p) for m, p in sorted(self._known_addresses().items())]
             return [row for row in rows if row["role"] != "removed"]
         if subcommand == "TAKEOVER" and len(words) == 1:
             own, survivor = self.member.settings.member, parse_member(words[0])

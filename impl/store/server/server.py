@@ -354,9 +354,21 @@ class StoreServer:
             peers=tuple(
                 self._peer_status(peer, address)
                 for peer, address in self.peers.addresses.items()
-                if not was_removed(server, self.machine.book, peer)
+                if self._is_listed(peer)
             ),
         )
+
+    def _is_listed(self, peer: ServerId) -> bool:
+        """Return whether the status lists a peer, which it does unless the peer was removed.
+
+        A member that was removed before it ever ran is known only from the settings. While there is
+        no leader it is listed, since the same holds for one that this node's log does not have yet.
+        """
+        server, book = self.node.server, self.machine.book
+        is_known = peer in book or peer in numbers_in(server.configuration)
+        if not is_known and self.node.leader is not None and peer in self.peers.failures():
+            return False
+        return not was_removed(server, book, peer)
 
     def _peer_status(self, peer: ServerId, address: Address) -> PeerStatus:
         server = self.node.server

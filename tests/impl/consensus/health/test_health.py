@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 
 from impl.consensus.health.readiness import why_not_ready
-from impl.testing import Operator, ServerNode
+from impl.testing import Operator, ServerNode, simulate
 
 
 def cut(operator: Operator, one: ServerNode, other: ServerNode) -> None:
@@ -162,3 +163,33 @@ def test_node_that_was_never_a_member_is_not_reported_as_removed(run_scenario) -
         assert "was removed" not in new.logged()
 
     run_scenario(scenario)
+
+
+@pytest.fixture
+def without_third_member():
+    """Two of three initial members. The third has never run, so the address book lacks it."""
+    with simulate(1) as simulation:
+        nodes = Operator(*simulation, 3).nodes[:2]
+        for node in nodes:
+            node.start()
+        simulation.run(asyncio.sleep(15))
+        yield simulation.run, sorted(nodes, key=lambda node: not node.leads)
+
+
+def test_a_member_that_has_never_run_is_listed(without_third_member) -> None:
+    run, nodes = without_third_member
+    for node in nodes:
+        rows = json.loads(run(node.ask("RAFT", "MEMBER", "LIST")))
+        assert [row["member"] for row in rows] == [1, 2, 3]
+        assert f"3={rows[2]['peer']}" in node.flags["members"].split(",")
+        assert (rows[2]["role"], rows[2]["client"]) == ("member", "")
+        assert rows[2]["problem"]
+
+
+def test_a_member_that_has_never_run_is_no_peer_once_it_is_removed(without_third_member) -> None:
+    run, (leader, follower) = without_third_member
+    assert 3 in [peer.member for peer in follower.server.status().peers]
+    run(leader.ask("RAFT", "MEMBER", "REMOVE", "3"))
+    run(asyncio.sleep(1))
+    for node, other in (leader, follower), (follower, leader):
+        assert [peer.member for peer in node.server.status().peers] == [other.member]
