@@ -34,7 +34,8 @@ class Sent:
     def check(self, value: bytes) -> None:
         """Check that each command took effect at most once, in the order sent."""
         found = [int(number) for number in value.split(b",")[:-1]]
-        assert found == sorted(set(found)), f"{self.key!r} is not in the order sent: {found}"
+        assert len(found) == len(set(found)), f"{self.key!r} has writes that ran twice: {found}"
+        assert found == sorted(found), f"{self.key!r} is not in the order sent: {found}"
         lost = set(self.acknowledged) - set(found)
         assert not lost, f"{self.key!r} lacks acknowledged writes: {lost}"
         done = set(self.refused) & set(found)

@@ -37,11 +37,18 @@ def test_soak_history_round_trips_through_a_file(tmp_path: Path) -> None:
     ]
 
 
+SYMPTOMS = {
+    "AppliesTwice": ["ran twice"],
+    "ReadsWithoutConfirming": ["are not linearizable"],
+    "SendsBeforeDurable": ["has lost entries", "lacks acknowledged writes", "are not linearizable"],
+}
+
+
 @pytest.mark.long
-@pytest.mark.parametrize("mutant", ["AppliesTwice", "ReadsWithoutConfirming", "SendsBeforeDurable"])
+@pytest.mark.parametrize("mutant", SYMPTOMS)
 def test_the_soak_run_kills_a_mutant_server(mutant: str) -> None:
     command = [sys.executable, "-m", "tests.soak", "--only", "processes", "--minutes", "10"]
     command += ["--seed", "3", "--mutant", mutant]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1
-    assert "are not" in found.stderr, "the run reports a non-linearizable history or lost data"
+    assert any(symptom in found.stderr for symptom in SYMPTOMS[mutant]), found.stderr
