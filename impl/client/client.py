@@ -267,6 +267,7 @@ class Client(Locks):
         ``request`` encodes the write, given the ``SESSION CALL`` prefix.
         """
         async with self._outstanding:
+            deadline, pause_s = self._deadline(), FIRST_PAUSE_S
             while True:
                 session = await self._opened()
                 serial = session.begin()
@@ -280,6 +281,11 @@ class Client(Locks):
                         self._session = None
                 finally:
                     session.end(serial)
+                if self._now() >= deadline:
+                    raise Unavailable("the write timed out: other clients evicted its session")
+                # In a full session table, clients that retry at once keep evicting each other.
+                await asyncio.sleep(random.uniform(0, pause_s))
+                pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
 
     @staticmethod
     async def _send(

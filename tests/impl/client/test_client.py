@@ -240,6 +240,17 @@ def test_an_expired_session_is_reopened() -> None:
     run(test)
 
 
+def test_a_write_times_out_if_every_new_session_is_evicted() -> None:
+    async def test() -> None:
+        faults = ["none", "expired"] * 3000
+        async with cluster(*faults) as made, Client(made.addresses, timeout_s=0.2) as client:
+            with pytest.raises(Unavailable):
+                await client.increment("n")
+            assert len(made.faults) > 5000, "it pauses between its attempts"
+
+    run(test)
+
+
 def test_a_session_that_ends_during_a_request_leaves_the_outcome_unknown() -> None:
     async def test() -> None:
         async with cluster("none", "lost after", "expired") as made:

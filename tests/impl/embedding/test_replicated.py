@@ -19,6 +19,7 @@ from checked_raft import (
     now,
 )
 from checked_raft.testing import Simulation
+from impl.embedding.dataclass_state_machine import Batch
 from tests.impl.embedding.sample_objects import (
     DoublingShop,
     NewShop,
@@ -90,6 +91,21 @@ def test_call_succeeds_after_the_session_of_an_idle_member_has_expired(monkeypat
         simulation.start(2)
         simulation.wait(3)
         assert simulation.run(1, lambda shop: shop.call(Shop.add, "tea")) == 2
+
+
+@pytest.mark.slow
+def test_call_times_out_if_every_new_session_is_gone(monkeypatch):
+    async def add(shop):
+        async with asyncio.timeout(40):
+            await shop.call(Shop.add, "tea")
+
+    with Simulation(Shop) as simulation:
+        simulation.run(1, add)
+        monkeypatch.setattr(
+            "impl.embedding.exactly_once_calls.Batch", lambda _, *rest: Batch(10**9, *rest)
+        )
+        with pytest.raises(Unavailable, match="session"):
+            simulation.run(1, add)
 
 
 def test_read_returns_a_copy_and_until_waits_for_its_condition():
