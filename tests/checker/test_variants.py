@@ -109,6 +109,12 @@ def test_the_ladder_passes_no_unsafe_mutant_even_without_its_known_bounds(name):
 
 
 @pytest.mark.slow
+def test_a_variant_whose_worst_failure_is_an_exception_gets_a_counterexample():
+    answers = (Climb(rules=load(find("X09"))).run([rung]) for rung in SMALL)
+    assert any(answer.worst and answer.worst.failed.name == "no_exception" for answer in answers)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["B28", "X10"])
 def test_a_scenario_exposes_bugs_that_need_five_servers_and_three_terms(name):
     answer = Climb(rules=load(find(name))).run([rung for rung in SMALL if rung.scenario])
