@@ -134,7 +134,7 @@ def random_rule(seed: int) -> str:
         if kind == "any" or rng.random() < 0.03:
             kind = rng.choice([*FORMS])
         if depth == 0 or rng.random() < 0.25:
-            return rng.choice(scope[kind])
+            return f"({rng.choice(scope[kind])})"
         form = rng.choice(OUTSIDE if rng.random() < 0.03 else FORMS[kind])
         return f"({filled(form, depth - 1, scope)})"
 

@@ -65,6 +65,8 @@ class Seq:
             return items
         if type(items) is not tuple:
             raise Unsupported("entries that are not a tuple, or that a loop over servers made")
+        if any(type(item) is Entry and type(item.term) not in (int, Num) for item in items):
+            raise Unsupported("an entry whose term is not a number")
         known = items or (made(Entry, term=Num(0), payload=NoOp()),)  # never read
 
         def item(at: Term) -> Any:

@@ -126,6 +126,12 @@ EXCLUDES = {
     Unseen.ROUNDS: Unseen.ROUNDS,
 }
 """The loops that cannot be inside another. A path tracks one round, and one server or one read."""
+NESTED_LOOP = "a loop over servers or reads inside another"
+
+
+def is_excluded(unseen: Unseen) -> bool:
+    """Return whether a loop over such items cannot be inside the loops in progress."""
+    return any(EXCLUDES[kind] & outer for kind in unseen for outer in IN_PROGRESS)
 
 
 def collect(iterable: Any, until: Callable[[Any], bool] | None = None) -> tuple[Any, ...]:
@@ -160,6 +166,9 @@ def seen_items(source: Any) -> tuple[Any, ...]:
     if kind is Set:
         servers = [*source]
         return Many(servers, Unseen.SERVERS, has_items=bool(servers))
+    if kind is Requests and is_excluded(Unseen.READS) and source:
+        # Iterating first would assume that the tracked read is absent, and skip the other case.
+        raise Unsupported(NESTED_LOOP, USE_A_COMPREHENSION)
     if kind is Requests or kind is Earlier:
         items, unseen = tuple(source), Unseen.READS if kind is Requests else Unseen.ROUNDS
         return Many(items, unseen, has_items=True) if items else ()
@@ -179,8 +188,8 @@ def representing(source: tuple[Any, ...]) -> Iterator[None]:
     if not unseen:
         yield
         return
-    if any(EXCLUDES[kind] & outer for kind in unseen for outer in IN_PROGRESS):
-        raise Unsupported("a loop over servers or reads inside another", USE_A_COMPREHENSION)
+    if is_excluded(unseen):
+        raise Unsupported(NESTED_LOOP, USE_A_COMPREHENSION)
     IN_PROGRESS.append(unseen)
     try:
         with standing_for_many(FOR_ALL[-1]):
