@@ -10,6 +10,7 @@ from types import CodeType
 import pytest
 import z3
 
+from model_check.raft.proof.logic import subterms
 from model_check.raft.proof.symbolic.concretize import evaluating_in, executed, values
 from model_check.raft.proof.symbolic.covered_events import ALL, functions_of
 from model_check.raft.proof.symbolic.lift import production
@@ -52,7 +53,16 @@ def is_subsequence(few, many) -> bool:
     return all(one in rest for one in few)
 
 
-def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
+def tracked_items_decide(path):
+    """Return the condition that no untracked item decides an ``all`` or ``any`` on a path.
+
+    The proof explores that case whether or not such an item exists, so an example may lack it.
+    """
+    constants = filter(z3.is_const, subterms(*filter(z3.is_expr, path.facts)))
+    return z3.And([each for each in constants if each.decl().name().startswith("all others, too")])
+
+
+def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[Line]:
     """Return the missing lines that concrete replays of this event's paths execute."""
     proof, pending, found = proof_of(Subject(profile)), [()], set()
     paths, number = proof.explorer(event).paths(pending), 0
@@ -66,7 +76,8 @@ def replayed(profile: str, event: str, missing: set[Line]) -> set[Line]:
         adds = {(line.file, line.number) for line in lines} & (missing - found)
         if ended.error is not None or ended.path.names["it is among them"] or not adds:
             continue  # infeasible, about an untracked request, or no new line
-        if (real := values(ended, HAS_MEMBERS)) is None:
+        real = values(ended, HAS_MEMBERS, tracked_items_decide(ended.path), *conditions)
+        if real is None:
             continue
         with evaluating_in(real):
             before, happened = map(real.real, ended.path.notes["given"])
@@ -92,6 +103,7 @@ UNREACHED = {
         after_restart: server = replace(server, role=Follower(leader_heard=True))
         on_heartbeat_timeout: server, sends = reads.begin_round_now(server, role)
         on_heartbeat_timeout: return server, sends + checked
+        await_round: return answer_reads(server, role)
         begin_round_now: begun = (ResetLeaseTimer(), *begun)
         on_lease_timeout: return replace(server, role=replace(server.role, reads=without_lease(reads))), ()
         holds_lease: return is_quorum(server.configuration, confirmed_by | {server.server_id})
@@ -128,6 +140,14 @@ UNREACHED = {
 """Lines that no example reaches, and why."""
 
 
+@pytest.mark.slow
+def test_an_example_of_a_removed_leader_names_its_real_successor() -> None:
+    lines = lines_of(rules()["step_down_if_removed"])
+    sending = {line for line in lines if "TimeoutNow" in linecache.getline(*line)}
+    assert sending
+    assert replayed("server", "DurableUpTo", sending) == sending
+
+
 @pytest.mark.long
 def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
     of_rules = {name: lines_of(code) for name, code in rules().items()}
@@ -143,6 +163,8 @@ def test_every_proved_line_is_also_executed_with_concrete_values() -> None:
         for line, text in texts.items()
         if text not in excused and not text.partition(": ")[2].startswith(("case _", "assert"))
     }
+    waits_to_be_added = size(old(IN_FORCE)) == 0  # an example has members unless it is told not to
+    missing -= replayed("paper", "ElectionTimeout", of_rules["is_outside"], waits_to_be_added)
     for profile in ("server", "paper"):
         for event in ALL:
             of_it = set().union(*(of_rules.get(name, set()) for name in functions_of(event)))

@@ -36,6 +36,7 @@ from model_check.raft.proof.symbolic.server import (
     CONFIRMED_BY,
     DURABLE_INDEX,
     FIRST,
+    FIRST_SUCCESSOR,
     IN_FORCE,
     IN_TABLES,
     LEARNERS,
@@ -222,7 +223,7 @@ def realism_constraints() -> Iterator[Term]:
     term, last, m = S.current_term(ME), S.last_index(ME), MESSAGE
     yield z3.Distinct(*CLUSTER)
     yield z3.Not(is_joint(FIRST))
-    for one in (SOURCE, SUCCESSOR, ASKER):
+    for one in (SOURCE, SUCCESSOR, FIRST_SUCCESSOR, ASKER):
         yield z3.Or([one == k for k in CLUSTER[1:]])
     for one in (S.voted_for(ME), ANY_SERVER):
         yield z3.Or([one == k for k in CLUSTER])

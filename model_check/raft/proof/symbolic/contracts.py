@@ -23,6 +23,7 @@ from model_check.raft.proof.symbolic.records import Record, replace
 from model_check.raft.proof.symbolic.schema import declared, symbolic, unreadable
 from model_check.raft.proof.symbolic.sequences import Many, Unseen
 from model_check.raft.proof.symbolic.server import (
+    FIRST_SUCCESSOR,
     MESSAGE_ROUND,
     SOURCE,
     S,
@@ -37,7 +38,6 @@ from model_check.raft.proof.symbolic.values import (
     FOR_ALL,
     INT,
     ME,
-    SERVER,
     Id,
     Members,
     Num,
@@ -141,9 +141,8 @@ def recording_confirmers(answer_confirmed: Callable[..., Any]) -> Callable[..., 
 def any_successors(server: Any) -> Any:
     """Return what is assumed of ``successors``: the first of them is another server."""
     assert isinstance(server.role, Leader), "only a leader has successors"
-    first = z3.Const("first successor", SERVER)
-    path().assume(first != ME)
-    return Many([Id(first)], Unseen.RESULTS, has_items=True, placed=1).of_class(list)
+    path().assume(FIRST_SUCCESSOR != ME)
+    return Many([Id(FIRST_SUCCESSOR)], Unseen.RESULTS, has_items=True, placed=1).of_class(list)
 
 
 PARAMETERS: dict[str, dict[str, Any]] = {

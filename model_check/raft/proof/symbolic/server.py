@@ -55,6 +55,8 @@ from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, S
 
 S: Any = prover.symbolic_state(WHOLE)
 """The abstract state before the step."""
+FIRST_SUCCESSOR = z3.Const("first successor", SERVER)
+"""The server that a removed leader asks to take over."""
 SOURCE, SUCCESSOR = z3.Consts("source heir", SERVER)
 MESSAGE = z3.Const("message", z3.DeclareSort("Request"))
 """The incoming AppendEntries or snapshot, as an abstract request."""
