@@ -25,6 +25,8 @@ HAS_MEMBERS = z3.Implies(
     z3.And([size(servers) > 0 for servers in (old(IN_FORCE), new(IN_FORCE), TARGET)]),
 )
 """The contract of ``successors`` assumes that no leader gets an empty configuration."""
+IS_TRANSFER = z3.Bool("is_transfer")
+"""The paths of ``start_election`` are replayed by a TimeoutNow, which always is one."""
 
 
 def lines_of(code: CodeType) -> set[Line]:
@@ -76,7 +78,9 @@ def replayed(profile: str, event: str, missing: set[Line], *conditions) -> set[L
         adds = {(line.file, line.number) for line in lines} & (missing - found)
         if ended.error is not None or ended.path.names["it is among them"] or not adds:
             continue  # infeasible, about an untracked request, or no new line
-        real = values(ended, HAS_MEMBERS, tracked_items_decide(ended.path), *conditions)
+        real = values(
+            ended, HAS_MEMBERS, IS_TRANSFER, tracked_items_decide(ended.path), *conditions
+        )
         if real is None:
             continue
         with evaluating_in(real):
