@@ -16,6 +16,7 @@ import redis
 
 from tests.promises.interfaces import model_check
 from tests.promises.record_release import BINARY, IN_2100_MS, LATER_DATABASE, identities, unpack
+from tests.support.old_version import FORMER, WITH_LIBRARY
 from tests.support.processes import SLOW, Node, Nodes, eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -40,12 +41,12 @@ AFTER_LATER_WRITES = {
 }
 
 
-@pytest.fixture(params=["c53e6ad", "60b23bd", "e2fe87c8"])
+@pytest.fixture(params=FORMER[1:])
 def stored(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     unpack(request.param, tmp_path)
     if request.param != "c53e6ad":
         assert len(list(tmp_path.glob("n?/store/marks"))) == 3
-    if request.param == "e2fe87c8":
+    if request.param in WITH_LIBRARY:
         assert len(list(tmp_path.glob("n?/store/identity"))) == 3
     return tmp_path
 
@@ -134,6 +135,11 @@ def test_cluster_is_restored_from_the_snapshot_or_directory_of_an_earlier_releas
     assert_session_continues(restored[1])
 
 
+@pytest.fixture(params=WITH_LIBRARY)
+def release(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
 @pytest.fixture
 def prepare(tmp_path: Path) -> Iterator[Callable[..., Nodes]]:
     """Prepare nodes in a folder of ``tmp_path``, and stop them after the test."""
@@ -148,8 +154,8 @@ def prepare(tmp_path: Path) -> Iterator[Callable[..., Nodes]]:
         yield nodes_in
 
 
-def test_cluster_that_a_release_restored_and_wrote_to_restarts(prepare, tmp_path: Path) -> None:
-    unpack("e2fe87c8", tmp_path, "restored", only=("restored",))
+def test_cluster_that_a_release_restored_and_wrote_to_restarts(release, prepare, tmp_path) -> None:
+    unpack(release, tmp_path, "restored", only=("restored",))
     nodes = prepare("restored", cluster="restored", bootstrap="false")
     assert_restarts_whole(nodes)
     for node in nodes.values():
@@ -157,17 +163,19 @@ def test_cluster_that_a_release_restored_and_wrote_to_restarts(prepare, tmp_path
     assert_session_continues(nodes.leader())
 
 
-def test_cluster_that_a_release_restored_starts_for_the_first_time(prepare, tmp_path: Path) -> None:
-    unpack("e2fe87c8", tmp_path, "restored", only=("unstarted",))
+def test_cluster_that_a_release_restored_starts_for_the_first_time(
+    release, prepare, tmp_path
+) -> None:
+    unpack(release, tmp_path, "restored", only=("unstarted",))
     nodes = prepare("unstarted", cluster="restored")
     assert_restarts_whole(nodes)
     assert_session_continues(nodes.leader())
 
 
 @pytest.mark.parametrize("source", ["n1", "n3"])
-def test_directory_of_a_restored_cluster_is_saved_whole(prepare, tmp_path: Path, source) -> None:
+def test_directory_of_a_restored_cluster_is_saved_whole(release, prepare, tmp_path, source) -> None:
     """``n1`` has the restored snapshot and a log, and ``n3`` a snapshot of its own."""
-    unpack("e2fe87c8", tmp_path, "restored", only=(f"restored/{source}",))
+    unpack(release, tmp_path, "restored", only=(f"restored/{source}",))
     nodes, snapshot = prepare("new", 1, cluster="new"), tmp_path / "saved.snap"
     raftctl(nodes, "snapshot", "save", snapshot, "--data-dir", tmp_path / "restored" / source)
     target = (f"1={nodes[1].directory}", "--cluster", "new", "--members", nodes.members)
@@ -177,8 +185,10 @@ def test_directory_of_a_restored_cluster_is_saved_whole(prepare, tmp_path: Path,
     assert_has_later_writes(nodes[1])
 
 
-def test_cluster_with_a_replaced_disk_restarts_and_replaces_another(prepare, tmp_path) -> None:
-    unpack("e2fe87c8", tmp_path / "replaced", "replaced")
+def test_cluster_with_a_replaced_disk_restarts_and_replaces_another(
+    release, prepare, tmp_path
+) -> None:
+    unpack(release, tmp_path / "replaced", "replaced")
     nodes = prepare("replaced", bootstrap="false")
     assert_restarts_whole(nodes)
     nodes[2].kill()
@@ -188,9 +198,9 @@ def test_cluster_with_a_replaced_disk_restarts_and_replaces_another(prepare, tmp
     assert_session_continues(nodes.leader())
 
 
-def test_event_records_of_a_bootstrap_and_a_replaced_disk_replay(tmp_path: Path) -> None:
+def test_event_records_of_a_bootstrap_and_a_replaced_disk_replay(release, tmp_path) -> None:
     """The exit code is 3 once the rules are no longer those of the release."""
-    unpack("e2fe87c8", tmp_path, "replaced", only=("records",))
+    unpack(release, tmp_path, "replaced", only=("records",))
     code, printed = model_check("replay", str(tmp_path / "records"))
     assert code == (3 if "of the rules" in printed else 0), printed
     assert "unexplained" not in printed

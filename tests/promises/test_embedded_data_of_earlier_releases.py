@@ -1,4 +1,4 @@
-"""The directories and backups of embedded members of e2fe87c8 open with all their data.
+"""The directories and backups of embedded members of earlier releases open with all their data.
 
 ``record_embedded.py`` describes the archive. Values are compared by their ``repr`` with those of a
 plain object, so a changed class, time zone, exponent or order fails.
@@ -26,6 +26,7 @@ from tests.promises.embedded_application import (
     run_round,
 )
 from tests.promises.record_release import unpack
+from tests.support.old_version import WITH_LIBRARY
 from tests.support.processes import PATIENCE_S, eventually, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -42,9 +43,15 @@ SOURCES = ("live.backup", "offline.backup", "original/1", "original/3", "restore
 """The backups, and directories that are read alone, since a cluster would repair one of them."""
 
 
-def stored(folder: str, name: str, tmp_path: Path) -> Path:
-    only = f"{folder}/{name}", f"{folder}/facts.json"
-    return unpack("e2fe87c8", tmp_path, "embedded", only) / folder / name
+@pytest.fixture(params=WITH_LIBRARY)
+def stored(request: pytest.FixtureRequest, tmp_path: Path):
+    """Return a function that unpacks one cluster, directory or backup of a release."""
+
+    def unpacked(folder: str, name: str) -> Path:
+        only = f"{folder}/{name}", f"{folder}/facts.json"
+        return unpack(request.param, tmp_path, "embedded", only) / folder / name
+
+    return unpacked
 
 
 def addresses(size: int) -> dict[int, str]:
@@ -90,9 +97,9 @@ def recorded(name: str, tmp_path: Path) -> tuple[int, dict]:
 
 
 @pytest.mark.parametrize("name", OPTIONS)
-def test_members_of_an_object_restart_from_their_directories(name: str, tmp_path: Path) -> None:
+def test_members_of_an_object_restart_from_their_directories(stored, name, tmp_path) -> None:
     """Member 1 finds its directory from a list of numbers; the others are given theirs."""
-    folder, options = stored("object", name, tmp_path), {"members": addresses(3), **OPTIONS[name]}
+    folder, options = stored("object", name), {"members": addresses(3), **OPTIONS[name]}
     rounds, facts = recorded(name, tmp_path)
     places = [([1], folder), (2, folder / "2"), (3, folder / "3")]
     with ExitStack() as running:
@@ -114,8 +121,8 @@ def test_members_of_an_object_restart_from_their_directories(name: str, tmp_path
 
 
 @pytest.mark.parametrize("name", SOURCES)
-def test_object_is_restored_from_a_backup_or_a_directory(name: str, tmp_path: Path) -> None:
-    new = restored_alone(stored("object", name, tmp_path), Catalogue, tmp_path)
+def test_object_is_restored_from_a_backup_or_a_directory(stored, name, tmp_path) -> None:
+    new = restored_alone(stored("object", name), Catalogue, tmp_path)
     rounds, facts = recorded(name, tmp_path)
     with Blocking(Catalogue, **new, **TIMERS) as member:
         assert_has_object_and_locks(member, rounds, facts)
@@ -142,13 +149,13 @@ async def assert_replicas_have_all_writes(name: str, places: list[dict]) -> None
 
 
 @pytest.mark.parametrize("name", OPTIONS)
-def test_replicas_restart_from_their_directories(name: str, tmp_path: Path) -> None:
-    folder, options = stored("replica", name, tmp_path), {"members": addresses(3), **OPTIONS[name]}
+def test_replicas_restart_from_their_directories(stored, name, tmp_path) -> None:
+    folder, options = stored("replica", name), {"members": addresses(3), **OPTIONS[name]}
     places = [{"member": n, "data_dir": folder / str(n), **options} for n in (1, 2, 3)]
     asyncio.run(assert_replicas_have_all_writes(name, places))
 
 
 @pytest.mark.parametrize("name", ["live.backup", "offline.backup", "original/1", "restored/1"])
-def test_replica_is_restored_from_a_backup_or_a_directory(name: str, tmp_path: Path) -> None:
-    new = restored_alone(stored("replica", name, tmp_path), Journal(), tmp_path)
+def test_replica_is_restored_from_a_backup_or_a_directory(stored, name, tmp_path) -> None:
+    new = restored_alone(stored("replica", name), Journal(), tmp_path)
     asyncio.run(assert_replicas_have_all_writes(name, [new]))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.old_version import old_source, python_of
+from tests.support.old_version import WITH_LIBRARY, old_source, python_of
 from tests.support.processes import PATIENCE_S, ROOT, free_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
@@ -51,9 +51,10 @@ class Members(ExitStack):
             self.ask(member, f"verify {self._rounds}")
 
 
-def test_members_are_upgraded_and_rolled_back_with_values_of_every_type(tmp_path: Path) -> None:
-    if (old := old_source(tmp_path / "old", "e2fe87c8")) is None:
-        pytest.skip("needs the history of the repository back to e2fe87c8, and git")
+@pytest.mark.parametrize("release", WITH_LIBRARY)
+def test_members_are_upgraded_and_rolled_back_with_values_of_every_type(release, tmp_path) -> None:
+    if (old := old_source(tmp_path / "old", release)) is None:
+        pytest.skip(f"needs the history of the repository back to {release}, and git")
     with Members(tmp_path) as members:
         for member in 1, 2, 3:
             members.start(member, old)
