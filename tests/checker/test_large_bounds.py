@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from impl.consensus.config.memory_budget import available_memory
 from model_check.cli.command_line import main
 from model_check.raft.flags import parse_setup
 from model_check.raft.sizes import MEASURED, estimated_states
@@ -48,3 +49,26 @@ def test_available_memory_respects_an_enclosing_cgroup(monkeypatch, tmp_path, li
     monkeypatch.setattr(memory, "PROC", tmp_path)
     monkeypatch.setattr(memory, "CGROUPS", tmp_path)
     assert memory.available_bytes() == available
+
+
+@pytest.mark.parametrize("limited", ["", "batch", "batch/job:1"])
+@pytest.mark.parametrize(
+    ("line", "mount", "limit", "usage"),
+    [
+        ("4:memory:", "memory", "limit_in_bytes", "usage_in_bytes"),
+        ("4:cpu,memory:", "cpu,memory", "limit_in_bytes", "usage_in_bytes"),
+        ("0::", "", "max", "current"),
+    ],
+)
+def test_checker_and_server_find_the_limit_of_any_enclosing_cgroup(
+    monkeypatch, tmp_path, limited, line, mount, limit, usage
+):
+    proc, mounts = tmp_path / "proc", tmp_path / "sys/fs/cgroup"
+    (proc / "self").mkdir(parents=True)
+    (proc / "self/cgroup").write_text(f"5:pids:/other\n{line}/batch/job:1\n")
+    (mounts / mount / "batch/job:1").mkdir(parents=True)
+    (mounts / mount / limited / f"memory.{limit}").write_text("5000\n")
+    (mounts / mount / limited / f"memory.{usage}").write_text("4000\n")
+    monkeypatch.setattr(memory, "PROC", proc)
+    monkeypatch.setattr(memory, "CGROUPS", mounts)
+    assert (available_memory(tmp_path), memory.available_bytes()) == (5000, 1000)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from impl.control_groups import memory_limits
 
 RESERVED = 128 << 20
 """The memory of the program and its script workers."""
@@ -64,18 +64,6 @@ def fitting_quota(budget: int, max_value: int) -> int:
 
 def available_memory(root: Path = Path("/")) -> int:
     """Return the memory of the container, or else of the machine."""
-    return min([os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), *_cgroup_limits(root)])
-
-
-def _cgroup_limits(root: Path) -> Iterator[int]:
-    """Yield the memory limits of this process's control group (v1 or v2) and of its ancestors."""
-    with suppress(OSError):
-        for line in (root / "proc/self/cgroup").read_text().splitlines():
-            _, controllers, group = line.split(":", 2)
-            if controllers and "memory" not in controllers.split(","):
-                continue
-            mount, name = root / "sys/fs/cgroup" / controllers, Path(group.lstrip("/"))
-            for folder in (name, *name.parents):
-                file = mount / folder / ("memory.limit_in_bytes" if controllers else "memory.max")
-                with suppress(OSError, ValueError):  # hidden in a container, or "max" (no limit)
-                    yield int(file.read_text())
+    machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    limits = memory_limits(root / "proc", root / "sys/fs/cgroup")
+    return min([machine, *(limit.total for limit in limits)])
