@@ -27,11 +27,9 @@ def by_tier(result: Result, model: RaftModel) -> dict[Tier, list[Tally]]:
 
 def overview(result: Result, model: RaftModel) -> list[str]:
     """Return a line for each property of Figure 3, one for all others, and one for the goals."""
-    is_complete = result.result == "exhausted"
-    holds = "holds" if is_complete else "not violated so far"
     tallies = [tally for some in by_tier(result, model).values() for tally in some]
     lines = [
-        f"{t.property.title:22}{holds if t.applies() else 'never applied'}"
+        f"{t.property.title:22}{result.status() if t.applies() else 'never applied'}"
         for t in tallies
         if t.property.name in _GUARANTEES
     ]
@@ -39,8 +37,9 @@ def overview(result: Result, model: RaftModel) -> list[str]:
     lines += [f"{p.title:22}NOT CHECKED ({causes[p.name]})" for p in FIGURE_3 if p.name in causes]
     others = sum(t.applies() for t in tallies if t.property.name not in _GUARANTEES)
     if others > 1:  # one is that no step fails
-        lines.append(f"{f'{others} other properties':22}{'hold' if is_complete else holds}")
+        lines.append(f"{f'{others} other properties':22}{result.status(plural=True)}")
     possible = {goal.name for goal in result.goals if goal.holds and goal.applicable}
-    if titles := [goal.title.lower() for goal in model.goals() if goal.name in possible]:
+    titles = [goal.title.lower() for goal in model.goals() if goal.name in possible]
+    if titles and result.is_exhausted:
         lines.append(f"Progress stays possible: {', and '.join(titles)}.")
     return lines

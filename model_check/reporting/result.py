@@ -149,7 +149,7 @@ class Result:
     def __repr__(self) -> str:
         """Summarise the result: all of it would fill a screen."""
         idle = f"; never applied: {', '.join(self.idle)}" if self.idle else ""
-        return f"<Result: {self}{idle if self.result == 'exhausted' else ''}>"
+        return f"<Result: {self}{idle if self.is_exhausted else ''}>"
 
     def __str__(self) -> str:
         """Return the verdict in one line; a stopped run never looks like a pass."""
@@ -157,6 +157,7 @@ class Result:
         incomplete = "the search is incomplete"
         if self.unconfirmed:
             incomplete += ", and has found a counterexample that it could not confirm"
+        incomplete += self.scope.unchecked
         match self.result:
             case "exhausted":
                 return self._exhausted() + self.scope.remarks
@@ -197,6 +198,17 @@ class Result:
         return f"holds: {scope.properties}, in every behaviour within {bounds}{exhausted}"
 
     @property
+    def is_exhausted(self) -> bool:
+        """Whether the search has ended by itself and without a violation."""
+        return self.result == "exhausted"
+
+    def status(self, *, plural: bool = False) -> str:
+        """Return what a report may say of a property for which no violation was found."""
+        if not self.is_exhausted:
+            return "not violated so far"
+        return "hold" if plural else "holds"
+
+    @property
     def properties(self) -> tuple[Tally, ...]:
         """The verdict and the statistics of each checked property, without the witnesses."""
         return tuple(t for t in self.tallies if not isinstance(t.property, Witness))
@@ -231,7 +243,7 @@ class Result:
     @property
     def warning(self) -> str:
         """Why an exhausted search shows little or nothing about the model, if so."""
-        if self.result != "exhausted":
+        if not self.is_exhausted:
             return ""
         if not self.moves:
             return "no step changes any process, so only initial states were explored"

@@ -78,16 +78,20 @@ class Scope:
         return f"{self.properties} {'hold' if is_plural else 'holds'}"
 
     @property
-    def remarks(self) -> str:
-        """The end of a verdict: what was left out, except by bounds. Each part begins with ";"."""
+    def unchecked(self) -> str:
+        """The remark that names the unchecked properties, goals and witnesses, if there are any."""
         by_cause: dict[str, list[Omission]] = {}
         for omission in self.of_kind(*PLURALS):
             by_cause.setdefault(omission.cause, []).append(omission)
-        unchecked = [_because(_named(group), cause) for cause, group in by_cause.items()]
+        groups = [_because(_named(group), cause) for cause, group in by_cause.items()]
+        return _remark("not checked", groups)
+
+    @property
+    def remarks(self) -> str:
+        """The end of a verdict: what was left out, except by bounds. Each part begins with ";"."""
         uncovered = [_because(one.subject, one.cause) for one in self.of_kind("behaviour")]
-        parts = {"not checked": unchecked, "not covered": uncovered}
-        remarks = [f"; {caption}: {', '.join(some)}" for caption, some in parts.items() if some]
-        return "".join(remarks) + (f"; {SAMPLED}" if self.of_kind("sample") else "")
+        sampled = f"; {SAMPLED}" if self.of_kind("sample") else ""
+        return self.unchecked + _remark("not covered", uncovered) + sampled
 
 
 def kind_of(one: Property | Goal) -> Kind:
@@ -98,8 +102,8 @@ def kind_of(one: Property | Goal) -> Kind:
 
 
 def _named(omissions: Sequence[Omission]) -> str:
-    """Name a few omitted properties, or count many by their kinds."""
-    if len(omissions) <= MOST_NAMES:
+    """Name the properties that one cause has left out. If a flag did so, count a long list."""
+    if len(omissions) <= MOST_NAMES or omissions[0].cause == ENDED_EARLY:
         return _listed([omission.subject for omission in omissions])
     counts = Counter(omission.kind for omission in omissions)
     return _listed([f"{n} {kind if n == 1 else PLURALS[kind]}" for kind, n in counts.items()])
@@ -108,6 +112,10 @@ def _named(omissions: Sequence[Omission]) -> str:
 def _listed(words: Sequence[str]) -> str:
     *others, last = words
     return f"{', '.join(others)} and {last}" if others else str(last)
+
+
+def _remark(caption: str, parts: Sequence[str]) -> str:
+    return f"; {caption}: {', '.join(parts)}" if parts else ""
 
 
 def _because(text: str, cause: str) -> str:

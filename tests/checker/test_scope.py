@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+import re
 from dataclasses import fields
 from importlib import import_module
 
@@ -26,8 +27,11 @@ from model_check import (
     Witness,
     check,
 )
+from model_check.cli.report import summary
 from model_check.explorer.search_from_scenario import check_after
+from model_check.raft.flags import parse_setup
 from model_check.raft.lost_disk.scenarios import SCENARIOS
+from model_check.raft.model import RaftModel
 from model_check.raft.replay.run import replay
 from model_check.raft.setup import FEATURES
 from model_check.runs.simulation import simulate
@@ -209,11 +213,46 @@ def test_the_verdict_on_a_missing_witness_has_the_scope_too():
 @pytest.mark.parametrize("limit", ["states", "seconds", "memory_bytes"])
 def test_a_stopped_search_lists_the_goals_and_states_that_it_did_not_reach(limit):
     result = check(Counter(), limits=Limits(**{limit: 0 if limit == "seconds" else 1}))
-    assert str(result).endswith("the search is incomplete")
+    assert str(result).endswith(
+        "the search is incomplete; not checked: can_finish (the search ended early)"
+    )
     assert {one[:2] for one in omitted(result)} == {
         ("goal", "can_finish"),
         ("behaviour", "the remaining states"),
     }
+
+
+class Unbounded(Model):
+    """Its invariant is true, and its liveness properties are false."""
+
+    processes = (0,)
+
+    def initial_states(self):
+        return [(0,)]
+
+    def actions(self, process, state):
+        return ["count"]
+
+    def act(self, process, state, action):
+        return Outcome(state=state + 1)
+
+    def properties(self):
+        return [Property(name="natural", over=(AnyState(),), predicate=lambda s: s >= 0)]
+
+    def goals(self):
+        return [Eventually(name=f"at_{n}", reached=lambda s: False, once=True) for n in range(5)]
+
+
+@pytest.mark.parametrize("details", [False, True])
+@pytest.mark.parametrize("model", [Unbounded(), RaftModel(parse_setup("--terms 2"))])
+def test_a_stopped_search_says_of_nothing_that_it_holds(model, details):
+    printed = summary(check(model, limits=Limits(states=50)), details=details)
+    assert not re.search(r"\bholds?\b|NEVER FIRED|stays possible", printed)
+    assert all(goal.name in printed.splitlines()[-1] for goal in model.goals())
+
+
+def test_the_summary_counts_only_the_properties_of_the_model():
+    assert "2 of 2 properties hold" in summary(check(Counter()))
 
 
 def test_a_state_constraint_is_in_the_scope():
