@@ -7,7 +7,7 @@ import time
 
 from model_check.cli.theorem_report import Report, Verdict
 from model_check.raft.proof.prover import Solver
-from model_check.raft.proof.sessions.exactly_once import LIMITS, NAME, STATEMENT, Explored, explore
+from model_check.raft.proof.sessions.at_most_once import LIMITS, NAME, STATEMENT, Explored, explore
 
 
 def run(options: argparse.Namespace, solve: Solver) -> int:

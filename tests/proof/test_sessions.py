@@ -16,11 +16,12 @@ from impl.consensus import sessions
 from model_check.cli.command_line import main
 from model_check.cli.prove_sessions import verdict_of
 from model_check.raft.proof.prover import with_z3
-from model_check.raft.proof.sessions.exactly_once import explore
+from model_check.raft.proof.sessions.at_most_once import explore
 
 
-def test_the_session_table_is_proved(tmp_path) -> None:
+def test_the_session_table_is_proved(tmp_path, capsys) -> None:
     assert main(["prove", "--sessions", "--json", str(tmp_path / "result.json")]) == 0
+    assert capsys.readouterr().out.startswith("at-most-once: proved\n")
     assert json.loads((tmp_path / "result.json").read_text())["complete"]
 
 
@@ -100,7 +101,6 @@ NOT_UNDERSTOOD = {
     ),
     "results are cleared": (STORES, f"session.results.clear(); {STORES}", "attribute clear"),
     "a snapshot omits results": ("dict(s.results))", "{})", "pack has changed"),
-    "nothing is executed": ("if len(session.results) >= MAX_OUTSTANDING:", "if True:", "vacuous"),
 }
 
 
@@ -109,6 +109,30 @@ NOT_UNDERSTOOD = {
 def test_an_edit_that_the_proof_cannot_follow_is_named(verdict_after, name) -> None:
     old, new, reason = NOT_UNDERSTOOD[name]
     assert reason in "\n".join(verdict_after(old, new).doubts)
+
+
+IS_FULL = "len(session.results) >= MAX_OUTSTANDING"
+USELESS = {
+    "every request is refused": (IS_FULL, "True", "a request is executed"),
+    "the limit is reversed": (IS_FULL, IS_FULL.replace(">=", "<="), "a request is executed"),
+    "the limit is 0": ("MAX_OUTSTANDING = 1024", "MAX_OUTSTANDING = 0", "a request is executed"),
+    "each call ends every session": (
+        "self._bytes > MAX_RESULT_BYTES and len(self._sessions) > 1",
+        "self._sessions",
+        "a retry gets the result",
+    ),
+    "only the first request runs": (IS_FULL, "serial > 1", "the next request is executed"),
+    "an empty table evicts": ("        while self._sessions:\n", "        while True:\n", "raises"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", USELESS)
+def test_a_table_that_serves_no_client_is_not_proved(verdict_after, name) -> None:
+    old, new, reason = USELESS[name]
+    doubt = verdict_after(old, new).doubts[0]
+    assert doubt.startswith("a run of the real table")
+    assert reason in doubt
 
 
 @pytest.mark.slow

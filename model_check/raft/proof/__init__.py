@@ -12,7 +12,7 @@ Reading order:
 8. ``refinement``: the check that a concrete step of ``spec.raft`` refines the protocol
 9. ``lemmas_on_concrete_runs``: evaluation of the lemmas on states that ``spec.raft`` reaches
 10. ``symbolic``: refinement for every server, by symbolic execution of ``spec``
-11. ``timing``, ``sessions``: beyond safety: time bounds, and exactly-once execution of requests
+11. ``timing``, ``sessions``: beyond safety: time bounds, and at-most-once execution of requests
 
 ``snapshots``, ``membership`` and ``reads`` extend 2, 3 and 4 with §7, §6 and §8 of the paper.
 ``refinement_mapping``, ``abstraction`` and ``read_refinement`` are the refinement mapping for

@@ -7,5 +7,6 @@ Reading order:
 
 1. ``table``: a symbolic table, which tracks one arbitrary request
 2. ``methods``: the subset of Python in which the methods are written, and its translation
-3. ``exactly_once``: the theorem, its inductive invariant, and the obligations of each path
+3. ``at_most_once``: the theorem, its inductive invariant, and the obligations of each path
+4. ``concrete_run``: a run of the real table, which shows that requests do execute
 """

@@ -17,6 +17,7 @@ from z3 import And, Implies, Not, Or
 from impl.consensus import sessions as server_sessions
 from model_check.raft.proof.logic import Formula
 from model_check.raft.proof.prover import Obligation
+from model_check.raft.proof.sessions.concrete_run import doubts_about
 from model_check.raft.proof.sessions.methods import IterationEnds, Methods
 from model_check.raft.proof.sessions.table import (
     CLIENT,
@@ -37,7 +38,7 @@ from model_check.raft.proof.symbolic.subset.operands import is_special_method, r
 from model_check.raft.proof.symbolic.unsupported import explain, is_unsupported
 from model_check.raft.proof.symbolic.values import Num, z
 
-NAME = "exactly-once"
+NAME = "at-most-once"
 STATEMENT = (
     "In any sequence of calls of the session table, with any evictions, no session number is given "
     "out twice, and each request is executed at most once. Each reply is the result of that "
@@ -45,6 +46,10 @@ STATEMENT = (
     "session is open and the client still awaits it."
 )
 LIMITS = (
+    Limit(
+        "progress",
+        "a request may be refused; that requests execute is checked in one run of the real table",
+    ),
     Limit("requests", "executing a request neither raises an exception nor calls the table"),
     Limit("arguments", "numbers are integers, and skip gets no negative count"),
     Limit("termination", "a call is proved correct if it returns; an exception stops the node"),
@@ -60,8 +65,6 @@ LIMITS = (
     ),
 )
 NOT_EXECUTED = {name: digest for limit in LIMITS for name, digest in limit.not_executed.items()}
-WITNESSES = ("a request is executed", "a retry gets the result", "a late retry gets an error")
-"""What must be possible, or the theorem is vacuous."""
 
 Goals = dict[str, Formula]
 
@@ -139,8 +142,6 @@ def call_request(method: Any) -> Goals:
     is_retry, executes = before.executions == 1, after.executions > before.executions
     is_awaited = And(before.is_open, before.oldest <= SERIAL, oldest <= SERIAL)
     is_result = And(after.executions == 1, reply.term == after.result)
-    cases = executes, And(is_retry, not reply.is_error), And(is_retry, reply.is_error)
-    path().notes["witnesses"] = [And(is_tracked, case) for case in cases]
     is_acknowledged = And(z(arguments["client_id"]) == CLIENT, after.oldest == oldest)
     return {
         "a reply is the result of the execution, or an error without one": Implies(
@@ -180,7 +181,6 @@ def explore(module: ModuleType = server_sessions) -> Explored:
     """Execute the constructor and every public method of the module's ``Sessions``."""
     found, methods = Explored(gaps=list(source_gaps(module))), Methods(module)
     public = [n for n in vars(module.Sessions) if not n.startswith("_") and n not in NOT_EXECUTED]
-    reached = set[str]()
     for name in ("__init__", *public):
         share = Fraction(0)
         for ended in Explorer(partial(execute, methods, name)).paths([()]):
@@ -190,10 +190,9 @@ def explore(module: ModuleType = server_sessions) -> Explored:
                 found.gaps.append("\n".join(explain(ended.error, module.__name__)))
             else:
                 found.obligations += obligations_of(ended, f"{name} {found.paths}")
-                reached.update(witnesses_of(ended))
         if share != 1:
             found.gaps.append(f"only {float(share):.1%} of the paths of {name} were checked")
-    found.gaps += [f"vacuous: on no path {each}" for each in WITNESSES if each not in reached]
+    found.gaps += doubts_about(module.Sessions)
     return found
 
 
@@ -205,13 +204,6 @@ def obligations_of(ended: CompletedPath, name: str) -> Iterator[Obligation]:
     goals = {f"no {type(ended.error).__name__} is raised": FALSE} if ended.error else ended.result
     for lemma, goal in goals.items():
         yield Obligation(NAME, lemma, name, hypotheses, Not(goal))
-
-
-def witnesses_of(ended: CompletedPath) -> Iterator[str]:
-    """Yield the witnesses that a path can reach."""
-    for name, formula in zip(WITNESSES, ended.path.notes.get("witnesses", ()), strict=False):
-        if ended.path.solver.check(formula) == z3.sat:
-            yield name
 
 
 def source_gaps(module: ModuleType) -> Iterator[str]:
@@ -229,5 +221,5 @@ def source_gaps(module: ModuleType) -> Iterator[str]:
         if digest != expected:
             yield (
                 f"{name} has changed, and is not executed: if model_check/raft/proof/sessions/"
-                f"exactly_once.py still describes it, set its digest there to {digest}"
+                f"at_most_once.py still describes it, set its digest there to {digest}"
             )
