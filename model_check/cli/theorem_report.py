@@ -56,6 +56,11 @@ class Report:
     not_tried: Sequence[str] = ()
     """The events that were left out. The theorems then hold only if these are proved too."""
 
+    @property
+    def proved(self) -> str:
+        """What is said of a theorem about which there is no doubt."""
+        return "proved in part" if self.not_tried else "proved"
+
     def publish(self, options: argparse.Namespace) -> int:
         """Print the results, write the JSON if it is wanted, and return the exit code."""
         for verdict in self.verdicts:
@@ -71,8 +76,7 @@ class Report:
 
     def describe(self, verdict: Verdict) -> str:
         """Format a theorem with its status, and the first reasons why it is not proved."""
-        proved = "proved in part" if self.not_tried else "proved"
-        lines = [f"{verdict.name}: {'NOT PROVED' if verdict.doubts else proved}"]
+        lines = [f"{verdict.name}: {'NOT PROVED' if verdict.doubts else self.proved}"]
         lines.append(indent(fill(verdict.statement, 96, break_on_hyphens=False), "    "))
         shown = [*dict.fromkeys(verdict.doubts)][:MAX_SHOWN]
         lines += ["  ! " + doubt.replace("\n", "\n    ") for doubt in shown]
@@ -98,8 +102,8 @@ class Report:
             parts.append("every answer must be unsat")
         else:
             parts = [
-                f"{count} proved, {obligations:,} obligations and {self.paths:,} paths, by "
-                f"{solver_version(options.solver)}, seed {options.seed}, "
+                f"{count} {self.proved}, {obligations:,} obligations and {self.paths:,} paths, "
+                f"by {solver_version(options.solver)}, seed {options.seed}, "
                 f"in {self.seconds:.1f} s of CPU time"
             ]
         if options.mutant:

@@ -3,4 +3,5 @@
 1. ``disk``: durable state, pending writes, and the messages that wait for them
 2. ``sessions``: client sessions, so that a retried command takes effect once (§8)
 3. ``clients``: what clients request and observe (§8)
+4. ``timers``: the limits of the timers, with which the time bounds are proved (§5.6)
 """

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import partial
 from random import Random
 
-from spec.extensions.check_quorum import MAX_MISSED
+from spec.driver.timers import MISSED_AFTER, TOLERATED_SILENCE
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +36,7 @@ class Timing:
     @property
     def missed_after_s(self) -> float:
         """The shortest interval between two heartbeats that count as missed."""
-        return self.election_timeout_s[0] / MAX_MISSED
+        return self.election_timeout_s[0] * MISSED_AFTER
 
     @property
     def longest_heartbeat_s(self) -> float:
@@ -46,7 +46,7 @@ class Timing:
     @property
     def tolerated_silence_s(self) -> float:
         """After a shorter silence, no follower forgets its leader, and no leader steps down."""
-        return (MAX_MISSED - 1) * self.missed_after_s
+        return self.election_timeout_s[0] * TOLERATED_SILENCE
 
     @property
     def tolerated_round_trip_s(self) -> float:

@@ -15,6 +15,7 @@ from impl.consensus.config.memory_budget import (
     needed_for,
 )
 from impl.consensus.config.settings import Settings
+from spec.driver.timers import MISSED_AFTER
 
 LONGEST_USUAL_HEARTBEAT_S = 10.0
 """A heartbeat of this length or more was probably meant in milliseconds."""
@@ -74,7 +75,7 @@ def slow_heartbeat(settings: Settings) -> str:
         return ""
     return (
         f"heartbeat {heartbeat:g}s is more than a third of election-timeout-min, so a short delay "
-        f"can depose the leader: lower it to {timeout / 4:g}s"
+        f"can depose the leader: lower it to {timeout * MISSED_AFTER:g}s"
     )
 
 

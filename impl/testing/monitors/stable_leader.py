@@ -1,7 +1,7 @@
 """Check the theorem that a leader with timely links to one quorum stays leader (proofs.md).
 
-Its condition, H + 2D < 3/4 Tmin, bounds the gaps between the arrivals of heartbeats, and between
-those of responses. The monitor measures these gaps, so it applies again after a fault has ended.
+Its condition on H + 2D bounds the gaps between the arrivals of heartbeats, and between those of
+responses. The monitor measures these gaps, so it applies again after a fault has ended.
 """
 
 from __future__ import annotations

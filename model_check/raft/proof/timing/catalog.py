@@ -20,9 +20,10 @@ from model_check.raft.proof.timing.election import (
 )
 from model_check.raft.proof.timing.election_rule import LEADER, Kind, Local
 from model_check.raft.proof.timing.stable_leader import ELECTED_AT, TERM, L, LeaderStays
-from model_check.raft.proof.timing.system import ME, Action, D
-from model_check.raft.proof.timing.theorem import Case, Theorem, quantified
+from model_check.raft.proof.timing.system import ME, TICK, Action, D
+from model_check.raft.proof.timing.theorem import Case, Theorem, quantified, written
 from model_check.raft.proof.timing.timer_expiry import TimerExpires
+from spec.extensions.check_quorum import MAX_MISSED
 
 THEOREMS = (LeaderStays(), TimeoutComes(), TimeoutWins(), TimerExpires(), WriteCommits())
 
@@ -31,7 +32,8 @@ SYMBOLS = {
     "waits for",
     "Tmin, Tmax": "the shortest and the longest election timeout",
     "H": "the longest interval between a leader's heartbeats",
-    "F": "four times the longest interval between a follower's heartbeat timeouts; at least Tmin",
+    "F": f"{MAX_MISSED} times the longest interval between a follower's heartbeat timeouts; at "
+    "least Tmin",
     "W": "the longest time until new entries are durable; write-commits counts it apart from D",
 }
 
@@ -51,7 +53,12 @@ LIMITS = (
     Limit(
         "timers",
         "the driver fires the election timer between Tmin and Tmax after its last reset, keeps to "
-        "H and F, and leaves Tmin/4 between two heartbeat timeouts that count as missed",
+        f"H and F, and leaves {written(TICK)} between two heartbeat timeouts that count as missed",
+    ),
+    Limit(
+        "replication",
+        "write-commits begins when the leader has sent its entries, and ends when it commits "
+        "them; that it sends them, and that followers learn of the commit, is not examined",
     ),
 )
 

@@ -86,7 +86,7 @@ class Replication:
 class WriteCommits(Theorem):
     """A leader that stays leader sends its new entries, and starts to write them. The rest of a
     quorum has timely links to and from it, and has the entries before them. If the leader appends
-    no more entries meanwhile, it commits these within 2D + W: one round trip and one disk write.
+    no more entries meanwhile, it commits these within {bound}.
     """
 
     name = "write-commits"

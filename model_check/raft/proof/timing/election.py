@@ -68,11 +68,13 @@ class WithoutLeader(ElectionTheorem):
         Local.RESTART.value,
     )
     is_up_to_date = rank(SOURCE) >= rank(ME)
+    links_are_fast: ClassVar[Formula] = 4 * D < T_MIN
+    leaderless_for: ClassVar[Time] = D
 
     def assumptions(self) -> list[Formula]:
         has_best_log = ForAll([k], Implies(is_up(k), would_vote(k, a)))
         return [
-            And(D > 0, 4 * D < T_MIN, T_MIN <= T_MAX, T_MIN <= F),
+            And(D > 0, self.links_are_fast, T_MIN <= T_MAX, T_MIN <= F),
             Implies(has_best_log, is_eligible(a)),
         ]
 
@@ -103,7 +105,8 @@ class WithoutLeader(ElectionTheorem):
         entries = Kind.APPEND, a, b, t
         return super().well_formed(s) | {
             "there is no leader": And(
-                s.role(a) != LEADER, Implies(s.sent(*entries), s.sent_at(*entries) < -D)
+                s.role(a) != LEADER,
+                Implies(s.sent(*entries), s.sent_at(*entries) < -self.leaderless_for),
             ),
             "timers run": And(s.now <= s.deadline(a), s.deadline(a) <= s.now + T_MAX),
             "a candidate has its own vote": Implies(
@@ -199,10 +202,10 @@ def can_win(s: History) -> Formula:
 
 @dataclass(frozen=True)
 class TimeoutComes(WithoutLeader):
-    """A quorum stays up with timely links, the other servers are silent, and 4D < Tmin. Take any
-    state in which no server has been a leader or heard from one in the last D. Within
-    F + 3 Tmax + 5D, a leader is elected or there is a timeout that can win: one after F, of a
-    server in the highest term whose log a quorum would accept.
+    """A quorum stays up with timely links, the other servers are silent, and {links_are_fast}.
+    Take any state in which no server has been a leader or heard from one in the last
+    {leaderless_for}. Within {bound}, a leader is elected or there is a timeout that can win: one
+    after F, of a server in the highest term whose log a quorum would accept.
     """
 
     name = "timeout-comes"
@@ -292,8 +295,8 @@ TIMED_OUT_AT, ALONE_FOR = z3.Reals("timeout_at alone_for")
 
 @dataclass(frozen=True)
 class TimeoutWins(WithoutLeader):
-    """Under the same conditions, a leader is elected within 4D, or two round trips, of that
-    timeout, unless another server's timer is set to expire between 2D before and 4D after it.
+    """Under the same conditions, a leader is elected within {bound} of that timeout, unless
+    another server's timer is set to expire between {before} before and {after} after it.
     """
 
     name = "timeout-wins"

@@ -25,7 +25,7 @@ from model_check.raft.proof.symbolic.obligations import (
     own_part,
     type_obligations,
 )
-from model_check.raft.proof.symbolic.prove_refinement import Proof
+from model_check.raft.proof.symbolic.prove_refinement import AGREED, Proof
 from model_check.raft.proof.symbolic.sequences import Seq
 from model_check.raft.proof.symbolic.server import (
     CHANGES,
@@ -79,7 +79,8 @@ from spec.state import Candidate, Leader
 READ_HELPERS = ("answer_reads", "on_heartbeat_answered")
 """The helper rules that callers skip. Each is proved once to change nothing that matters here."""
 EXCLUDED = ("ChangeMembership", "TransferLeadership", "TimeoutNow")
-TARGETS = (*READ_HELPERS, *(event for event in EVENTS if event not in EXCLUDED))
+TARGETS = (AGREED, *READ_HELPERS, *(event for event in EVENTS if event not in EXCLUDED))
+"""What is executed: the steps, and the helper rules whose contracts they use."""
 
 MEMBERS = Set.known_as(old(IN_FORCE))
 ARBITRARY = State().view(z3.Const("nobody in particular", SERVER))

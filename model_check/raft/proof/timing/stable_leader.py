@@ -29,6 +29,7 @@ from model_check.raft.proof.timing.system import (
     k,
 )
 from model_check.raft.proof.timing.theorem import ElectionTheorem, Lemmas, for_missed
+from spec.driver.timers import TOLERATED_SILENCE
 
 L, TERM = z3.Const("leader", SERVER), z3.Int("leader_term")
 H, ELECTED_AT = z3.Reals("H elected_at")
@@ -38,17 +39,19 @@ in_quorum = z3.Function("in_quorum", SERVER, BOOL)
 @dataclass(frozen=True)
 class LeaderStays(ElectionTheorem):
     """A leader is elected in the highest term; no server has timed out in that term, and no timer
-    is set to expire within D. The leader and the rest of one quorum stay up, with timely links to
-    and from it. If H + 2D < 3/4 Tmin, it stays leader for ever and no higher term begins, whatever
-    happens to the other servers and links.
+    is set to expire within {quiet_for}. From then on, the leader and the rest of one fixed quorum
+    stay up without a restart, with timely links to and from it. If {silence} < {limit}, it stays
+    leader for ever and no higher term begins, whatever happens to the other servers and links.
     """
 
     name = "leader-stays"
-    limit: Time = 3 * T_MIN / 4
+    quiet_for: Time = D
+    silence: Time = H + 2 * D
+    limit: Time = z3.RealVal(TOLERATED_SILENCE) * T_MIN
 
     def assumptions(self) -> list[Formula]:
         return [
-            And(D > 0, H > 0, self.limit > H + 2 * D),
+            And(D > 0, H > 0, self.silence < self.limit),
             And(in_quorum(L), Exists([k], And(in_quorum(k), k != L))),
             Implies(in_quorum(k), is_up(k)),
         ]
@@ -81,7 +84,7 @@ class LeaderStays(ElectionTheorem):
         nobody_times_out = And(
             Not(pre_vote_began(s)),
             Implies(s.term(a) == TERM, Not(s.pre_votes(a, b))),
-            s.deadline(a) > s.now + D,
+            s.deadline(a) > s.now + self.quiet_for,
         )
         return [
             *self.well_formed(s).values(),

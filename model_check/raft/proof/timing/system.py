@@ -29,7 +29,7 @@ from model_check.raft.proof.timing.election_rule import (
     View,
     may_always_send,
 )
-from spec.extensions.check_quorum import MAX_MISSED
+from spec.driver.timers import MISSED_AFTER
 
 Time: TypeAlias = Any
 Field: TypeAlias = Callable[..., Any]
@@ -37,7 +37,7 @@ SERVER, INT, REAL, BOOL = z3.DeclareSort("Server"), z3.IntSort(), z3.RealSort(),
 
 D, T_MIN, T_MAX = z3.Reals("D Tmin Tmax")
 """The longest delay on a timely link, and the range of election timeouts."""
-TICK = T_MIN / MAX_MISSED
+TICK = z3.RealVal(MISSED_AFTER) * T_MIN
 """The shortest heartbeat interval that counts as missed."""
 is_up = z3.Function("is_up", SERVER, BOOL)
 """The servers that take part. The others take no step, and none of their messages arrives."""

@@ -7,6 +7,7 @@ the runs in which it has not happened yet.
 from __future__ import annotations
 
 import inspect
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -46,7 +47,11 @@ class Case:
 
 
 class Theorem(ABC):
-    """A theorem. The docstring of a subclass is its statement, and the methods formalise it."""
+    """A theorem. The docstring of a subclass is its statement, and the methods formalise it.
+
+    The docstring contains no number. It names in braces the attributes that the methods use, so
+    that the theorem is printed with the bounds that are proved.
+    """
 
     name: ClassVar[str]
     state: ClassVar[Any]
@@ -59,7 +64,8 @@ class Theorem(ABC):
     @property
     def statement(self) -> str:
         """The theorem in words."""
-        return " ".join((inspect.getdoc(self) or "").split())
+        template = " ".join((inspect.getdoc(self) or "").split())
+        return re.sub(r"\{(\w+)\}", lambda name: written(getattr(self, name[1])), template)
 
     @abstractmethod
     def assumptions(self) -> list[Formula]:
@@ -104,6 +110,11 @@ class Theorem(ABC):
             after = self.invariant(action.after)
             changed = {name: goal for name, goal in after.items() if not goal.eq(before[name])}
             yield Case(self.name, action.name, hypotheses, changed)
+
+
+def written(term: Formula) -> str:
+    """Format a duration, or a condition on durations, such as ``3 Tmax + 5D``."""
+    return str(term).replace("*D", "D").replace("*", " ")
 
 
 def quantified(formulas: Iterable[Formula]) -> list[Formula]:

@@ -37,7 +37,7 @@ ONLY_NEW_VOTES_RESET = "a repeated vote does not reset the election timer"
 @dataclass(frozen=True)
 class TimerExpires(ElectionTheorem):
     """Whatever happens to the other servers and the links, a server that stays up times out within
-    2 Tmax, unless its term rises, it leads, or it hears from the leader of its term.
+    {bound}, unless its term rises, it leads, or it hears from the leader of its term.
     """
 
     name = "timer-expires"
