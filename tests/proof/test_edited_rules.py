@@ -179,6 +179,7 @@ RULE_EDITS = {
             "def initial_reads(",
             "def replace(old, **new):\n    return old\ndef initial_reads(",
         ),
+        ("leases", "from spec._util.fast_replace import replace\n", ""),
     ),
 }
 """For each edit: an event whose proof it breaks, the reason, and its replacements."""

@@ -19,7 +19,8 @@ Reading order:
     ``driver_obligations``: those about snapshot data, durable_index and responses
 14. ``progress_ranking``: ranking functions: round trips lead to a leader and a committed log
 15. ``sources``: the source of the rules, and the definitions that each step may use
-16. ``gaps``: the parts of edited rules that the proof would miss, which leave it open
+16. ``module_syntax``: what a module of the rules may have outside the bodies of its functions;
+    ``gaps``: that, and the other parts of edited rules that the proof would miss, leave it open
 17. ``prove_refinement``: proves the obligations of every path with a solver, in several processes
 18. ``concretize``: a small concrete counterexample for an unproved path
 19. ``covered_events``: which events are covered, and which functions they use

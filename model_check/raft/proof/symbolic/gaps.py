@@ -9,6 +9,7 @@ from types import FunctionType, ModuleType
 
 from model_check.raft.mutants import Mutant, modules
 from model_check.raft.proof.symbolic.contracts import PARAMETERS
+from model_check.raft.proof.symbolic.module_syntax import syntax_gaps
 from model_check.raft.proof.symbolic.schema import type_gaps
 from model_check.raft.proof.symbolic.scope import NOT_EXECUTED, excluded_by
 from model_check.raft.proof.symbolic.sources import digest, rule_modules
@@ -22,6 +23,8 @@ REPLACED = {"replace": replace, "IndexOf": IndexOf}
 
 def gaps(profile: str, mutant: Mutant | None) -> list[str]:
     """Return each part of these rules that the proof neither covers nor excludes on purpose."""
+    if unlisted := syntax_gaps(mutant):  # the other checks rely on what the modules declare
+        return unlisted
     copies = modules(mutant) if mutant else {}
     rules = {name: copies.get(name) or importlib.import_module(name) for name in rule_modules()}
     excluded = excluded_by(PROFILES[profile]) if profile in PROFILES else []

@@ -265,9 +265,7 @@ def _field_gaps(kind: type, modelled: Fields) -> Iterator[str]:
         yield f"{kind.__name__}.{name} is missing"
     for field in fields(kind):
         place, annotation = f"{kind.__name__}.{field.name}", declared(kind)[field.name]
-        if not (field.init and field.compare):
-            yield f"{place} is left out of its constructor or of comparisons"
-        elif field.name in modelled:
+        if field.name in modelled:
             known = alternatives(modelled[field.name])
             for other in (each for each in alternatives(annotation) if each not in known):
                 yield f"{place} has no symbolic form for {shown(other)}"

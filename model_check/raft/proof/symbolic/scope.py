@@ -46,6 +46,11 @@ LIMITS = (
         "identity, fencing or replacement",
     ),
     Limit("constants", "the constants of spec have the values that they have in this run"),
+    Limit(
+        "reflection",
+        "no code changes the rules in memory: in spec the syntax for that is a gap, but other "
+        "packages are not read, and the check is no sandbox",
+    ),
     Limit("termination", "a step is proved correct if it ends"),
     Limit(
         "first configuration",
@@ -57,8 +62,8 @@ LIMITS = (
     ),
     Limit(
         "events",
-        "fields have their declared types, a ClientRequest has a command, a TakeSnapshot covers "
-        "only committed entries, and each read has a new ID",
+        "fields have exactly their declared types, a ClientRequest has a command, a TakeSnapshot "
+        "covers only committed entries, and each read has a new ID",
     ),
     Limit(
         "earlier rounds",
@@ -96,7 +101,7 @@ LIMITS = (
         "tuple and dataclasses.replace",
         not_executed={
             "spec.state.IndexOf": "e0670a50697b",
-            "spec._util.persistent_sequence": "651938f36554",
+            "spec._util.persistent_sequence": "8a3f7be294f5",
             "spec._util.fast_replace": "d24ed3e9c9c2",
         },
     ),

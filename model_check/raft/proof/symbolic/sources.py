@@ -6,11 +6,14 @@ import ast
 import importlib
 import inspect
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
-from functools import cache
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache, lru_cache
 from hashlib import sha256
-from types import ModuleType
+from itertools import accumulate, chain
+from pathlib import Path
 
+import spec
 from model_check.raft.mutants import Mutant, patched
 
 DISPATCHERS = ("step", "receive", "receive_extension")
@@ -22,17 +25,58 @@ def source_of(module: str, mutant: Mutant | None = None) -> str:
     return patched(mutant, module) if mutant else inspect.getsource(importlib.import_module(module))
 
 
+@dataclass(frozen=True)
+class File:
+    """A source file of ``spec``."""
+
+    module: str
+    path: str
+    """The path from the folder that holds ``spec``."""
+    tree: ast.Module
+
+
+def files_of_spec(mutant: Mutant | None = None) -> list[File]:
+    """Parse every file of ``spec``, as the mutant has it, whether or not anything imports it."""
+    root, files = Path(spec.__file__).parent, []
+    edited = {patch.module for patch in mutant.patches} if mutant else set()
+    for file in sorted(root.rglob("*.py")):
+        path = file.relative_to(root.parent)
+        if file.stem.isidentifier():  # not the lock file of an editor
+            module = ".".join(path.with_suffix("").parts).removesuffix(".__init__")
+            source = source_of(module, mutant) if module in edited else file.read_bytes()
+            files.append(File(module, path.as_posix(), _parsed(source, path.as_posix())))
+    return files
+
+
+_parsed = lru_cache(128)(ast.parse)
+
+
+def imported_names(statement: ast.stmt) -> list[str]:
+    """Return the full names that a statement imports; a relative one begins with a dot."""
+    match statement:
+        case ast.Import(names=aliases):
+            return [alias.name for alias in aliases]
+        case ast.ImportFrom(module=module, names=aliases, level=level):
+            return [f"{'.' * level}{module or ''}.{alias.name}" for alias in aliases]
+        case _:
+            return []
+
+
+def imported_by(first: str, files: Sequence[File]) -> list[str]:
+    """Return a module, and the modules and packages of ``spec`` that importing it runs."""
+    known, found = {file.module for file in files}, [first]
+    for module in found:
+        statements = (each for file in files if file.module == module for each in file.tree.body)
+        for name in (module, *chain.from_iterable(map(imported_names, statements))):
+            with_packages = accumulate(name.split("."), "{}.{}".format)
+            found += [each for each in with_packages if each in known and each not in found]
+    return found
+
+
 @cache
 def rule_modules() -> tuple[str, ...]:
-    """Return ``spec.raft`` and the modules of ``spec`` that it uses, directly or not."""
-    found = ["spec.raft"]
-    for module in found:
-        for value in vars(importlib.import_module(module)).values():
-            is_module = isinstance(value, ModuleType)
-            home = value.__name__ if is_module else str(getattr(value, "__module__", ""))
-            if home.startswith("spec.") and home not in found:
-                found.append(home)
-    return tuple(found)
+    """Return ``spec.raft``, and the modules and packages of ``spec`` that importing it runs."""
+    return tuple(imported_by("spec.raft", files_of_spec()))
 
 
 def names_bound_by(statement: ast.stmt) -> list[str]:
@@ -64,16 +108,25 @@ def digest(name: str, mutant: Mutant | None = None) -> str:
 
 def digest_of(source: str, statements: Iterable[ast.stmt]) -> str:
     """Return a digest of some statements of a source, without docstrings and comment lines."""
-    numbers = set[int]()
+    numbers, text = set[int](), source.encode().split(b"\n")
     for statement in statements:
         for part in (statement, *getattr(statement, "decorator_list", ())):
             numbers.update(_lines_of(part))
         for node in ast.walk(statement):
             if isinstance(node, ast.Expr) and is_docstring(node):
-                numbers.difference_update(_lines_of(node))
-    lines = [line for number, line in enumerate(source.split("\n"), 1) if number in numbers]
+                _blank_out(node, text)
+    lines = [line.decode() for number, line in enumerate(text, 1) if number in numbers]
     code = [line for line in lines if line.strip() and not line.strip().startswith("#")]
     return sha256("\n".join(code).encode()).hexdigest()[:12]
+
+
+def _blank_out(node: ast.stmt, lines: list[bytes]) -> None:
+    """Overwrite a statement with spaces. Another one that shares a line with it stays."""
+    for number in _lines_of(node):
+        line = lines[number - 1]
+        start = node.col_offset if number == node.lineno else 0
+        end = node.end_col_offset if number == node.end_lineno else len(line)
+        lines[number - 1] = line[:start] + b" " * len(line[start:end]) + line[end:]
 
 
 def _lines_of(node: ast.stmt | ast.expr) -> range:

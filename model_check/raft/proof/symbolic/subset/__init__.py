@@ -2,7 +2,8 @@
 
 A rule never operates on a symbolic value itself. Its source is translated so that each operation
 calls a function of this package, which lists the operands that it understands. All other syntax,
-names and operands raise ``Unsupported``, which leaves the proof open and names the line.
+names and operands raise ``Unsupported``, which leaves the proof open and names the line. What a
+module may have outside the bodies of its functions is listed in ``module_syntax``.
 
 Statements
     ``return``, ``if``, ``assert``, ``pass``, and assignment to local names, also with unpacking.
@@ -14,9 +15,9 @@ Expressions
     displays of tuples, lists and sets, and comprehensions. ``is`` only with ``None``, ``True`` and
     ``False``.
 Global names
-    Functions and modules of ``spec``, frozen dataclasses without special methods, ``NewType``,
-    immutable constants, ``replace``, ``IndexOf.of``, ``assert_never``, and the built-ins of
-    ``names.BUILTINS``. So no rule can keep state between steps.
+    Functions, modules and records of ``spec``, ``NewType``, immutable constants, ``replace``,
+    ``IndexOf.of``, ``assert_never``, and the built-ins of ``names.BUILTINS``. So no rule can keep
+    state between steps.
 Values
     Numbers and server IDs have ``+ - *``, ``//`` and ``%`` by a positive constant, and comparisons.
     Sets of servers have ``in | & - ^``, comparisons, ``len``, ``min`` and ``max``. The entries of a

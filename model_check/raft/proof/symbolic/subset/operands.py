@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import MISSING, fields, is_dataclass
+from dataclasses import fields, is_dataclass
 from functools import cache
 from types import FunctionType
 from typing import Any, NoReturn
@@ -12,7 +12,7 @@ from model_check.raft.proof.symbolic.pending_reads import Earlier, Requests
 from model_check.raft.proof.symbolic.records import Record
 from model_check.raft.proof.symbolic.sequences import Many, Numbers, Seq, Table
 from model_check.raft.proof.symbolic.values import Data, Id, Members, Num, Payload, Set
-from spec.state import Command, Configuration, NoOp, Read, RequestId
+from spec.state import Command, Configuration, IndexOf, NoOp, Read, RequestId
 
 NUMBERS = frozenset({int, bool, Num, Id})
 SEQUENCES = frozenset({tuple, list})
@@ -111,48 +111,25 @@ def record_class(value: Any) -> type | None:
 
 @cache
 def field_names(kind: type) -> frozenset[str] | None:
-    """Return the fields of a dataclass of ``spec``, or ``None`` for any other class.
+    """Return the fields of a record of ``spec``, or ``None`` for any other class.
 
-    Raise ``Unsupported`` for a dataclass whose instances are more than their fields.
+    ``module_syntax`` has checked that a record is no more than its fields.
     """
-    if not (kind.__module__.startswith("spec.") and is_dataclass(kind)):
+    if kind is IndexOf or not (kind.__module__.startswith("spec.") and is_dataclass(kind)):
         return None
-    if problem := why_not_plain(kind):
-        instead = "use a frozen dataclass with only fields, and functions beside it"
-        raise Unsupported(f"the class {kind.__name__} {problem}", instead)
     return frozenset(field.name for field in fields(kind))
 
 
-def why_not_plain(kind: Any) -> str:
-    """Return how a dataclass differs from an immutable record that is compared by its fields."""
-    declared = kind.__dataclass_params__
-    if type(kind) is not type or not (declared.frozen and declared.eq and declared.init):
-        return "is not frozen, or is not created and compared field by field"
-    for base in kind.__mro__[:-1]:
-        if not is_dataclass(base):
-            return f"inherits from {base.__name__}"
-        for name, member in vars(base).items():
-            if is_special_method(name, member):
-                return f"defines {name}"
-    for field in fields(kind):
-        has_default = field.default is not MISSING
-        if not (field.init and field.compare and field.default_factory is MISSING):
-            return f"treats its field {field.name} specially"
-        if has_default and not is_constant(field.default):
-            return f"has a default for {field.name} that is not an immutable constant"
-    return ""
-
-
-HARMLESS = frozenset({"__repr__", "__str__", "__annotate__", "__annotate_func__"})
-"""Special methods that no operation of the subset calls."""
+HARMLESS = frozenset(
+    {"__repr__", "__str__", "__annotate__", "__annotate_func__", "__dict__", "__weakref__"}
+)
+"""Special members that no operation of the subset calls."""
 
 
 def is_special_method(name: str, member: object) -> bool:
-    """Return whether a member of a class is a special method that ``dataclass`` did not write."""
-    function = getattr(member, "__func__", None) or getattr(member, "fget", member)
-    if type(function) is not FunctionType or not name.startswith("__") or name in HARMLESS:
-        return False
-    return function.__code__.co_filename != "<string>" and function.__module__ != "dataclasses"
+    """Return whether Python may call a member of a class by itself, whatever wraps that member."""
+    is_method = callable(member) or hasattr(member, "__get__")
+    return is_method and name.startswith("__") and name not in HARMLESS
 
 
 def is_constant(value: object) -> bool:

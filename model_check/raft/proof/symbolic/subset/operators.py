@@ -59,9 +59,7 @@ def is_true(value: Any) -> bool:
 
 def is_record(value: Any) -> bool:
     """Return whether a value is an instance of a plain dataclass."""
-    if type(value) is Payload:
-        return all(field_names(kind) is not None for kind in PAYLOADS)
-    return record_class(value) is not None
+    return type(value) is Payload or record_class(value) is not None
 
 
 def is_equal(a: Any, b: Any) -> bool:
