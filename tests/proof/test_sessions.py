@@ -100,6 +100,16 @@ NOT_UNDERSTOOD = {
         "not just created",
     ),
     "results are cleared": (STORES, f"session.results.clear(); {STORES}", "attribute clear"),
+    "a class is changed at import": (
+        "def _size(",
+        "_Session.__post_init__ = lambda self: None\ndef _size(",
+        "is no declaration",
+    ),
+    "a constant changes a class": (
+        "def _size(",
+        "DONE = setattr(_Session, 'unused', 0)\ndef _size(",
+        "is no declaration",
+    ),
     "a snapshot omits results": ("dict(s.results))", "{})", "pack has changed"),
 }
 

@@ -32,6 +32,7 @@ from model_check.raft.proof.sessions.table import (
     number_in,
 )
 from model_check.raft.proof.symbolic.executor import CompletedPath, Explorer, path
+from model_check.raft.proof.symbolic.module_syntax import syntax_gaps
 from model_check.raft.proof.symbolic.scope import Limit
 from model_check.raft.proof.symbolic.sources import digest_of, names_bound_by
 from model_check.raft.proof.symbolic.subset.operands import is_special_method, refuse
@@ -206,8 +207,23 @@ def obligations_of(ended: CompletedPath, name: str) -> Iterator[Obligation]:
         yield Obligation(NAME, lemma, name, hypotheses, Not(goal))
 
 
+def is_declaration(statement: ast.stmt) -> bool:
+    """Return whether a statement of the table's module only gives a name to something."""
+    match statement:
+        case ast.Import() | ast.ImportFrom() | ast.Expr(ast.Constant()):
+            return True
+        case ast.FunctionDef(decorator_list=[]) | ast.ClassDef(decorator_list=[]):
+            return True
+        case ast.Assign([ast.Name()]) | ast.AnnAssign(ast.Name()):
+            calls = (node for node in ast.walk(statement) if isinstance(node, ast.Call))
+            return all(ast.unparse(call.func) == "Failure" for call in calls)
+        case _:
+            return False
+
+
 def source_gaps(module: ModuleType) -> Iterator[str]:
     """Yield the ways in which the code that is not executed differs from what is assumed."""
+    yield from syntax_gaps()
     table = module.Sessions
     if type(table) is not type or table.__bases__ != (object,):
         yield "Sessions has a base class or a metaclass"
@@ -215,6 +231,9 @@ def source_gaps(module: ModuleType) -> Iterator[str]:
         if name != "__init__" and is_special_method(name, member):
             yield f"Sessions defines {name}"
     source = inspect.getsource(module)
+    for statement in ast.parse(source).body:
+        if not is_declaration(statement):
+            yield f"line {statement.lineno} of {module.__name__} is no declaration"
     definitions = Methods(module).definitions_in(ast.parse(source))
     for name, expected in NOT_EXECUTED.items():
         digest = digest_of(source, [each for each in definitions if name in names_bound_by(each)])
