@@ -1,7 +1,8 @@
 """``--variant`` tells safe changes to the rules from unsafe ones.
 
 Each file in ``variants/`` has patches to ``spec/``, the right ``result``, and some properties that
-must be reported to fail. The tests apply the patches to a copy, as a user would.
+must be reported to fail. The tests apply the patches to a copy, as a user would. If the answer
+comes late, ``rung`` names the required rung that gives it, and only the long test runs the others.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from model_check.raft.property_tiers import TIERS
 from model_check.raft.servers import RULES
 from model_check.raft.setup import FEATURES
 from model_check.raft.variant.climb import Climb
-from model_check.raft.variant.ladder import EXTENSIONS, SMALL, Need, Rung, bounds, ladder
+from model_check.raft.variant.ladder import BASIC, Need, Rung, bounds, ladder
 from model_check.runs.stepper import Stepper
 from tests.support.doc_runner import ROOT
 
@@ -39,7 +40,14 @@ EXIT_CODES = {"safe": 0, "inconclusive": 3, "unsafe": 12, "dead end": 14}
 TINY = Rung("tiny", bounds(2, 2, 1))
 FIRST_RUNGS_ONLY = """
 from model_check.raft.variant import ladder
-ladder.SMALL, ladder.LARGE = ladder.SMALL[:4], ()
+ladder.BASIC, ladder.EXTENSIONS, ladder.LARGE = ladder.BASIC[:4], (), ()
+"""
+ONE_REQUIRED_RUNG = """
+from model_check.cli import variant
+whole = variant.ladder
+variant.ladder = lambda *given: [
+    rung for rung in whole(*given) if (rung.purpose, rung.need.name) == ({!r}, "REQUIRED")
+]
 """
 
 
@@ -71,6 +79,10 @@ def climbs_every_rung(name):
     return VARIANTS[name]["result"] != "unsafe"
 
 
+def takes_minutes(name):
+    return climbs_every_rung(name) or "rung" in VARIANTS[name]
+
+
 @pytest.mark.parametrize("name", VARIANTS)
 def test_the_patches_of_a_variant_apply(name):
     assert edited_files(name)
@@ -79,7 +91,7 @@ def test_the_patches_of_a_variant_apply(name):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    [pytest.param(n, marks=pytest.mark.long if climbs_every_rung(n) else ()) for n in VARIANTS],
+    [pytest.param(n, marks=pytest.mark.long if takes_minutes(n) else ()) for n in VARIANTS],
 )
 def test_a_variant_gets_its_answer(name, tmp_path):
     assert_answer(name, tmp_path)
@@ -89,6 +101,18 @@ def test_a_variant_gets_its_answer(name, tmp_path):
 @pytest.mark.parametrize("name", [*filter(climbs_every_rung, VARIANTS)])
 def test_a_variant_that_is_not_unsafe_gets_its_answer_on_the_first_rungs(name, tmp_path):
     assert_answer(name, tmp_path, FIRST_RUNGS_ONLY)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name in VARIANTS if "rung" in VARIANTS[name]])
+def test_a_variant_that_breaks_an_extension_is_refuted_by_a_required_rung(name, tmp_path):
+    assert_answer(name, tmp_path, ONE_REQUIRED_RUNG.format(VARIANTS[name]["rung"]))
+
+
+@pytest.mark.slow
+def test_the_membership_bug_of_2015_is_refuted_by_a_required_rung():
+    rungs = [r for r in ladder() if r.need is Need.REQUIRED and "single-server" in r.flags]
+    assert Climb(rules=load(find("B51"))).run(rungs).result == "unsafe"
 
 
 @pytest.mark.slow
@@ -110,19 +134,18 @@ def test_the_ladder_passes_no_unsafe_mutant_even_without_its_known_bounds(name):
 
 @pytest.mark.slow
 def test_a_variant_whose_worst_failure_is_an_exception_gets_a_counterexample():
-    answers = (Climb(rules=load(find("X09"))).run([rung]) for rung in SMALL)
+    answers = (Climb(rules=load(find("X09"))).run([rung]) for rung in BASIC)
     assert any(answer.worst and answer.worst.failed.name == "no_exception" for answer in answers)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["B28", "X10"])
 def test_a_scenario_exposes_bugs_that_need_five_servers_and_three_terms(name):
-    answer = Climb(rules=load(find(name))).run([rung for rung in SMALL if rung.scenario])
+    answer = Climb(rules=load(find(name))).run([rung for rung in BASIC if rung.scenario])
     assert answer.worst.failed.name == "match_index_truthful"
 
 
-def test_every_extension_has_rungs_and_raft_allows_their_scenarios():
-    assert EXTENSIONS.keys() == set(FEATURES)
+def test_raft_allows_the_scenarios_of_the_ladder():
     for rung in (rung for rung in ladder(FEATURES, "server") if rung.scenario):
         run = Stepper(RaftModel(rung.setup), properties=[])
         play(parse("", rung.scenario), lambda _, run=run: run)
@@ -132,6 +155,39 @@ def test_every_extension_has_rungs_and_raft_allows_their_scenarios():
 def test_given_bounds_are_passed_on_unchanged():
     for flags in (mutant.flags for mutant in every()):
         assert parse_flags(as_text(flags)) == flags
+
+
+@pytest.fixture
+def required(tmp_path):
+    """Return a function that lists the searches on which the answer of ``--variant`` depends."""
+
+    def run(*flags):
+        file = tmp_path / "out.json"
+        assert main(["--variant", "--max-seconds", "0.001", "--json", str(file), *flags]) == 3
+        searches = json.loads(file.read_text(encoding="utf-8"))["searches"]
+        return [search["flags"] for search in searches if search["required"]]
+
+    return run
+
+
+def test_every_extension_has_a_required_search(required):
+    assert {name for flags in required() for name in parse_flags(flags).features} == {*FEATURES}
+
+
+def test_no_other_program_such_as_git_is_asked_what_to_search(required, monkeypatch):
+    expected = required()
+    monkeypatch.setattr(subprocess, "Popen", lambda command, **_: pytest.fail(f"ran {command}"))
+    assert required() == expected
+
+
+@pytest.mark.parametrize("flags", ["--profile server", "--profile paper", "--with reads,snapshot"])
+def test_flags_only_add_searches(required, flags):
+    plain = required()
+    assert required(*flags.split())[: len(plain)] == plain
+
+
+def test_a_required_search_stays_required_if_an_optional_rung_has_the_same_bounds(required):
+    assert bounds(3, 2, 1, "--profile server") in required("--profile", "server")
 
 
 @pytest.fixture
@@ -178,10 +234,11 @@ def test_a_search_that_is_cut_off_is_never_called_covered(variant, need, expecte
 
 @pytest.mark.slow
 def test_rules_that_outgrow_the_bounds_end_the_climb(variant):
-    code, out, result = variant("--mutant X23 --max-states 500", SMALL)
+    code, out, result = variant("--mutant X23 --max-states 500", BASIC)
     assert code == 3
     assert "the model does not bound" in out
-    assert sum(search["states"] > 0 for search in result["searches"]) == 1
+    begun = [search["purpose"] for search in result["searches"] if search["states"]]
+    assert begun == ["the mutant's bounds", BASIC[0].purpose]
 
 
 def test_a_time_limit_or_an_interrupt_gives_no_answer(variant):
