@@ -26,6 +26,7 @@ from spec.events import (
     Replicate,
     RetryTimeout,
 )
+from spec.extensions.check_quorum import MAX_MISSED
 from spec.extensions.transfer import transfer_target
 from spec.log import last_index, last_term
 from spec.properties.base import can_commit, can_elect, identical_through, is_no_member, voters
@@ -145,10 +146,12 @@ def commit_asked(live: Live, headroom: Headroom) -> Milestone | None:
     the leader's own term; an older entry may not be committed by itself (§5.4.2). Nothing is
     required of a leader that is transferring leadership and accepts no commands (D3.10), nor of one
     that is not in its configuration: it steps down when that is committed, and may commit nothing
-    further (§6).
+    further (§6). Nor of one that check-quorum may depose at its next heartbeat (D6.2).
     """
     leader = _leader_of_highest_term(live)
     if leader is None or transfer_target(leader) is not None:
+        return None
+    if isinstance(leader.role, Leader) and leader.role.missed + 1 == MAX_MISSED:
         return None
     if leader.server_id not in voters(leader.configuration):
         return None

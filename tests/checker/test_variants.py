@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from model_check import rerun
+from model_check.checker import check
 from model_check.cli.command_line import main
 from model_check.explorer.scenarios import parse, play
 from model_check.raft.flags import as_text
@@ -150,6 +151,12 @@ def test_raft_allows_the_scenarios_of_the_ladder():
         run = Stepper(RaftModel(rung.setup), properties=[])
         play(parse("", rung.scenario), lambda _, run=run: run)
         assert run.steps
+
+
+def test_check_quorum_is_no_dead_end_for_a_variant_that_loses_early_timeouts():
+    setup = Rung("pre-vote", bounds(2, 1, 1, "--with pre-vote")).setup
+    result = check(RaftModel(setup, early_timeouts=False), only=["leader_can_commit"])
+    assert result.result == "exhausted"
 
 
 def test_given_bounds_are_passed_on_unchanged():
