@@ -13,6 +13,6 @@ Reading order:
 9. ``health``      the ``health_conditions`` of a node, readiness, status, metrics and logs
 10. ``backup``     saving and restoring a cluster
 
-``trace_recording`` records a node's events, so that the checker can replay them, and
-``background_free`` returns memory to the system.
+``trace_recording`` records a node's events, so that the checker can replay them.
+``background_free`` returns memory to the system, and ``background_tasks`` restarts failed upkeep.
 """

@@ -118,8 +118,8 @@ KINDS = {
         ready="yes, until clients cannot connect",
     ),
     "settings": Kind(
-        "A file was unusable at the last reload. The node keeps the previous version, but would "
-        "fail to restart.",
+        "A file was unusable at the last reload. The node keeps the previous version, until "
+        "it restarts.",
         ready="yes",
     ),
     "open-access": Kind(

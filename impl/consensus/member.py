@@ -150,7 +150,11 @@ class Member:
         self.run_in_background(self._tick_forever())
 
     def run_in_background(self, work: Coroutine[None, None, None]) -> None:
-        """Run a background task until the member is closed. If it ends early, the member fails."""
+        """Run a background task until the member is closed. If it ends early, the member fails.
+
+        That is right for a task that fences the node or decides its readiness. Wrap any other in
+        ``impl.consensus.background_tasks.restart_on_error``.
+        """
 
         def ended(task: asyncio.Task[None]) -> None:
             if not task.cancelled():

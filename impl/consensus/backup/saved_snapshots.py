@@ -26,7 +26,7 @@ from typing import IO, Annotated
 
 import msgspec
 
-from impl.consensus.storage.files import StorageDamaged, disk_errors, publish
+from impl.consensus.storage.files import StorageDamaged, StorageError, disk_errors, publish
 from impl.consensus.storage.snapshots import chunks_in
 
 FORMAT = 1
@@ -34,6 +34,14 @@ MAX_LINE = 1 << 16
 """The maximum size of a header line, which also bounds the number of members."""
 
 _MAGIC = b"checked-raft saved snapshot "
+_COMPRESSED = {
+    b"\x1f\x8b": "gzip",
+    b"\x28\xb5\x2f\xfd": "zstd",
+    b"\xfd7zXZ": "xz",
+    b"BZh": "bzip2",
+    b"PK\x03\x04": "zip",
+}
+"""The first bytes of the files that the usual compression programs write."""
 _PIECE = 1 << 20
 _Natural = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 _Positive = Annotated[int, msgspec.Meta(ge=1, le=2**62)]
@@ -100,6 +108,8 @@ def verify(path: Path) -> VerifiedSnapshot:
     """Check a file's size and digests. Raises ``StorageDamaged``, naming the corrupt part."""
     whole, contents, size = sha256(), sha256(), 0
     with disk_errors(path), open(path, "rb") as file:
+        if not file.seekable():
+            raise StorageError(f"{path} is a pipe, and cannot be read twice: write it to a file")
         about = _read_head(path, file)
         start = file.tell()
         file.seek(0)
@@ -119,8 +129,13 @@ def verify(path: Path) -> VerifiedSnapshot:
 
 def _read_head(path: Path, file: IO[bytes]) -> SnapshotMetadata:
     first, digest, line = (file.readline(MAX_LINE) for _ in range(3))
+    for magic, program in _COMPRESSED.items():
+        if first.startswith(magic):
+            raise StorageDamaged(f"{path} is compressed with {program}: decompress it first")
     if not first.startswith(_MAGIC):
         raise StorageDamaged(f"{path} is not a saved snapshot, or its first line is damaged")
+    if first.endswith(b"\r\n"):
+        raise StorageDamaged(f"{path} is damaged: its line ends became CRLF; copy it as binary")
     number = first.removeprefix(_MAGIC).removesuffix(b"\n")
     if number != b"%d" % FORMAT:
         written = number[:20].decode(errors="backslashreplace")

@@ -14,7 +14,7 @@ from impl.consensus.config.memory_budget import (
     fitting_quota,
     needed_for,
 )
-from impl.consensus.config.settings import Settings
+from impl.consensus.config.settings import ResolvedSettings, Settings
 from spec.driver.timers import MISSED_AFTER
 
 LONGEST_USUAL_HEARTBEAT_S = 10.0
@@ -55,6 +55,18 @@ def over_budget(settings: Settings) -> str:
         remedy = f"give it more, or lower maxmemory to {fitting >> 20}M"
         return f"with maxmemory {settings.quota >> 20}M {risk}: {remedy}"
     return ""
+
+
+def high_defaults(configuration: ResolvedSettings) -> str:
+    """Return a warning if defaults are too high for the detected memory, or the empty string."""
+    names = ", ".join(name.replace("_", "-") for name in configuration.fitting_defaults())
+    if not names:
+        return ""
+    budget = f"{configuration.settings.budget >> 20}M"
+    return (
+        f"the defaults of {names} allow a heavy load to take more than {budget} of memory: set "
+        f"memory-budget to {budget}, which lowers them"
+    )
 
 
 def probable_mistakes(settings: Settings, max_value: int) -> Iterator[str]:

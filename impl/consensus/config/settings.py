@@ -26,6 +26,7 @@ from impl.consensus.config.address import (
     parse_members,
     whole,
 )
+from impl.consensus.config.files import read_bytes
 from impl.consensus.config.memory_budget import Shares, available_memory, fitting_quota
 from spec.state import ServerId
 
@@ -233,7 +234,8 @@ class Settings:
     memory_budget: Size | None = setting(
         _parse_large_size,
         "memory for the whole node, which lowers the defaults of max-clients, max-client-memory, "
-        "snapshot-bytes and history-bytes as needed (default: the container's or machine's memory)",
+        "snapshot-bytes and history-bytes as needed (default: none; maxmemory then follows the "
+        "container's or machine's memory)",
         None,
     )
     maxmemory: Size | Literal["auto"] = setting(
@@ -408,7 +410,13 @@ class ResolvedSettings:
     """``flag``, ``environment``, ``file`` or ``default`` by the name of the setting."""
 
     def within_budget(self) -> ResolvedSettings:
-        """Lower the defaults that do not fit into a server's memory budget."""
+        """Lower the defaults that do not fit into ``memory-budget``, if that is given."""
+        if self.settings.memory_budget is None:
+            return self
+        return replace(self, settings=replace(self.settings, **self.fitting_defaults()))
+
+    def fitting_defaults(self) -> dict[str, Any]:
+        """Return the defaults that are too high for a server's memory, with values that fit."""
         shares = Shares.of(self.settings.budget)
         limits = {
             "snapshot_bytes": shares.log,
@@ -417,12 +425,11 @@ class ResolvedSettings:
             "max_client_memory": max(shares.clients, 2 * self.settings.max_value),
             "max_clients": shares.max_clients(uses_tls=self.settings.cert is not None),
         }
-        lowered: dict[str, Any] = {
+        return {
             name: limit
             for name, limit in limits.items()
             if self.origin[name] == "default" and limit < getattr(self.settings, name)
         }
-        return replace(self, settings=replace(self.settings, **lowered))
 
     def lines(self) -> tuple[str, ...]:
         """Return one line for each setting, as logged at the start."""
@@ -503,10 +510,7 @@ def read_text(path: Path, description: str) -> str:
 
     Raises ``ConfigError``, whose message starts with ``description``, the file's description.
     """
-    try:
-        data = path.read_bytes()
-    except OSError as error:
-        raise ConfigError(f"{description} {path}: {error.strerror}") from None
+    data = read_bytes(path, description)
     if b"\0" in data:
         raise ConfigError(
             f"{description} {path} is saved as UTF-16 or is not text: save it as UTF-8"

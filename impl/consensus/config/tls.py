@@ -11,17 +11,17 @@ from __future__ import annotations
 import logging
 import re
 import ssl
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
-from datetime import datetime
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 from cryptography import x509
 
 from impl.consensus.config.address import ConfigError
+from impl.consensus.config.files import check_size, in_words, read_bytes, why_not_loaded
 from impl.consensus.config.settings import Settings
 from spec.state import ServerId
 
@@ -126,6 +126,16 @@ class _ListeningContext(ssl.SSLContext):
         return self.current.wrap_bio(*arguments, **options)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Loaded:
+    """What one version of the files contains."""
+
+    accepting: ssl.SSLContext
+    connecting: ssl.SSLContext
+    validities: list[Validity]
+    """The node's own certificate comes first."""
+
+
 class Contexts:
     """The TLS contexts of one port, whose files can be rotated while the node runs.
 
@@ -134,33 +144,53 @@ class Contexts:
     context built from the latest files. A context resumes only its own sessions, so after a reload
     a client falls back to a full handshake, in which its certificate is checked again.
 
-    Raises ``ConfigError``, which names the invalid file.
+    Raises ``ConfigError``, which names the invalid file. The client port does open with files that
+    load but fail their check, since the cluster needs the node's vote all the same.
     """
 
     def __init__(self, files: Files, owner: tuple[str, ServerId] | None = None) -> None:
         self.files = files
         self._owner = owner
         self.server = _ListeningContext(ssl.PROTOCOL_TLS_SERVER)
-        self.reload()
+        self.stamp: list[tuple[int, int, int]] = []
+        """The stamp of the files that last passed their check."""
+        self.defect = ""
+        """Why the files with which the port has opened failed their check."""
+        try:
+            self.reload()
+        except ConfigError as error:
+            if owner is not None:
+                raise
+            self._use(self._load())
+            self.defect = str(error)
 
     def reload(self) -> None:
         """Reload the files for new connections.
 
         If they are invalid, raise ``ConfigError`` and keep the old contexts.
         """
-        stamp = self.files.stamp()
-        accepting = _context(ssl.PROTOCOL_TLS_SERVER, self.files)
-        connecting = _context(ssl.PROTOCOL_TLS_CLIENT, self.files)
-        if self._owner is not None:
-            check_names(self.files.cert, *self._owner)
-            check_accepted(accepting, connecting, self.files)
-        validities = list(_validities(self.files, for_client_port=self._owner is None))
-        accepting.sslobject_class = _MemberHandshake if self._owner else _ClientHandshake
-        self.server.current = accepting
-        self.client = connecting
-        """Used for each new connection to another member."""
+        stamp, loaded = self.files.stamp(), self._load()
+        _check_dates(loaded.validities)
+        if self._owner is None:
+            _check_client_port(self.files)
+        else:
+            _check_member(loaded, self.files, *self._owner)
+        self._use(loaded)
         self.stamp = stamp
-        self.validities = validities
+
+    def _load(self) -> _Loaded:
+        return _Loaded(
+            accepting=_context(ssl.PROTOCOL_TLS_SERVER, self.files),
+            connecting=_context(ssl.PROTOCOL_TLS_CLIENT, self.files),
+            validities=_read_validities(self.files, for_client_port=self._owner is None),
+        )
+
+    def _use(self, loaded: _Loaded) -> None:
+        loaded.accepting.sslobject_class = _MemberHandshake if self._owner else _ClientHandshake
+        self.server.current = loaded.accepting
+        self.client = loaded.connecting
+        """Used for each new connection to another member."""
+        self.validities = loaded.validities
         """The validity periods of everything that this node presents or trusts."""
 
 
@@ -175,37 +205,24 @@ def _context(protocol: int, files: Files) -> ssl.SSLContext:
 
 
 def _load(context: ssl.SSLContext, files: Files) -> None:
+    check_size(files.cert, "certificate")
+    check_size(files.key, "key")
     try:
         context.load_cert_chain(files.cert, files.key, password="")  # never prompt for one
-    except (OSError, ssl.SSLError) as error:
-        reason = _reason(error, files.cert, files.key)
+    except OSError as error:
+        reason = why_not_loaded(error, files.cert, files.key)
         raise ConfigError(
             f"certificate {files.cert} and key {files.key} cannot be used: {reason}"
         ) from None
     if files.cacert is None:
         return
+    if b"BEGIN X509 CRL" in read_bytes(files.cacert, "CA file"):
+        context.verify_flags |= ssl.VerifyFlags.VERIFY_CRL_CHECK_LEAF
     try:
         context.load_verify_locations(files.cacert)
-        if b"BEGIN X509 CRL" in files.cacert.read_bytes():
-            context.verify_flags |= ssl.VerifyFlags.VERIFY_CRL_CHECK_LEAF
-    except (OSError, ssl.SSLError) as error:
-        reason = _reason(error, files.cacert)
+    except OSError as error:
+        reason = why_not_loaded(error, files.cacert)
         raise ConfigError(f"CA file {files.cacert} cannot be used: {reason}") from None
-
-
-def _reason(error: OSError, *paths: Path) -> str:
-    if isinstance(error, ssl.SSLError):
-        for path in paths:
-            content = path.read_bytes()
-            if content[:2] in (BOM_UTF16_LE, BOM_UTF16_BE):
-                return f"{path.name} is saved as UTF-16: save it as UTF-8"
-            if b"ENCRYPTED" in content:
-                return f"{path.name} has a passphrase, and a node cannot prompt: decrypt it"
-        return {
-            "KEY_VALUES_MISMATCH": "the key belongs to another certificate",
-            "NO_CERTIFICATE_OR_CRL_FOUND": "there is no certificate in it",
-        }.get(error.reason or "", error.reason or "it is not a PEM file")
-    return error.strerror or str(error)
 
 
 def for_members(settings: Settings) -> Contexts | None:
@@ -223,24 +240,42 @@ def for_clients(settings: Settings) -> Contexts | None:
     return Contexts(Files(cert=settings.cert, key=settings.key, cacert=settings.cacert))
 
 
-# --- Checks that other members would apply to this node's certificate ---------------------------
+# --- The checks that the other end of a connection would make -----------------------------------
 
 
-def check_names(path: Path, cluster: str, member: ServerId) -> None:
-    """Raise ``ConfigError`` unless the certificate names this member."""
-    wanted = member_name(cluster, member)
-    if wanted not in _uris(_certificates(path)[0]):
+def _check_dates(validities: list[Validity]) -> None:
+    """Raise ``ConfigError`` if the certificate, or what all clients need, is not valid now."""
+    now, own = datetime.now(UTC), validities[0]
+    if now < own.not_before:
+        raise ConfigError(f"{own.description} is not yet valid; is the clock right?")
+    for each in validities:
+        if now > each.not_after and (each is own or each.is_needed_by_clients):
+            raise ConfigError(f"{each.description} has expired; is the clock right?")
+
+
+def _check_member(loaded: _Loaded, files: Files, cluster: str, member: ServerId) -> None:
+    """Raise ``ConfigError`` unless the other members would accept this node as that member."""
+    if not names_member(_shake_hands(loaded.accepting, loaded.connecting, files), cluster, member):
         raise ConfigError(
-            f"certificate {path} does not name this member: its subject alternative names "
-            f"must have the URI {wanted}"
+            f"certificate {files.cert} does not name this member: its subject alternative names "
+            f"must have the URI {member_name(cluster, member)}"
         )
 
 
-def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files: Files) -> None:
-    """Run an in-memory handshake of the node with itself. Raises ``ConfigError`` if it fails.
+def _check_client_port(files: Files) -> None:
+    """Raise ``ConfigError`` unless a client can connect. Which CAs it trusts is not known here."""
+    trusting = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    trusting.check_hostname, trusting.verify_mode = False, ssl.CERT_NONE
+    _shake_hands(_context(ssl.PROTOCOL_TLS_SERVER, replace(files, cacert=None)), trusting, files)
 
-    OpenSSL thereby checks the certificate as other members will: its chain up to the CA, its dates,
-    its revocation, and its key usage as both client and server.
+
+def _shake_hands(
+    accepting: ssl.SSLContext, connecting: ssl.SSLContext, files: Files
+) -> Certificate | None:
+    """Run a handshake in memory, and return what the client has verified. Raises ``ConfigError``.
+
+    OpenSSL thereby checks the type of the key and, if the contexts have a CA, the chain up to it,
+    its dates, its revocation, and its key usage as both client and server.
     """
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     server = accepting.wrap_bio(to_server, to_client, server_side=True)
@@ -254,7 +289,13 @@ def check_accepted(accepting: ssl.SSLContext, connecting: ssl.SSLContext, files:
                 continue
             except ssl.SSLCertVerificationError as error:
                 raise ConfigError(_why_not_accepted(error, usage, files)) from None
+            except ssl.SSLError as error:
+                raise ConfigError(
+                    f"certificate {files.cert} fails a TLS handshake ({in_words(error)}): use a "
+                    "key of type RSA, P-256, P-384, P-521 or Ed25519"
+                ) from None
             del waiting[usage]
+    return client.getpeercert()
 
 
 def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Files) -> str:
@@ -262,13 +303,12 @@ def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Fi
     match error.verify_message:
         case "unsuitable certificate purpose" | "unsupported certificate purpose":
             return (
-                f"certificate {files.cert} lacks {usage} among its extended key usages: members "
-                "need serverAuth and clientAuth, because each connects to the others"
+                f"certificate {files.cert} lacks {usage} among its extended key usages, or "
+                "digitalSignature among its key usages: members need that, serverAuth and "
+                "clientAuth, because each connects to the others"
             )
         case "certificate has expired" | "certificate is not yet valid" as message:
-            return (
-                f"certificate {files.cert}, or one that signed it: {message}; is the clock right?"
-            )
+            return f"a certificate that signed {files.cert}: {message}; is the clock right?"
         case message:
             return (
                 f"certificate {files.cert} is not signed by the CA {files.cacert}, or lacks an "
@@ -276,14 +316,19 @@ def _why_not_accepted(error: ssl.SSLCertVerificationError, usage: str, files: Fi
             )
 
 
-def _certificates(path: Path) -> list[x509.Certificate]:
-    """Return the certificate chain in a file."""
+# --- Validity periods, which the module ``ssl`` does not show -----------------------------------
+
+
+def _read_validities(files: Files, *, for_client_port: bool) -> list[Validity]:
     try:
-        return x509.load_pem_x509_certificates(path.read_bytes())
-    except OSError as error:
-        raise ConfigError(f"certificate {path}: {error.strerror}") from None
-    except ValueError:
-        raise ConfigError(f"certificate {path} is not a PEM certificate") from None
+        return list(_validities(files, for_client_port=for_client_port))
+    except (ValueError, x509.InvalidVersion) as error:
+        names = " or ".join(map(str, filter(None, (files.cert, files.cacert))))
+        raise ConfigError(f"the dates in {names} cannot be read: {error}") from None
+
+
+def _certificates(path: Path) -> list[x509.Certificate]:
+    return x509.load_pem_x509_certificates(read_bytes(path, "certificate"))
 
 
 def _validities(files: Files, *, for_client_port: bool) -> Iterator[Validity]:
@@ -301,7 +346,7 @@ def _validities(files: Files, *, for_client_port: bool) -> Iterator[Validity]:
     for each in newest.values() if for_client_port else chain[1:]:  # any CA may sign for clients
         description = f"authority {each.subject.rfc4514_string()} in {files.cacert}"
         yield _validity(description, each, for_client_port and each is trusted[-1])
-    lists = map(x509.load_pem_x509_crl, _revocations(files.cacert.read_bytes()))
+    lists = map(x509.load_pem_x509_crl, _revocations(read_bytes(files.cacert, "CA file")))
     latest = {each.issuer: each for each in sorted(lists, key=lambda each: each.last_update_utc)}
     for revoked in latest.values():
         if revoked.next_update_utc is not None:
@@ -315,11 +360,3 @@ def _validity(description: str, of: x509.Certificate, is_needed_by_clients: bool
     return Validity(
         description, of.not_valid_before_utc, of.not_valid_after_utc, is_needed_by_clients
     )
-
-
-def _uris(certificate: x509.Certificate) -> list[str]:
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
-    except x509.ExtensionNotFound:
-        return []
-    return names.value.get_values_for_type(x509.UniformResourceIdentifier)

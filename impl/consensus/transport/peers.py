@@ -19,6 +19,7 @@ from typing import Protocol
 
 import msgspec
 
+from impl.consensus.background_tasks import restart_on_error
 from impl.consensus.config.address import Address, ConfigError
 from impl.consensus.transport.connections import Incoming
 from impl.consensus.transport.endpoint import PeerLimits, Security
@@ -152,7 +153,7 @@ class Peers:
         )
         for peer, address in self.addresses.items():
             self.add(peer, address)
-        self._keeper = loop.create_task(self._keep_alive())
+        self._keeper = loop.create_task(restart_on_error("sending keep-alives", self._keep_alive))
 
     def add(self, peer: ServerId, address: Address, *, is_trial: bool = False) -> None:
         """Connect to a new peer, or to one that has moved; see ``Link`` for ``is_trial``."""
@@ -163,7 +164,8 @@ class Peers:
         link = self.links[peer] = Link(self, peer, address, is_trial=is_trial)
         if before is not None and not is_trial:  # the peer's own report may be newer than the log
             link.heard = before.heard
-        self._tasks[peer] = asyncio.get_running_loop().create_task(link.run())
+        connecting = restart_on_error(f"connecting to n{peer}", link.run)
+        self._tasks[peer] = asyncio.get_running_loop().create_task(connecting)
         if before is not None and before.is_open:
             self.on_disconnected(peer)
 

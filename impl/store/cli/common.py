@@ -21,6 +21,7 @@ import click
 from impl import errors
 from impl.client.failover import Failover, Unreachable
 from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.files import check_size, password_defect, why_not_loaded
 from impl.consensus.config.settings import read_password
 from impl.consensus.health_conditions import printable
 
@@ -184,12 +185,19 @@ def connection_options(command: Callable[..., None]) -> Callable[..., None]:
                 endpoints=tuple(Address.parse(part.strip()) for part in endpoints.split(",")),
                 tls=tls_context(tls_cacert, tls_cert, tls_key),
                 has_certificate=tls_cert is not None,
-                password=read_password(tls_password_file).encode() if tls_password_file else None,
+                password=_password_in(tls_password_file) if tls_password_file else None,
                 timeout_s=timeout,
             )
         command(access=access, **others)
 
     return reduce(lambda found, option: option(found), reversed(_ACCESS), with_access)
+
+
+def _password_in(file: Path) -> bytes:
+    password = read_password(file)
+    if defect := password_defect(file, password):
+        click.echo(f"warning: {defect}", err=True)
+    return password.encode()
 
 
 @contextmanager
@@ -250,17 +258,20 @@ def tls_context(cacert: Path | None, cert: Path | None, key: Path | None) -> ssl
         raise ConfigError("--cert and --key must be given together")
     if cacert is None and cert is None:
         return None
+    for option, path in ("--cacert", cacert), ("--cert", cert), ("--key", key):
+        if path is not None:
+            check_size(path, option)
     try:
         context = ssl.create_default_context(cafile=cacert)
-    except OSError:
-        raise ConfigError(f"--cacert: there is no certificate in {cacert}") from None
+    except OSError as error:
+        reason = why_not_loaded(error, *filter(None, [cacert]))
+        raise ConfigError(f"--cacert: there is no certificate in {cacert}: {reason}") from None
     # Since Python 3.13 the default rejects a CA from plain `openssl req -x509`, which nodes accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    try:
-        if cert is not None:
+    if cert is not None and key is not None:
+        try:
             context.load_cert_chain(cert, key)
-    except OSError:
-        raise ConfigError(
-            f"--cert {cert} and --key {key} are not a matching certificate and key"
-        ) from None
+        except OSError as error:
+            reason = why_not_loaded(error, cert, key)
+            raise ConfigError(f"--cert {cert} and --key {key} cannot be used: {reason}") from None
     return context

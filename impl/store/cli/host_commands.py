@@ -19,9 +19,11 @@ import uvloop
 from impl.consensus.background_free import map_large_blocks
 from impl.consensus.config.address import ConfigError
 from impl.consensus.config.dev_certificates import make_development_certificates
+from impl.consensus.config.files import password_defect
 from impl.consensus.config.mistakes import (
     check_addresses,
     check_budget,
+    high_defaults,
     open_access,
     over_budget,
     probable_mistakes,
@@ -100,23 +102,29 @@ def prepare_process() -> None:
     map_large_blocks()
 
 
-def _checked(read: Callable[[], ResolvedSettings]) -> ResolvedSettings:
-    """Read the settings and the files that they name, or end the command with exit code 2."""
+def _checked(read: Callable[[], ResolvedSettings]) -> tuple[ResolvedSettings, list[str]]:
+    """Read the settings and the files that they name, or end the command with exit code 2.
+
+    Also return warnings: what an operator should know about settings with which a node does start.
+    """
     with usage():
         configuration = read()
         settings = configuration.settings
         check_addresses(settings)
         check_budget(settings)
-        for_members(settings), for_clients(settings)
-        if settings.password_file is not None:
-            read_password(settings.password_file)
-    return configuration
-
-
-def _warnings(settings: Settings) -> list[str]:
-    """Return what an operator should know about settings with which a node does start."""
-    risks = filter(None, [open_access(settings), over_budget(settings), slow_heartbeat(settings)])
-    return [*probable_mistakes(settings, MAX_VALUE_BYTES), *risks]
+        ports = for_members(settings), for_clients(settings)
+        defects = [contexts.defect for contexts in ports if contexts]
+        if (file := settings.password_file) is not None:
+            defects.append(password_defect(file, read_password(file)))
+    warnings = (
+        *probable_mistakes(settings, MAX_VALUE_BYTES),
+        *defects,
+        open_access(settings),
+        over_budget(settings),
+        high_defaults(configuration),
+        slow_heartbeat(settings),
+    )
+    return configuration, [warning for warning in warnings if warning]
 
 
 @click.command("serve")
@@ -134,11 +142,11 @@ def serve_command(config: Path | None, **flags: str | None) -> None:
     def read() -> ResolvedSettings:
         return configure(flags, os.environ, config).within_budget()
 
-    configuration = _checked(read)
+    configuration, warnings = _checked(read)
     settings = configuration.settings
     start_logging(settings.member, settings.log_format, settings.log_level)
     logging.getLogger("impl.admin.settings").info("settings: %s", "; ".join(configuration.lines()))
-    for warning in _warnings(settings):
+    for warning in warnings:
         logging.getLogger("impl.admin.settings").warning("%s", warning)
     prepare_process()
     try:
@@ -166,10 +174,10 @@ def config_check(config: Path | None, **flags: str | None) -> None:
 
     Exit code 2 means an invalid setting, or a probable mistake about which `serve` only warns.
     """
-    configuration = _checked(lambda: configure(flags, os.environ, config).within_budget())
+    configuration, warnings = _checked(lambda: configure(flags, os.environ, config).within_budget())
     for line in configuration.lines():
         click.echo(line)
-    for warning in _warnings(configuration.settings):
+    for warning in warnings:
         click.echo(f"warning: {warning}", err=True)
     if any(probable_mistakes(configuration.settings, MAX_VALUE_BYTES)):
         raise SystemExit(click.UsageError.exit_code)

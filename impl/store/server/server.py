@@ -11,19 +11,22 @@ import secrets
 import signal
 import socket
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
 from functools import partial
 from itertools import count
+from pathlib import Path
 from typing import Any
 
 from aiohttp.web import AppRunner
 
+from impl.consensus.background_tasks import restart_on_error
 from impl.consensus.backup.snapshot_download import Exports
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.config import tls
 from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.files import password_defect
 from impl.consensus.config.mistakes import open_access
 from impl.consensus.config.settings import Settings, read_password
 from impl.consensus.health.checks import check_certificates, check_clients, check_memory
@@ -85,6 +88,8 @@ class StoreServer:
         self._loop = asyncio.get_running_loop()
         self._failure: asyncio.Future[str] = self._loop.create_future()
         self._tls = (tls.for_members(settings), tls.for_clients(settings))
+        ports = zip(("member certificates", "client certificates"), self._tls, strict=True)
+        self._certificates = {subject: contexts for subject, contexts in ports if contexts}
         self._unusable: dict[str, str] = {}
         """The error for each item that could not be reloaded."""
         self._is_stopping = False
@@ -165,7 +170,7 @@ class StoreServer:
 
     @property
     def _validities(self) -> list[tls.Validity]:
-        return [validity for contexts in self._tls if contexts for validity in contexts.validities]
+        return [validity for each in self._certificates.values() for validity in each.validities]
 
     def _problems(self) -> Iterator[Problem]:
         """Yield the health conditions that only a server has."""
@@ -176,7 +181,7 @@ class StoreServer:
         yield from check_memory(self._store.used_bytes, self._store.quota)
         yield from check_certificates(self._validities, self.node.clock.wall_ms())
         for error in self._unusable.values():
-            text = f"the next start would fail: {error}; correct it, and send SIGHUP"
+            text = f"{error}; correct it before the next start, and send SIGHUP"
             yield Problem(kind="settings", text=text)
         yield from check_clients(self.listener.saturation, self._settings.max_clients)
 
@@ -194,10 +199,7 @@ class StoreServer:
         scheme = "rediss" if contexts else "redis"
         log.info("serving %s://%s", scheme, self._settings.listen_clients)
         notify_systemd("READY=1")
-        self.member.run_in_background(self.administration.announce_addresses())
-        self.member.run_in_background(correct_clock(self.node))
-        if any(self._tls):
-            self.member.run_in_background(self._watch_certificates())
+        self._start_upkeep()
         stopping = self._loop.create_task(stop.wait())
         ends: list[asyncio.Future[Any]] = [stopping, self._failure]
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
@@ -212,6 +214,17 @@ class StoreServer:
         self.exports.close()
         await self.member.close()
         return failure
+
+    def _start_upkeep(self) -> None:
+        """Start the background work without which the node can still serve."""
+        upkeep: dict[str, Callable[[], Awaitable[None]]] = {
+            "announcing the addresses": self.administration.announce_addresses,
+            "correcting the clock": partial(correct_clock, self.node),
+        }
+        for subject, contexts in self._certificates.items():
+            upkeep[f"watching the {subject}"] = partial(self._watch_certificates, subject, contexts)
+        for subject, work in upkeep.items():
+            self.member.run_in_background(restart_on_error(subject, work))
 
     async def _drain(self) -> None:
         """Become unready, transfer leadership, and complete the requests that have begun."""
@@ -250,44 +263,42 @@ class StoreServer:
 
     def reload(self) -> None:
         """Reload certificates, password and log level; log the settings that need a restart."""
-        self._reload_certificates()
+        for subject, contexts in self._certificates.items():
+            self._reload(subject, contexts.reload)
         if (file := self._settings.password_file) is not None:
-            with self._keeping_previous_on_error("password"):
-                self.listener.password = read_password(file)
-                log.info("reloaded the password")
-        with self._keeping_previous_on_error("settings"):
-            self._apply_settings(self._reload_settings())
+            self._reload("password", partial(self._reload_password, file))
+        self._reload("settings", lambda: self._apply_settings(self._reload_settings()))
 
-    def _reload_certificates(self) -> None:
-        if any(self._tls):
-            with self._keeping_previous_on_error("certificates"):
-                for contexts in filter(None, self._tls):
-                    contexts.reload()
-                log.info("reloaded the certificates")
+    def _reload(self, subject: str, reload: Callable[[], None]) -> None:
+        """Reload one item. Whatever goes wrong, keep its previous version, and report why."""
+        try:
+            reload()
+        except Exception as error:
+            reason = str(error) if isinstance(error, ConfigError) else f"{subject}: {error!r}"
+            log.error("reload failed, keeping the previous %s: %s", subject, reason)
+            self._unusable[subject] = reason
+        else:
+            log.info("reloaded the %s", subject)
+            self._unusable.pop(subject, None)
 
-    async def _watch_certificates(self) -> None:
-        """Reload certificates whose files have changed and then stayed the same for a moment.
+    async def _watch_certificates(self, subject: str, contexts: tls.Contexts) -> None:
+        """Reload a port's certificates when their files have changed and then stay the same.
 
         Files that could not be used are tried again, since a certificate may not be valid yet.
         """
-        used = [*filter(None, self._tls)]
-        seen = tried = [each.stamp for each in used]
+        seen = tried = contexts.stamp
         for turn in count():
             await asyncio.sleep(CERTIFICATES_S)
-            before, seen = seen, await asyncio.to_thread(lambda: [c.files.stamp() for c in used])
-            is_changed = seen == before and seen != [each.stamp for each in used]
-            if is_changed and (seen != tried or turn % 30 == 0):
+            before, seen = seen, await asyncio.to_thread(contexts.files.stamp)
+            if seen == before and seen != contexts.stamp and (seen != tried or turn % 30 == 0):
                 tried = seen
-                self._reload_certificates()
+                self._reload(subject, contexts.reload)
 
-    @contextmanager
-    def _keeping_previous_on_error(self, subject: str) -> Iterator[None]:
-        self._unusable.pop(subject, None)
-        try:
-            yield
-        except ConfigError as error:
-            log.error("reload failed, keeping the previous %s: %s", subject, error)
-            self._unusable[subject] = str(error)
+    def _reload_password(self, file: Path) -> None:
+        password = read_password(file)
+        if password != self.listener.password and (defect := password_defect(file, password)):
+            raise ConfigError(defect)
+        self.listener.password = password
 
     def _apply_settings(self, settings: Settings) -> None:
         before = self._settings

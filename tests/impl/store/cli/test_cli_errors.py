@@ -140,7 +140,7 @@ def test_noauth_suggests_the_password_option() -> None:
         (["get", "k", "--cacert", "{file}"], "there is no certificate in"),
         (
             ["get", "k", "--cert", "{file}", "--key", "{file}"],
-            "are not a matching certificate and key",
+            "empty is not a PEM file",
         ),
         (["get", "k", "--password-file", "{file}"], "is empty"),
         (["member", "add", "4"], "give number=host:port"),

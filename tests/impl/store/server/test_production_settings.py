@@ -54,8 +54,18 @@ def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monk
     monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 128 << 20)
     done = check()
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
-    assert f"max-client-memory = {16 << 20} " in done.stdout, "the largest value must fit"
     assert Shares.of(128 << 20).keys == 8 << 20
+    lowered = check("--memory-budget", "128M", "--maxmemory", "8M").stdout
+    assert f"max-client-memory = {16 << 20} " in lowered, "the largest value must fit"
+
+
+def test_detected_memory_lowers_no_default_and_a_warning_suggests_a_budget(monkeypatch) -> None:
+    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 256 << 20)
+    done = check()
+    assert (done.exit_code, "set memory-budget to 256M" in done.stderr) == (0, True)
+    assert "max-clients = 10000 " in done.stdout
+    for name, size in ("max-client-memory", 256), ("snapshot-bytes", 64), ("history-bytes", 16):
+        assert f"{name} = {size << 20} " in done.stdout
 
 
 def test_only_a_given_budget_lowers_the_quota_for_large_values(monkeypatch) -> None:
@@ -84,7 +94,7 @@ def test_tls_without_a_credential_is_accepted_with_a_warning(tmp_path) -> None:
     flags += ["--listen-clients", "0.0.0.0:1"]
     done = check(*flags)
     assert (done.exit_code, "warning: anyone who can reach" in done.stderr) == (0, True)
-    assert check(*flags, "--cacert", tmp_path / "ca.crt").stderr == ""
+    assert "anyone" not in check(*flags, "--cacert", tmp_path / "ca.crt").stderr
 
 
 @pytest.mark.slow
