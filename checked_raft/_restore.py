@@ -7,7 +7,6 @@ from pathlib import Path
 
 from impl.consensus.backup import restore as directories
 from impl.consensus.backup.saved_snapshots import verify
-from impl.consensus.config.address import ConfigError
 from impl.embedding.options import settings_of
 
 
@@ -17,14 +16,12 @@ def restore(
     """Create the data directory of one member of a *new* cluster from a backup.
 
     Every member needs the same file, ``cluster`` and ``members``, here and when it starts.
-    ``cluster`` must be a new name, and ``data_dir`` empty or missing. Raises ``ConfigError`` or
-    ``StorageError``.
+    ``cluster`` may be the former name. ``data_dir`` must be empty or missing. Raises
+    ``ConfigError`` or ``StorageError``.
     """
     given = {"member": member, "members": members, "data_dir": data_dir, "cluster": cluster}
     settings = settings_of({**given, "insecure_peers": True}, is_strict=True)
     saved = verify(Path(file))
-    if saved.about.cluster == cluster:
-        raise ConfigError(f"{cluster!r} is the name of the backed-up cluster: choose a new name")
     create: Callable[..., None] = directories.restore
     if not saved.about.application:
         from impl.store.server import offline_backup  # only a server's backup needs the store

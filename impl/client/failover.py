@@ -243,13 +243,13 @@ class Failover:
         return to_leader
 
     async def _connect(self, address: str, *, confirms: bool = False) -> Connection:
-        """Open a connection. A full node accepts it too, so only a reply confirms it."""
+        """Open a connection. A full node accepts it and its password, so only PING confirms it."""
         with self._avoided_if_slow(address):
             connection = await Connection.open(address, self._tls)
             try:
                 for words in self._greeting:
                     await connection.ask(*words)
-                if confirms and not self._greeting:
+                if confirms:
                     await connection.ask_all([("PING",)])
             except BaseException as error:
                 connection.close()

@@ -100,7 +100,8 @@ KINDS = {
     ),
     "max-clients": Kind(
         "The client limit is reached. The message says where most connect from; use `CLIENT LIST`"
-        " and `CLIENT KILL` to disconnect some.",
+        " and `CLIENT KILL` to disconnect some. Those, `INFO`, `raftctl status` and backups work "
+        "beyond the limit; any other command ends such a connection.",
         ready="no",
     ),
     "removed": Kind(

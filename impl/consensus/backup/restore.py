@@ -1,7 +1,7 @@
 """Offline backup and restore: save a data directory's state, or create directories from a backup.
 
 A restored cluster is a new cluster. Its servers start with the saved state as their snapshot, with
-the given members, and with a new name and ID. So a surviving server of the old cluster can neither
+the given members, and with a new cluster ID. So a surviving server of the old cluster can neither
 join it nor be mistaken for one of its members. Each host derives the ID from what it was given, so
 one that restores another file is in another cluster.
 """
@@ -166,6 +166,11 @@ def restore(
     listed = ",".join(f"{member}={members[member]}" for member in sorted(members))
     origin = f"{saved.sha256} {cluster} {listed}"
     founders = frozenset(_incarnation(member, origin) for member in members)
+    if cluster == saved.about.cluster and not all(map(is_incarnation, founders)):
+        raise StorageError(
+            "a cluster with such large member numbers gets no ID, so only its name keeps the old "
+            "servers out: choose a new name"
+        )
     machine = load(saved, origin) if load else _unread_state(saved)
     if isinstance(machine, WithAddresses):
         machine.book = {member: MemberAddresses(address) for member, address in members.items()}

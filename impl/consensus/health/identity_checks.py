@@ -90,7 +90,8 @@ def _why_not_writing(member: Monitored) -> str:
     if member.disk.access_error:
         cause = f"was modified externally and cannot be reopened ({member.disk.access_error})"
         return f"{gone} {cause}, so this node has stopped writing: repair its disk"
-    remedy = "save its data with `snapshot save --serial` before you stop it"
+    command = f"snapshot save --serial --endpoints {member.settings.client_address}"
+    remedy = f"save its data with `{command}` before you stop it"
     if _is_dispensable(member):
         remedy = "start the node again with an empty directory"
     return (

@@ -9,7 +9,6 @@ import json
 import os
 from collections.abc import Callable, Sequence
 from functools import partial
-from statistics import mode
 from typing import Any
 
 import click
@@ -29,6 +28,7 @@ from impl.store.cli.common import (
     show,
     usage,
 )
+from impl.store.cli.survey import Finding, leader_first, survey
 
 WATCH_MS = 10_000
 CATCH_UP_S = 600.0
@@ -44,6 +44,10 @@ def _ask_once(access: ClusterAccess, *words: bytes | str, extra_s: float = 0.0) 
     return asyncio.run(ask_any(access, *words, changes=True, extra_s=extra_s))
 
 
+def _ask_leader(access: ClusterAccess, *words: str, extra_s: float = 0.0) -> Any:
+    return _ask_once(asyncio.run(leader_first(access)), *words, extra_s=extra_s)
+
+
 # --- Status -------------------------------------------------------------------------------------
 
 
@@ -52,9 +56,9 @@ def _ask_once(access: ClusterAccess, *words: bytes | str, extra_s: float = 0.0) 
 @output_options
 def status(form: str, access: ClusterAccess) -> None:
     """Show the status of every node, or the reason why it is unreachable."""
-    answers = asyncio.run(_status_of_all(access))
-    running = {answer["member"] for answer in answers.values() if isinstance(answer, dict)}
-    show([_status_row(endpoint, answer, running) for endpoint, answer in answers.items()], form)
+    findings = asyncio.run(survey(access))
+    running = {each.answer["member"] for each in findings if isinstance(each.answer, dict)}
+    show([_status_row(each, running) for each in findings], form)
     if not running:
         raise SystemExit(3)
 
@@ -67,21 +71,12 @@ def status(form: str, access: ClusterAccess) -> None:
 def health(endpoints_only: bool, strict: bool, form: str, access: ClusterAccess) -> None:
     """Check that every member is ready, as /readyz does.
 
-    Exits with 0 if all are, with 1 if only some are, and with 3 if none is. A learner does not
+    Exits with 0 if all are, with 1 if only some are, and with 3 if none is. Each member must answer
+    under its own number, at an endpoint or at the address that it advertises. A learner does not
     count, unless it is one of the endpoints. A node of another cluster counts as not ready.
     """
-    answers = asyncio.run(_status_of_all(access, discovers=not endpoints_only))
-    statuses = [answer for answer in answers.values() if isinstance(answer, dict)]
-    known = [entry for each in statuses for entry in each["addresses"]]
-    others = {entry["client"] for entry in known if entry["role"] in ("learner", "removed")}
-    others -= {entry["client"] for entry in known if entry["role"] in ("member", "leader")}
-    others -= set(map(str, access.endpoints))
-    rows = [_health_row(at, answer) for at, answer in answers.items() if at not in others]
-    if not endpoints_only:  # a member that has never run has announced no address for clients
-        placed = {entry["member"] for entry in known if entry["client"]}
-        seen = placed | {each["member"] for each in statuses}
-        unseen = sorted({m for each in statuses for m in each["members"]} - seen)
-        rows += [{**_health_row("-", "its address is not known"), "node": m} for m in unseen]
+    findings = asyncio.run(survey(access, discovers=not endpoints_only))
+    rows = [_health_row(each) for each in findings if not each.is_optional]
     show(rows, form)
     if not any(row["ready"] for row in rows):
         raise SystemExit(3)
@@ -89,79 +84,21 @@ def health(endpoints_only: bool, strict: bool, form: str, access: ClusterAccess)
         raise SystemExit(1)
 
 
-def _health_row(endpoint: str, answer: dict[str, Any] | str) -> Row:
+def _health_row(finding: Finding) -> Row:
+    row, answer = {"node": finding.member, "endpoint": finding.endpoint or "-"}, finding.answer
     if isinstance(answer, str):
-        return {"node": None, "endpoint": endpoint, "ready": False, "problem": answer}
+        return {**row, "ready": False, "problem": answer}
     problems = answer.get("problems", ())
     return {
-        "node": answer["member"],
-        "endpoint": endpoint,
+        **row,
         "ready": answer["leader"] is not None and all(each["is_ready"] for each in problems),
         "problem": "; ".join(each["text"] for each in problems),
     }
 
 
-async def _status_of_all(
-    access: ClusterAccess, discovers: bool = True
-) -> dict[str, dict[str, Any] | str]:
-    """Return the status or error of each endpoint, and of the members discovered through them."""
-    statuses: dict[str, dict[str, Any] | str] = {}
-    waiting = list(access.endpoints)
-    while waiting:
-        answers = await asyncio.gather(*(ask_one(access, at, "RAFT", "STATUS") for at in waiting))
-        statuses.update({str(a): s for a, s in zip(waiting, answers, strict=True)})
-        named = {
-            member["client"]
-            for answer in answers
-            if isinstance(answer, dict)
-            for member in answer["addresses"]
-            if member["client"] and discovers
-        }
-        known = {answer["client"] for answer in statuses.values() if isinstance(answer, dict)}
-        waiting = [Address.parse(a) for a in sorted(named - known - set(statuses))]
-    removed = {
-        member["client"]
-        for answer in statuses.values()
-        if isinstance(answer, dict)
-        for member in answer["addresses"]
-        if member["role"] == "removed"
-    }
-    # An endpoint may be an alias of a node's advertised address, so list each node once.
-    by_node: dict[object, str] = {}
-    for endpoint, answer in statuses.items():
-        if isinstance(answer, str) and endpoint in removed - set(map(str, access.endpoints)):
-            continue  # a removed node is expected to be down
-        key = _node_of(answer) if isinstance(answer, dict) else endpoint
-        by_node.setdefault(key, endpoint)
-    _report_other_clusters({at: each for at, each in statuses.items() if isinstance(each, dict)})
-    return {by_node[key]: statuses[by_node[key]] for key in sorted(by_node, key=str)}
-
-
-def _node_of(answer: dict[str, Any]) -> str:
-    """Return what distinguishes a node from all others, even from one with its member number."""
-    names = "member", "cluster", "cluster_id", "server_id", "client"
-    return " ".join(str(answer.get(name)) for name in names)
-
-
-def _report_other_clusters(answers: dict[str, dict[str, Any]]) -> None:
-    """Add a problem to the status of each node that is not in the cluster of most nodes."""
-    for field in ("cluster_id", "cluster"):
-        clusters = {at: answer[field] for at, answer in answers.items() if answer.get(field)}
-        if len(set(clusters.values())) < 2:
-            continue
-        usual = mode(clusters.values())
-        example = next(at for at, cluster in clusters.items() if cluster == usual)
-        for at, cluster in clusters.items():
-            if cluster != usual:
-                text = f"it is in cluster {cluster}, but {example} is in cluster {usual}"
-                problem = {"kind": "foreign-cluster", "text": text, "is_ready": False}
-                answers[at].setdefault("problems", []).append(problem)
-        return
-
-
-def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) -> Row:
-    """Return the row of one endpoint. A node that answers may be unreachable for its peers."""
-    is_unreachable = isinstance(answer, str)
+def _status_row(finding: Finding, running: set[int]) -> Row:
+    """Return the row of one node. A node that answers may be unreachable for its peers."""
+    answer = finding.answer
     reply = {} if isinstance(answer, str) else answer
     lags = {str(peer["member"]): peer["lag"] for peer in reply.get("peers", ())}
     problems = [problem["text"] for problem in reply.get("problems", ())] or [
@@ -170,8 +107,8 @@ def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) 
         if peer["problem"] and peer["member"] in running
     ]
     return {
-        "node": reply.get("member"),
-        "endpoint": endpoint,
+        "node": finding.member,
+        "endpoint": finding.endpoint or "-",
         "role": reply.get("role"),
         "term": reply.get("term"),
         "leader": reply.get("leader"),
@@ -182,7 +119,7 @@ def _status_row(endpoint: str, answer: dict[str, Any] | str, running: set[int]) 
         "bytes": reply.get("log_bytes"),
         "version": reply.get("version"),
         "uptime_s": reply.get("uptime_s"),
-        "problem": answer if is_unreachable else "; ".join(problems),
+        "problem": answer if isinstance(answer, str) else "; ".join(problems),
     }
 
 
@@ -204,7 +141,7 @@ def member_list(form: str, access: ClusterAccess) -> None:
 
 def _change(access: ClusterAccess, words: Sequence[str], dry_run: bool, form: str) -> None:
     dry = ["DRYRUN"] if dry_run else []
-    answer = _ask_once(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
+    answer = _ask_leader(access, "RAFT", "MEMBER", *words, *dry, extra_s=CATCH_UP_S)
     show([json.loads(answer)], form)
 
 
@@ -267,7 +204,7 @@ def member_replace(number: int, new: str, dry_run: bool, form: str, access: Clus
 @connection_options
 def transfer(number: int, access: ClusterAccess) -> None:
     """Transfer leadership to member N."""
-    _ask_once(access, "RAFT", "TRANSFER", str(number))
+    _ask_leader(access, "RAFT", "TRANSFER", str(number))
     click.echo(f"member {number} is the leader")
 
 
@@ -296,14 +233,14 @@ def member_takeover(number: int, form: str, access: ClusterAccess) -> None:
     The other's directory is never admitted again. Started with an empty one, it rejoins by itself.
     Never run this for both members, or for an older copy: acknowledged writes would be lost.
     """
-    answers = asyncio.run(_status_of_all(access, discovers=False))
-    running = {at: answer for at, answer in answers.items() if isinstance(answer, dict)}
-    survivors = [at for at, answer in running.items() if answer["member"] == number]
+    findings = asyncio.run(survey(access, discovers=False))
+    survivors = [each.endpoint for each in findings if each.member == number]
     if len(survivors) > 1:
         raise Refused(f"{' and '.join(survivors)} run as n{number}: give only one as --endpoints")
     if survivors:
         access = dataclasses.replace(access, endpoints=(Address.parse(survivors[0]),))
-    _change(access, ["TAKEOVER", str(number)], False, form)
+    answer = _ask_once(access, "RAFT", "MEMBER", "TAKEOVER", str(number), extra_s=CATCH_UP_S)
+    show([json.loads(answer)], form)
 
 
 @click.command("accept-rollback")
@@ -438,14 +375,17 @@ def compact(form: str, access: ClusterAccess) -> None:
 
 async def _compact_all(access: ClusterAccess) -> list[Row]:
     members = json.loads(await ask_any(access, "RAFT", "MEMBER", "LIST"))
-    return await asyncio.gather(*(_compact(access, member) for member in members))
+    found = {each.member: each for each in await survey(access) if not each.is_foreign}
+    unknown = Finding(None, "", "it has not announced its client address")
+    numbers = [member["member"] for member in members]
+    return await asyncio.gather(*(_compact(access, n, found.get(n, unknown)) for n in numbers))
 
 
-async def _compact(access: ClusterAccess, member: dict[str, Any]) -> Row:
-    row: Row = {"node": member["member"], "endpoint": member["client"], "snapshot": None}
-    answer: Any = "it has not announced its client address"
-    if member["client"]:
-        address = Address.parse(member["client"])
+async def _compact(access: ClusterAccess, number: int, finding: Finding) -> Row:
+    row: Row = {"node": number, "endpoint": finding.endpoint, "snapshot": None}
+    answer = finding.answer
+    if not isinstance(answer, str):
+        address = Address.parse(finding.endpoint)
         answer = await ask_one(access, address, "RAFT", "COMPACT", extra_s=CATCH_UP_S)
     if isinstance(answer, str):
         return {**row, "problem": answer}

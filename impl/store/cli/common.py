@@ -57,13 +57,15 @@ class ClusterAccess:
     """The option that enables TLS, for use in hints."""
     timeout_s: float = 5.0
 
-    def failover(self, *addresses: Address) -> Failover:
+    def failover(self, *addresses: Address, administers: bool = False) -> Failover:
         """Return a ``Failover`` that tries each endpoint, or each given address, once.
 
-        A node must answer a PING or AUTH first, so that a write to an unresponsive node does not
-        end with an unknown outcome.
+        A node must answer a greeting first, so that a write to an unresponsive or full node does
+        not end with an unknown outcome. A full node still serves a client that ``administers``.
         """
         credentials = [word for word in (self.user, self.password) if word is not None]
+        greeting: list[tuple[bytes | str, ...]] = [("AUTH", *credentials)] if credentials else []
+        greeting.append(("RAFT", "LEADER") if administers else ("PING",))
         hint = "it closed the connection: is this a node's client port"
         if self.tls is None:
             hint += f", and does it require TLS ({self.tls_option})"
@@ -72,7 +74,7 @@ class ClusterAccess:
         return Failover(
             [str(address) for address in addresses or self.endpoints],
             attempt_s=self.timeout_s,
-            greeting=[("AUTH" if credentials else "PING", *credentials)],
+            greeting=greeting,
             tls=self.tls,
             hint=f"{hint}?",
         )
@@ -105,7 +107,7 @@ async def ask_any(
 
     A command that ``changes`` something is sent again only if it was certainly not executed.
     """
-    with exit_codes(), closing(access.failover()) as failover:
+    with exit_codes(), closing(access.failover(administers=words[0] == "RAFT")) as failover:
         options = {"is_write": changes, "is_repeatable": not changes, "extra_s": extra_s}
         return await failover.ask(*map(os.fsencode, words), **options)
 
@@ -115,7 +117,7 @@ async def ask_one(
 ) -> Any:
     """Return one node's decoded JSON reply, or an error message as a string."""
     try:
-        with closing(access.failover(address)) as failover:
+        with closing(access.failover(address, administers=True)) as failover:
             return json.loads(await failover.ask(*words, extra_s=extra_s))
     except Unreachable as error:
         return error.causes[str(address)]

@@ -26,6 +26,7 @@ from impl.consensus.storage.files import StorageError, disk_errors
 from impl.store.cli.cluster_commands import CATCH_UP_S
 from impl.store.cli.common import (
     ClusterAccess,
+    NotReached,
     Refused,
     connection_options,
     exit_codes,
@@ -62,11 +63,12 @@ def _file_errors() -> Iterator[None]:
 
 
 @snapshot.command("save")
-@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.argument("file", type=click.Path(dir_okay=False))
 @click.option(
     "--serial",
     is_flag=True,
-    help="Save one node's local state, even without a quorum; it may lack the latest writes.",
+    help="Save the local state of the only endpoint, even without a quorum; it may lack the latest "
+    "writes. With several endpoints, a quorum is needed as usual.",
 )
 @click.option(
     "--data-dir",
@@ -75,21 +77,34 @@ def _file_errors() -> Iterator[None]:
 )
 @connection_options
 @output_options
-def save(file: Path, serial: bool, data_dir: Path | None, form: str, access: ClusterAccess) -> None:
+def save(file: str, serial: bool, data_dir: Path | None, form: str, access: ClusterAccess) -> None:
     """Save the state of the cluster to FILE, which must not exist.
 
     The snapshot comes from the first endpoint that can answer, which keeps serving. It is a
     point-in-time copy with every write that was acknowledged before the command began. The file is
     verified at the end; if anything fails, no file is left.
     """
-    with _file_errors(), new_file(file) as draft:
-        if data_dir is None:
-            asyncio.run(_fetch(access, draft, serial))
-        else:
+    if file == "-":
+        raise click.UsageError("a snapshot cannot be verified in a pipe: give the name of a file")
+    with _file_errors(), new_file(Path(file)) as draft:
+        if data_dir is not None:
             save_directory(data_dir, draft)
+        elif serial and len(set(access.endpoints)) > 1:
+            _fetch_with_quorum(access, draft)
+        else:
+            asyncio.run(_fetch(access, draft, serial))
         draft.flush()
         verified = verify(Path(draft.name))
     _show(verified, form)
+
+
+def _fetch_with_quorum(access: ClusterAccess, file: IO[bytes]) -> None:
+    """Serve ``--serial`` with several endpoints. Only with a quorum is any node as good as all."""
+    try:
+        asyncio.run(_fetch(access, file, serial=False))
+    except (NotReached, Refused) as error:
+        remedy = "--serial saves one node: give only that node as --endpoints"
+        raise type(error)(f"{error.message}; {remedy}") from None
 
 
 async def _fetch(access: ClusterAccess, file: IO[bytes], serial: bool) -> None:
@@ -115,7 +130,7 @@ async def _fetch(access: ClusterAccess, file: IO[bytes], serial: bool) -> None:
                 file.write(piece)
             offset += len(piece)
 
-    with exit_codes(), closing(access.failover()) as failover:
+    with exit_codes(), closing(access.failover(administers=True)) as failover:
         await failover.run(attempt, extra_s=DOWNLOAD_S)
 
 
@@ -171,8 +186,8 @@ def _show(verified: VerifiedSnapshot, form: str) -> None:
 )
 @click.option(
     "--cluster",
-    help="Name of the new cluster. On the other hosts, give the name that the first printed. "
-    "[default: randomly generated]",
+    help="Name of the new cluster, the same on all hosts. With the former name, the members' "
+    "certificates stay valid. [default: randomly generated]",
 )
 @output_options
 def restore_command(
@@ -181,9 +196,9 @@ def restore_command(
     """Create the data directories of a *new* cluster that starts with the state in FILE.
 
     N=DIRECTORY is the data directory of member N on this host; it must be empty or not exist. The
-    new cluster gets a new name, which is printed. Start each node with it, as in `serve --cluster
-    NAME --data-dir DIRECTORY ...`, and issue the members' TLS certificates for it. If anything
-    fails, no directory is created. All hosts must be given the same FILE, --members and --cluster.
+    new cluster gets a new ID, which keeps the old servers out. Start each node with the name that
+    is printed, as in `serve --cluster NAME --data-dir DIRECTORY ...`. If anything fails, no
+    directory is created. All hosts must be given the same FILE, --members and --cluster.
     """
     with usage("--members"):
         listed = dict(parse_members(members))
@@ -191,12 +206,10 @@ def restore_command(
         wanted = _directories(directories, listed)
     with _file_errors():
         saved = verify(file)
-    old_cluster = saved.about.cluster
     if cluster is None:
-        cluster = f"{old_cluster[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
+        cluster = f"{saved.about.cluster[:48].rstrip('.-_')}-{secrets.token_hex(4)}"
     with usage("--cluster"):
-        if (name := parse_cluster(cluster)) == old_cluster:
-            raise ConfigError(f"{name!r} is the name of the backed-up cluster: choose a new name")
+        name = parse_cluster(cluster)
     with _file_errors():
         restore(saved, cluster=name, members=listed, directories=wanted)
     rows = [

@@ -64,6 +64,9 @@ class Connection(Protocol):
     def push(self, message: bytes) -> bool:
         """Send an invalidation behind the replies so far; return whether that was possible."""
 
+    def refuse(self) -> None:
+        """Tell the client that there are too many, and close the connection."""
+
     def disconnect(self) -> None:
         """Close the connection at once."""
 

@@ -26,16 +26,17 @@ from impl.store.redis.fair_scheduling import (
 from impl.store.redis.pipeline import Pipeline
 from impl.store.redis.replies import code_of, error
 from impl.store.redis.services import ClientServices
-from impl.store.redis.session import Session
+from impl.store.redis.session import TOO_MANY, Session
 
 log = logging.getLogger("impl.redis.connection")
 
-TOO_MANY = error("ERR", "max number of clients reached")
 WRITE_SLICE_BYTES = 1 << 18
 """After this many bytes of replies, encoding pauses until the client's next turn."""
 POLL_S = 0.01
 STALLED_S = 1.0
 """A client that reads no reply for this long may be sending its whole pipeline before it reads."""
+SURPLUS_SILENCE_S = 1.0
+"""How long a client beyond ``max-clients`` may take to send its first command."""
 
 
 class ClientConnection(asyncio.Protocol):
@@ -76,20 +77,30 @@ class ClientConnection(asyncio.Protocol):
     # --- Transport callbacks --------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Admit the client, or refuse it if there are too many."""
+        """Admit the client; if there are too many, only to administer the node."""
         self._transport = cast(asyncio.Transport, transport)  # uvloop's is no subclass
         tune_socket(self._transport, user_timeout_s=0)
         self.host, port, *_ = transport.get_extra_info("peername") or ("", 0)
         identity, local = self.session.identity, transport.get_extra_info("sockname") or ("", 0)
         identity.address = str(Address(self.host, port))
         identity.local_address = str(Address(*local[:2]))
+        loop = asyncio.get_running_loop()
         if not self._services.admit(self):
+            self.session.restrict()
+            loop.call_later(SURPLUS_SILENCE_S, self._refuse_if_silent)
+        if not self.session.identity.is_authenticated:
+            delay = self._services.limits.introduction_s
+            self._auth_timer = loop.call_later(delay, self._close_if_unauthenticated)
+
+    def _refuse_if_silent(self) -> None:
+        if not self.session.seen_commands:
+            self.refuse()
+
+    def refuse(self) -> None:
+        """Tell the client that there are too many, and close the connection."""
+        if not self._transport.is_closing():
             self._transport.write(TOO_MANY)
             self._transport.close()
-        elif not self.session.identity.is_authenticated:
-            delay = self._services.limits.introduction_s
-            loop = asyncio.get_running_loop()
-            self._auth_timer = loop.call_later(delay, self._close_if_unauthenticated)
 
     def _close_if_unauthenticated(self) -> None:
         if not self.session.identity.is_authenticated:

@@ -89,6 +89,6 @@ class ClientListener(ClientServices):
             self._listener.close()
             await self._listener.wait_closed()
         self.announcer.close()
-        for client in list(self.clients):
+        for client in (*self.clients, *self.surplus):
             client.close()
         self.interpreter.close()

@@ -32,6 +32,8 @@ K = TypeVar("K")
 
 MIN_ALLOWANCE = 1 << 10
 """The bytes of commands that a connection may have in flight even when the node is overloaded."""
+SURPLUS_CLIENTS = 16
+"""How many connections beyond ``ClientLimits.connections`` may administer the node."""
 TRACKING_SHARE = 16
 """The table of cached keys may take this fraction of ``ClientLimits.memory``, in addition."""
 
@@ -102,6 +104,8 @@ class ClientServices:
         )
         self.interpreter.max_copied_bytes = self.limits.memory
         self.clients: set[Connection] = set()
+        self.surplus: list[Connection] = []
+        """The clients beyond the limit, oldest first."""
         self.tracking = TrackingTable(self.limits.memory // TRACKING_SHARE)
         self.registry = ClientRegistry(self.clients, self.now)
         self.configuration = RedisConfig(
@@ -133,8 +137,16 @@ class ClientServices:
         return self.node.queued_bytes > self.queued_bytes
 
     def admit(self, client: Connection) -> bool:
-        """Register a client; return ``False`` if there is no room for it."""
+        """Register a client; return ``False`` if there is room for it only among the surplus.
+
+        Leaked connections must not keep an operator out, so the oldest of these make room.
+        """
         if len(self.clients) >= self.limits.connections:
+            self.surplus.append(client)
+            if len(self.surplus) > SURPLUS_CLIENTS:
+                evicted = min(self.surplus[:-1], key=_claim_to_stay)
+                self.surplus.remove(evicted)
+                evicted.refuse()
             return False
         self.clients.add(client)
         self.admitted += 1
@@ -143,6 +155,8 @@ class ClientServices:
     def forget(self, client: Connection) -> None:
         """Unregister a closed connection."""
         self.clients.discard(client)
+        if client in self.surplus:
+            self.surplus.remove(client)
         self.registry.followers.discard(client)
 
     def in_background(self, work: Awaitable[K], done: Callable[[K], None]) -> None:
@@ -154,3 +168,8 @@ class ClientServices:
         task = asyncio.get_running_loop().create_task(run())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+
+def _claim_to_stay(client: Connection) -> tuple[bool, bool]:
+    """Rank a client beyond the limit. A backup is idle between its pieces."""
+    return "raft" in client.session.seen_commands, client.awaits_replies

@@ -52,6 +52,7 @@ from impl.store.redis.sentinel import Sentinel, Subscriptions
 from impl.store.redis.tracking import Tracking
 from impl.store.redis.transactions import ABORTED, STEP_COST, Transaction, operation_in_queue
 
+TOO_MANY = error("ERR", "max number of clients reached")
 _HANG_UP = Local(b"", close=True)
 
 InfoSections: TypeAlias = Mapping[str, Mapping[str, object]]
@@ -87,6 +88,8 @@ class Session:
         """The number of deferred commands, including the EXEC that may change their database."""
         self.suppressed_replies = 0.0
         """The number of next replies that CLIENT REPLY suppresses."""
+        self.is_surplus = False
+        """Whether the client is beyond ``max-clients``, and may only administer the node."""
         self.reset()
 
     def reset(self) -> None:
@@ -114,9 +117,15 @@ class Session:
         """Lift the parser's limits, since the client has authenticated."""
         self._parser.trust(is_authenticated=True)
 
+    def restrict(self) -> None:
+        """End the connection at its first command that does not administer the node."""
+        self.is_surplus = True
+        self._note_state()
+
     def _note_state(self) -> None:
-        only_listens = bool(self.subscriptions) and self.identity.protocol == 2
-        self._takes_data = self.identity.is_authenticated and not only_listens
+        self._only_listens = bool(self.subscriptions) and self.identity.protocol == 2
+        is_restricted = self._only_listens or self.is_surplus
+        self._takes_data = self.identity.is_authenticated and not is_restricted
 
     @property
     def is_sentinel_client(self) -> bool:
@@ -263,6 +272,8 @@ class Session:
         name = args[0].lower().decode(errors="replace")
         if name in ("post", "host:"):
             return _HANG_UP  # a cross-protocol request from a browser
+        if self.is_surplus and name not in _ADMINISTRATION:
+            return Local(TOO_MANY, close=True)
         command = self._known.get(name)
         if not self.identity.is_authenticated and (
             command is None or "no_auth" not in command.flags
@@ -280,7 +291,7 @@ class Session:
         if not command.min_args <= len(args) <= command.max_args:
             raise Refused(wrong_number(command.name))
         is_for_listeners = "pubsub" in command.flags or name in ("ping", "quit", "reset")
-        if self.identity.is_authenticated and not self._takes_data and not is_for_listeners:
+        if self.identity.is_authenticated and self._only_listens and not is_for_listeners:
             text = (
                 "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this"
             )
@@ -479,5 +490,6 @@ _SENTINEL_COMMANDS = {
     *("auth", "hello", "ping", "info", "role", "sentinel"),
     *("subscribe", "unsubscribe", "psubscribe", "punsubscribe"),
 }
+_ADMINISTRATION = {"auth", "hello", "client", "info", "raft"}
 _NOT_QUEUED = {"multi", "exec", "discard", "watch", "quit", "reset", "select", "session"}
 """The commands that run immediately inside a transaction. All others run at EXEC."""

@@ -147,11 +147,10 @@ class Administration:
             return b"-ERR an internal error, see this node's log\r\n"
 
     def _describe(self) -> dict[str, Any]:
-        book = self.machine.book
         return {
             **dataclasses.asdict(self.status()),
             "client": str(self.own().clients or ""),
-            "addresses": [self._row(m, p) for m, p in sorted(book.items())],
+            "addresses": self._rows(),
         }
 
     def _known_addresses(self) -> AddressBook:
@@ -160,6 +159,11 @@ class Administration:
         known[self.member.settings.member] = self.own()
         voters = numbers_in(self.node.server.configuration)
         return {m: place for m, place in known.items() if m in voters} | self.machine.book
+
+    def _rows(self) -> list[dict[str, Any]]:
+        """Describe the members and the learners."""
+        rows = [self._row(m, p) for m, p in sorted(self._known_addresses().items())]
+        return [row for row in rows if row["role"] != "removed"]
 
     def _row(self, member: ServerId, place: MemberAddresses) -> dict[str, Any]:
         is_member = member in numbers_in(self.node.server.configuration)
@@ -180,8 +184,7 @@ class Administration:
                 await self._confirm()  # a follower may otherwise miss the latest change
             # A new cluster has a leader a moment before its log has the addresses of its members.
             await wait_until(lambda: self.machine.book, TRANSFER_S)
-            rows = [self._row(m, p) for m, p in sorted(self._known_addresses().items())]
-            return [row for row in rows if row["role"] != "removed"]
+            return self._rows()
         if subcommand == "TAKEOVER" and len(words) == 1:
             own, survivor = self.member.settings.member, parse_member(words[0])
             if survivor != own:

@@ -25,7 +25,7 @@ from impl.machine import Failure
 from impl.store.data import revisions
 from impl.store.redis.change_stream import Watchers
 from impl.store.redis.command_actions import Admin, Local, Read, ReadChanges, Write
-from impl.store.redis.connection import TOO_MANY
+from impl.store.redis.session import TOO_MANY
 from tests.support.redis_commands import Connection, Server
 
 T = TypeVar("T")

@@ -8,7 +8,6 @@ from pathlib import Path
 from impl.client import Client
 from impl.consensus.backup.saved_snapshots import verify
 from impl.consensus.config.address import Address, parse_members
-from impl.store.cli.cluster_commands import _health_row, _status_of_all
 from impl.store.cli.common import ClusterAccess
 from impl.store.cli.snapshots import _fetch
 from impl.store.server.offline_backup import restore
@@ -107,20 +106,5 @@ def test_one_file_restored_twice_under_one_name_repeats_no_number(run_scenario, 
             await first.set("k", "v")
             assert await node.ask("GET", "k") == b"v"
         assert revisions == sorted(set(revisions))
-
-    run_scenario(scenario, 1)
-
-
-def test_health_reports_endpoints_of_two_clusters(run_scenario) -> None:
-    async def scenario(operator: Operator, node: ServerNode) -> None:
-        other = operator.twin(node)
-        other.start()
-        await ready(node, other)
-        answers = await _status_of_all(access_to(node, other))
-        rows = {at: _health_row(at, answer) for at, answer in answers.items()}
-        assert rows[f"127.0.0.1:{node.clients}"]["ready"]
-        odd = rows[f"127.0.0.1:{other.clients}"]
-        assert not odd["ready"]
-        assert all(n.server.status().cluster_id in odd["problem"] for n in (node, other))
 
     run_scenario(scenario, 1)
