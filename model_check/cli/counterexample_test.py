@@ -10,7 +10,8 @@ from contextlib import suppress
 
 from model_check.cli.common_flags import add_model_flags, add_refinement
 from model_check.cli.select_model import unreduced_model
-from model_check.explorer.trace_loading import BadTrace, follow
+from model_check.explorer.scenarios import BadScenario, Playback
+from model_check.explorer.trace_loading import scenario_of
 from model_check.raft.flags import Parser, add_bounds
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import title_of
@@ -61,7 +62,7 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     options = parser.parse_args(shlex.split(flags))
     model = unreduced_model(options)
     paths = [Stepper(model, initial) for initial in model.initial_states()]
-    for path in paths:
-        with suppress(BadTrace):
-            follow(path, steps)
+    for playback in map(Playback, paths):
+        with suppress(BadScenario):
+            playback.read_all(scenario_of(steps, "the run").lines)
     return frozenset(name for path in paths for name in path.violations)

@@ -1,42 +1,48 @@
-// The interactive explorer. The URL's path lists each step; an "x" part toggles a crash or a cut link.
+// The interactive explorer. Its URL has the label of each step, and the faults: see links.py.
 const Explorer = {
-  now: { path: "", choices: [] }, // the steps enabled in the displayed state
+  now: { path: "", faults: "", choices: [] }, // the run up to the displayed state, and its next steps
+
+  // Returns the server's data for a query, or shows why there is none.
+  async load(query) {
+    const answer = await fetch(`/run?${query}`);
+    if (answer.ok) return answer.json();
+    Run.play(false);
+    byId("verdict").textContent = await answer.text();
+  },
 
   async open(query, isNew, flight) {
-    const [answer] = await Promise.all([fetch(`/run?${query}`), flight]);
-    if (!answer.ok) {
-      byId("verdict").textContent = await answer.text();
-      return;
-    }
-    if (isNew) history.pushState(null, "", `?${query}`);
-    Run.data = this.now = await answer.json();
-    const autoplay = this.now.notes.length && !new URLSearchParams(query).has("path") && !location.hash;
-    Run.show(Run.data, autoplay ? 0 : location.hash ? Run.stepInUrl() : undefined);
+    const [data] = await Promise.all([this.load(query), flight]);
+    if (!data) return;
+    const hasPath = new URLSearchParams(query).has("path");
+    if (isNew) history.pushState(null, "", `?${this.address(data)}`);
+    else if (hasPath) history.replaceState(null, "", `?${this.address(data)}${location.hash}`);
+    Run.data = this.now = data;
+    const autoplay = data.notes.some(Boolean) && !hasPath && !location.hash;
+    Run.show(data, autoplay ? 0 : location.hash ? Run.stepInUrl() : undefined);
     if (autoplay && !reducedMotion) Run.play(true);
   },
 
-  address(path, setup = Run.data.setup) {
-    return new URLSearchParams({ setup, path });
+  address({ setup = Run.data.setup, path, faults }) {
+    return new URLSearchParams({ setup, path, ...(faults && { faults }) });
   },
 
-  go(path, flight) {
-    return this.open(this.address(path), true, flight);
+  // Continues from the displayed state with a step, a fault that begins or ends, or both.
+  extend({ step, fault }, flight) {
+    const path = this.now.path + (step ? `${step}\n` : "");
+    const toggled = fault && `${path.split("\n").length - 1}${fault}`;
+    const faults = [this.now.faults, toggled].filter(Boolean).join(".");
+    return this.open(this.address({ path, faults }), true, flight);
   },
 
-  // Returns the path to the displayed state, extended by these parts.
-  add(...parts) {
-    return [this.now.path, ...parts].filter((part) => part !== "").join(".");
-  },
-
-  take(number) {
-    const { process, source, label, crash } = this.now.choices[number];
+  take({ step, process, source, label, crash }) {
     const flight = Run.fly({ source: source && Run.data.lanes.indexOf(source), lane: process, label });
-    return this.go(this.add(number, crash ? `x${process}` : ""), flight);
+    return this.extend({ step, fault: crash ? `x${process}` : "" }, flight);
   },
 
-  // Returns whether a fault is active: its "x" part occurs an odd number of times.
+  // Returns whether a fault is active: it is listed an odd number of times.
   has(fault) {
-    return this.now.path.split(".").filter((part) => part && part === fault).length % 2 === 1;
+    const listed = this.now.faults.split(".").map((part) => part.replace(/^\d+/, ""));
+    return listed.filter((part) => part && part === fault).length % 2 === 1;
   },
 
   link(one, other) {
@@ -48,11 +54,12 @@ const Explorer = {
     return !this.has(`x${process}`) && !this.has(link);
   },
 
-  // Returns the prefix of the path that leads to the displayed state.
-  path() {
-    let left = Run.at - Run.data.begun;
-    const parts = Run.data.path.split(".").filter(Boolean);
-    return parts.filter((part) => (part[0] === "x" ? left >= 0 : left-- > 0)).join(".");
+  // Returns the steps and the faults that lead to the displayed state.
+  displayed() {
+    const length = Run.at - Run.data.begun;
+    const steps = Run.data.path.split("\n").slice(0, length);
+    const faults = Run.data.faults.split(".").filter((part) => parseInt(part) <= length);
+    return { path: steps.map((step) => `${step}\n`).join(""), faults: faults.join(".") };
   },
 
   async moved() {
@@ -64,75 +71,87 @@ const Explorer = {
     const all = data.properties.length;
     propertyList.firstChild.textContent = `${all - violations.length} of ${all} properties hold`;
     propertyList.lastChild.replaceChildren(...data.properties.map((title) => element("li", title)));
-    const path = this.path();
-    if (path !== this.now.path || at < data.begun) {
-      const answer = at < data.begun ? null : await fetch(`/run?${this.address(path)}`);
+    const bounds = data.bounds.map((sentence) => sentence.split(":")[0]).join(", ");
+    boundList.hidden = !bounds;
+    boundList.firstChild.textContent = `bounds: ${bounds}`;
+    boundList.lastChild.replaceChildren(...data.bounds.map((sentence) => element("li", sentence)));
+    const past = { path: "past", faults: "", choices: [] }; // among the recorded steps of real nodes
+    const shown = at < data.begun ? past : this.displayed();
+    if (shown.path !== this.now.path) {
+      const loaded = shown === past ? past : await this.load(this.address(shown));
       await released();
       if (Run.at !== at || Run.data !== data) return;
-      this.now = answer ? await answer.json() : { path: "past", choices: [] };
+      this.now = loaded ?? past;
       Run.cards();
     }
     this.renderControls();
   },
 
-  // Adds a button for each enabled step of a process to its card.
+  // Adds to a process's card the messages that wait for it, newest first, and then its actions.
   offer(card, lane) {
-    const offered = element("div", undefined, "steps");
+    const messages = element("div", undefined, "steps messages");
+    const actions = element("div", undefined, "steps actions");
     const fault = `x${lane}`;
     if (this.has(fault)) {
       card.classList.add("down");
       const start = element("button", "restart");
-      start.onclick = () => this.go(this.add(fault));
-      offered.append(element("p", "is down"), start);
+      start.onclick = () => this.extend({ fault });
+      messages.append(element("p", "is down"));
+      actions.append(start);
     }
-    this.now.choices.forEach((choice, number) => {
-      if (choice.process !== lane || !this.isOpen(choice)) return;
-      if (choice.crash || !(choice.idle || choice.again)) offered.append(this.button(choice, number));
-    });
-    card.append(offered);
+    const own = this.now.choices.filter((choice) => choice.process === lane && this.isOpen(choice));
+    for (const choice of own.filter((one) => !this.isFolded(one)).sort((a, b) => b.sent - a.sent))
+      (choice.source === null ? actions : messages).append(this.button(choice));
+    card.append(messages, actions);
   },
 
-  button(choice, number, to = "") {
+  // Returns whether a step is left off the cards. A reply that will change nothing stays on them.
+  isFolded({ source, idle, again, crash }) {
+    return source === null ? idle && !crash : again;
+  },
+
+  button(choice, to = "") {
     const from = choice.source ? `from ${choice.source}${to}: ` : to && `${to}: `;
     const button = element("button", choice.crash ? "crash" : `${from}${choice.label}`);
     button.title = choice.title;
     button.classList.toggle("crash", choice.crash);
-    button.onclick = () => this.take(number);
+    button.classList.toggle("idle", choice.idle && !choice.crash);
+    button.onclick = () => this.take(choice);
     return button;
   },
 
-  // Renders the other controls: links, steps that change nothing, and other initial states.
+  // Renders the other controls: links, folded steps, other initial states, and saving.
   renderControls() {
-    const { lanes, initial, steps } = Run.data;
+    const { lanes, initial, steps, header, path } = Run.data;
     const links = lanes.flatMap((name, one) =>
       lanes.slice(one + 1).map((other, more) => {
         const fault = this.link(one, one + 1 + more);
         const button = element("button", `${name}-${other}`);
         button.setAttribute("aria-pressed", this.has(fault));
-        button.onclick = () => this.go(this.add(fault));
+        button.onclick = () => this.extend({ fault });
         return button;
       }),
     );
     fill("links", links);
     const idle = element("details");
-    idle.append(element("summary", "duplicate deliveries, and steps that change nothing"));
-    this.now.choices.forEach((choice, number) => {
-      if ((choice.idle || choice.again) && !choice.crash && this.isOpen(choice))
-        idle.append(this.button(choice, number, ` to ${lanes[choice.process]}`));
-    });
-    const begin = initial.map((states, number) => {
-      const button = element("button", states);
-      button.onclick = () => this.open(this.address("", number), true);
+    idle.append(element("summary", "duplicate deliveries, and actions that change nothing"));
+    for (const choice of this.now.choices.filter((one) => this.isFolded(one) && this.isOpen(one)))
+      idle.append(this.button(choice, ` to ${lanes[choice.process]}`));
+    const begin = initial.map((setup) => {
+      const button = element("button", setup);
+      button.onclick = () => this.open(this.address({ setup, path: "" }), true);
       return button;
     });
     fill("rest", [idle, ...(steps.length ? [] : begin)]);
+    byId("save").hidden = header === null;
+    byId("save").href = `data:text/plain;charset=utf-8,${encodeURIComponent(header + path)}`;
   },
 
   // Takes a random step that changes something. Prefers deliveries, and then leaders' actions.
   async randomStep() {
     const { looks, states, violated } = Run.data;
-    const found = this.now.choices.flatMap((choice, number) =>
-      choice.idle || choice.again || choice.crash || !this.isOpen(choice) ? [] : [{ ...choice, number }],
+    const found = this.now.choices.filter(
+      (choice) => !(choice.idle || choice.again || choice.crash) && this.isOpen(choice),
     );
     const sent = found.filter((choice) => choice.source !== null);
     const own = found.filter((choice) => choice.source === null);
@@ -140,16 +159,19 @@ const Explorer = {
       Array(looks[states.at(-1)[choice.process]].weight ** 3).fill(choice),
     );
     const from = sent.length && (!own.length || Math.random() < 0.9) ? sent : weighted;
-    if (from.length) await this.take(from[Math.floor(Math.random() * from.length)].number);
+    if (from.length) await this.take(from[Math.floor(Math.random() * from.length)]);
     else byId("step").textContent = "Nothing new can happen within these bounds.";
     return from.length > 0 && Run.data.violated.length === violated.length;
   },
 };
 
-const propertyList = element("details");
-propertyList.id = "properties";
-propertyList.append(element("summary"), element("ul"));
-byId("keys").append(propertyList);
+const [propertyList, boundList] = ["properties", "bounds"].map((id) => {
+  const list = element("details");
+  list.id = id;
+  list.append(element("summary"), element("ul"));
+  byId("keys").append(list);
+  return list;
+});
 Run.atEnd = "Take random steps";
 Run.more = (card, lane) => Explorer.offer(card, lane);
 Run.moved = () => Explorer.moved();

@@ -37,9 +37,11 @@ const Run = {
     const [title = "", ...why] = data.verdict; // repeated here: the diagram is too wide for phones
     byId("verdict").replaceChildren(title, ...why.map((line) => element("span", line)));
     byId("diagram").innerHTML = data.svg; // made by the checker, which has escaped all texts
+    const drawn = byId("diagram").firstChild; // it shrinks a little, rather than scroll sideways
+    drawn.style.minWidth = `${0.75 * drawn.viewBox.baseVal.width}px`;
     const names = byId("diagram").querySelectorAll(".head"); // pinned above the scrolling diagram
     const strip = '<g id="heads"><rect y="24" width="100%" height="25" fill="var(--paper)"/></g>';
-    byId("diagram").firstChild.insertAdjacentHTML("beforeend", strip);
+    drawn.insertAdjacentHTML("beforeend", strip);
     byId("heads").append(...names);
     this.go(at ?? data.steps.length);
   },
@@ -59,7 +61,7 @@ const Run = {
     this.at = Math.max(0, Math.min(at, steps.length));
     const step = steps[this.at - 1];
     byId("at").textContent = `step ${this.name(this.at)} of ${this.name(steps.length)}`;
-    byId("step").textContent = this.data.notes?.[this.at - 1] ?? this.describe(step);
+    byId("step").textContent = this.data.notes?.[this.at - 1] || this.describe(step);
     for (const part of byId("diagram").querySelectorAll("[data-step]")) {
       const number = Number(part.dataset.step);
       part.classList.toggle("later", number >= this.at && this.at < steps.length);
@@ -76,7 +78,8 @@ const Run = {
   describe(step) {
     if (!step) return "Nothing has happened yet.";
     const from = step.source === null ? "" : ` receives from ${this.data.lanes[step.source]}`;
-    const changes = step.changes.length ? ` → ${step.changes.join(", ")}` : "";
+    const effects = [...step.changes, step.refusal].filter(Boolean);
+    const changes = effects.length ? ` → ${effects.join(", ")}` : "";
     return `${this.data.lanes[step.lane]}${from}: ${step.label}${changes}`;
   },
 
@@ -172,7 +175,7 @@ const keys = {
   End: () => Run.step(Run.data.steps.length),
 };
 addEventListener("keydown", (event) => {
-  if (event.ctrlKey || event.altKey || event.metaKey || !keys[event.key]) return;
+  if (event.ctrlKey || event.altKey || event.metaKey || !keys[event.key] || !Run.data) return;
   event.preventDefault();
   keys[event.key]();
 });
@@ -190,7 +193,9 @@ byId("speed").onclick = () => {
   byId("speed").textContent = `speed ${Run.speed}`;
 };
 byId("diagram").onscroll = () => {
-  byId("heads").style.transform = `translateY(${Math.max(0, byId("diagram").scrollTop - 24)}px)`;
+  const { firstChild: drawn, scrollTop } = byId("diagram");
+  const top = (scrollTop * drawn.viewBox.baseVal.width) / drawn.getBoundingClientRect().width;
+  byId("heads").style.transform = `translateY(${Math.max(0, top - 24)}px)`;
 };
 byId("diagram").onclick = (event) => {
   const step = event.target.closest(".step");

@@ -1,124 +1,244 @@
-"""Scenarios: scripts of events, run by the rules, with commentary for each step.
+"""Scenarios: the steps of a run, one label on each line (``step_labels``), with commentary.
 
-A scenario is a text, like the files in ``model_check/raft/scenario_scripts``::
+The files in ``model_check/raft/scenario_scripts`` are examples::
 
     # A split vote
     setup: --servers 4 --terms 2
 
     S1: election timeout
-        S1 starts an election.
-    S1 -> S2: RequestVote
-        ...
+        # S1 starts an election.
+    S1 -> S2, S3: RequestVote  # two steps
 
-``S1: ...`` is an action of S1, and ``S1 -> S2: ...`` delivers the latest message from S1 to S2; the
-text is a prefix of its label in diagrams. ``S1 -> S2, S3: ...`` is two events with one comment. The
-rules alone determine the effect of each event. Title, setup and comments are optional. ``begins:
-election 3`` includes the first three events of the scenario ``election``.
+The first comment is the title, and any other describes the step before it. ``begins: election 3``
+includes the first three steps of the built-in scenario ``election``. Title, setup and comments are
+optional, and the rules alone determine the effect of each step.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+import shlex
+import warnings
+from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 from dataclasses import dataclass
 from functools import cache
 from importlib.resources import files
-from types import MappingProxyType
+from io import StringIO
+from typing import NamedTuple, Self
 
 from model_check.core.errors import ModelError
-from model_check.model import AnyModel
-from model_check.reporting.trace_step import which
+from model_check.core.values import show
+from model_check.diagnostics.suggestions import choices_for
+from model_check.explorer.step_labels import find, label_of, on_route, words_of
 from model_check.runs.stepper import Choice, Stepper
 
-EVENT = re.compile(r"(?:(?P<source>\S+) -> )?(?P<process>\S+): (?P<words>.+)")
+SETUP = re.compile(r"setup\s*:\s*(?P<flags>[-#].*)?", re.IGNORECASE)
+BEGINS = re.compile(r"begins\s*:\s*(?P<name>\S+)\s+(?P<count>[0-9]{1,7})\s*(#.*)?", re.IGNORECASE)
+COMMENT = re.compile(r"\s#(?![0-9])")
+"""The beginning of a comment after a step. A label may contain a number, such as ``ticket #3``."""
+MAX_SUGGESTIONS = 5
 
 
 class BadScenario(ModelError):
-    """A line of a scenario matches no enabled step."""
+    """A scenario is malformed, or one of its steps is not enabled."""
+
+
+class Line(NamedTuple):
+    """A step or a comment, as it was written."""
+
+    place: str
+    """Where it is, for messages."""
+    text: str
+    is_whole: bool = False
+    """Whether it is a step that is written in full, as in a trace."""
+
+    @property
+    def is_comment(self) -> bool:
+        return self.text.lstrip().startswith("#")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
     """A parsed scenario."""
 
-    name: str
-    title: str
-    setup: str
+    name: str = ""
+    title: str = ""
+    setup: str = ""
     """The model, as command-line flags."""
-    events: tuple[tuple[str, str], ...]
-    """Each event, with its commentary."""
+    lines: tuple[Line, ...] = ()
 
 
 @cache
 def scenarios() -> dict[str, Scenario]:
-    """Return all scenarios by name, in reading order."""
+    """Return the built-in scenarios by name, in reading order."""
+    return {name: parse(name, text) for name, text in _built_in_texts().items()}
+
+
+@cache
+def _built_in_texts() -> dict[str, str]:
     folder = files("model_check.raft").joinpath("scenario_scripts")
     texts = sorted((f.name, f.read_text(encoding="utf-8")) for f in folder.iterdir())
-    found: dict[str, Scenario] = {}
-    for name, text in texts:
-        scenario = parse(name.removesuffix(".txt"), text, found)
-        found[scenario.name] = scenario
-    return found
+    return {name.removesuffix(".txt").partition("-")[2]: text for name, text in texts}
 
 
-def parse(name: str, text: str, others: Mapping[str, Scenario] = MappingProxyType({})) -> Scenario:
-    """Parse a scenario, which may include the beginning of one of the ``others``."""
-    title, setup, events, group_size = "", "", list[tuple[str, str]](), 1
-    for line in filter(str.strip, text.splitlines()):
-        if line.startswith("#"):
-            title = title or line.removeprefix("#").strip()
-        elif line.startswith("setup:"):
-            setup = line.removeprefix("setup:").strip()
-        elif others and line.startswith("begins:"):
-            _, other, count = line.split()
-            events += others[other].events[: int(count)]
-        elif line[0].isspace() and events:
-            commented = [
-                (event, f"{comment} {line.strip()}".strip())
-                for event, comment in events[-group_size:]
-            ]
-            events[-group_size:] = commented
+def lines_in(text: str, source: str) -> Iterator[Line]:
+    """Yield the lines of a text that are not blank. ``source`` names it in messages."""
+    for number, line in enumerate(StringIO(text, newline=None), start=1):
+        if line.strip():
+            yield Line(f"line {number} of {source}", line.rstrip())
+
+
+def parse(name: str, text: str) -> Scenario:
+    """Parse a scenario. Raises ``BadScenario``; its steps are checked only when it is played."""
+    setup, lines = "", list[Line]()
+    for line in lines_in(text, name or "the scenario"):
+        if found := SETUP.fullmatch(line.text.strip()):
+            try:
+                setup = shlex.join(shlex.split(found["flags"] or "", comments=True))
+            except ValueError as error:
+                raise BadScenario(f"{line.place}: {str(error).lower()}") from None
+        elif found := BEGINS.fullmatch(line.text.strip()):
+            lines += _beginning_of(found["name"], int(found["count"]), line.place)
         else:
-            route, colon, words = line.strip().partition(": ")
-            sources, arrow, targets = (part.split(", ") for part in route.partition(" -> "))
-            group = [f"{s}{arrow[0]}{t}{colon}{words}" for s in sources for t in targets]
-            events += [(event, "") for event in group]
-            group_size = len(group)
-    return Scenario(
-        name=name.partition("-")[2] or name, title=title, setup=setup, events=tuple(events)
-    )
+            lines.append(line)
+    title = lines[0].text.strip("# \t") if lines and lines[0].is_comment else ""
+    return Scenario(name=name, title=title, setup=setup, lines=tuple(lines))
 
 
-def play(scenario: Scenario, begin: Callable[[str], Stepper]) -> tuple[Stepper, list[int]]:
-    """Play a scenario. Return the run, and the index of each event among the enabled steps."""
-    path = begin(scenario.setup)
-    taken = []
-    for event, _ in scenario.events:
-        choices = path.choices()
-        number = find(path.model, choices, event)
-        taken.append(number)
-        path.take(choices[number].step)
-    return path, taken
+def _beginning_of(name: str, count: int, place: str) -> list[Line]:
+    """Return the first steps of a built-in scenario, with their commentary."""
+    texts = _built_in_texts()
+    if name not in texts:
+        raise BadScenario(f"{place}: unknown scenario {name!r}: {choices_for(name, texts)}")
+    lines = parse(name, texts[name]).lines
+    starts = [at for at, line in enumerate(lines) if not line.is_comment]
+    if count > len(starts):
+        raise BadScenario(f"{place}: the scenario {name} has only {len(starts)} lines of steps")
+    return [*lines[starts[0] : [*starts, len(lines)][count]]]
 
 
-def find(model: AnyModel, choices: list[Choice], event: str) -> int:
-    """Return the index of the step that an event names. Raises ``BadScenario``."""
-    parsed = EVENT.fullmatch(event)
-    if parsed is None:
-        raise BadScenario(
-            f"{event!r} is neither 'process: action' nor 'source -> process: message'"
+class Played(NamedTuple):
+    """A step that was taken."""
+
+    label: str
+    """A label that names this step and no other."""
+    note: str = ""
+
+
+class Playback:
+    """A run that follows a scenario, line by line."""
+
+    def __init__(self, path: Stepper) -> None:
+        self.path = path
+        self.played: list[Played] = []
+        self.unmarked: list[Line] = []
+        """The commentary without a ``#``, which releases up to 0.5 marked by indentation alone."""
+        self._names = [show(path.model.name_of(process)) for process in path.model.processes]
+        self._last_line: Line | None = None
+        self._steps_of_last_line = 0
+
+    def copy(self) -> Self:
+        """Return a copy, to be continued differently."""
+        clone = copy(self)
+        clone.path = self.path.copy()
+        clone.played, clone.unmarked = [*self.played], [*self.unmarked]
+        return clone
+
+    def read_all(self, lines: Iterable[Line]) -> None:
+        """Read these lines. After ``BadScenario``, the run has taken the steps before it."""
+        for line in lines:
+            self.read(line)
+
+    def read(self, line: Line) -> None:
+        """Take the steps of a line, or keep its commentary. Raises ``BadScenario``."""
+        text = line.text.strip()
+        if line.is_whole or self._begins_with_a_route(text):
+            self._take_steps(line)
+        elif line.is_comment:
+            self._add_note(text.lstrip("#"))
+        elif self._last_line and _indentation(line) > _indentation(self._last_line):
+            self.unmarked.append(line)
+            self._add_note(text)
+        else:
+            self._take_steps(line)
+
+    def take(self, choices: list[Choice], chosen: Choice) -> None:
+        """Take one of the enabled steps."""
+        self.played.append(Played(label_of(self.path.model, choices, chosen)))
+        self.path.take(chosen.step)
+
+    def _take_steps(self, line: Line) -> None:
+        labels = [line.text] if line.is_whole else self._expanded(line.text.strip())
+        for label in labels:
+            choices = self.path.choices()
+            chosen, note = self._find(choices, label, line)
+            self.take(choices, chosen)
+            self.played[-1] = self.played[-1]._replace(note=note)
+        self._last_line, self._steps_of_last_line = line, len(labels)
+
+    def _find(self, choices: list[Choice], text: str, line: Line) -> tuple[Choice, str]:
+        """Return the step that a text names, and the comment after it."""
+        comments = [] if line.is_whole else [found.start() for found in COMMENT.finditer(text)]
+        for end in [len(text), *reversed(comments)]:
+            if chosen := find(self.path.model, choices, text[:end], is_whole=line.is_whole):
+                return chosen, text[end:].strip("# \t")
+        raise BadScenario(f"{line.place}: {text!r} {self._why_not(choices, text)}")
+
+    def _why_not(self, choices: list[Choice], text: str) -> str:
+        if ":" not in text:
+            return "is neither 'process: action' nor 'source -> process: message'"
+        if unknown := [name for name in _names_before_colon(text) if name not in self._names]:
+            return f"names no process {unknown[0]!r}: the model has {', '.join(self._names)}"
+        model = self.path.model
+        others = [words_of(model, choice.step)[0] for choice, _ in on_route(model, choices, text)]
+        shown = ", ".join(map(repr, others[-MAX_SUGGESTIONS:]))
+        return "is not enabled at this point" + f"; the choices include {shown}" * bool(others)
+
+    def _expanded(self, text: str) -> list[str]:
+        """Return a label for each sender and receiver that a line lists."""
+        route, _, words = text.partition(":")
+        sides = [[name.strip() for name in side.split(",")] for side in re.split("->|→", route)]
+        if len(sides) > 2 or any(name not in self._names for side in sides for name in side):
+            return [text]
+        if len(sides) == 1:
+            return [f"{name}:{words}" for name in sides[0]]
+        return [f"{source} -> {target}:{words}" for source in sides[0] for target in sides[1]]
+
+    def _begins_with_a_route(self, text: str) -> bool:
+        """Return whether a line is meant as a step, even if a name has a wrong number or case."""
+        stems = {*map(_stem, self._names)}
+        is_alike = ":" in text and all(_stem(name) in stems for name in _names_before_colon(text))
+        return is_alike or text.startswith(
+            tuple(f"{name}{end}" for name in self._names for end in (":", " ->"))
         )
-    matching = [
-        number
-        for number, (step, _) in enumerate(choices)
-        if model.name_of(step.process) == parsed["process"]
-        and (None if step.source is None else model.name_of(step.source)) == parsed["source"]
-        and any(
-            (name + which(step)).lower().startswith(parsed["words"].lower())
-            for name in (model.label(step.what), model.show(step.what))
-        )
-    ]
-    if not matching:
-        raise BadScenario(f"{event!r} is not enabled at this point of the scenario")
-    undelivered = [number for number in matching if not choices[number].has_arrived]
-    return matching[0] if parsed["source"] is None else (undelivered or matching)[-1]
+
+    def _add_note(self, text: str) -> None:
+        for at in range(len(self.played) - self._steps_of_last_line, len(self.played)):
+            label, note = self.played[at]
+            self.played[at] = Played(label, f"{note} {text.strip()}".strip())
+
+
+def play(scenario: Scenario, begin: Callable[[str], Stepper]) -> tuple[Stepper, list[Played]]:
+    """Play a scenario, and return the run and its steps. Raises ``BadScenario``."""
+    playback = Playback(begin(scenario.setup))
+    playback.read_all(scenario.lines)
+    if unmarked := playback.unmarked:
+        more = f", and so are {len(unmarked) - 1} more lines" * (len(unmarked) > 1)
+        problem = f"{unmarked[0].place} is not a step, so it is read as commentary{more}"
+        warnings.warn(f"{problem}; begin comments with #", stacklevel=1)
+    return playback.path, playback.played
+
+
+def _names_before_colon(text: str) -> list[str]:
+    route = text.partition(":")[0]
+    return [name.strip() for name in re.split(r",|->|→|\sreceives\s+(?:again\s+)?from\s", route)]
+
+
+def _stem(name: str) -> str:
+    return name.rstrip("0123456789").lower()
+
+
+def _indentation(line: Line) -> int:
+    text = line.text.expandtabs()
+    return len(text) - len(text.lstrip())

@@ -1,26 +1,29 @@
-"""Read trace files, and replay them by matching each step against the enabled ones."""
+"""Read the steps of a trace file, in any format that ``--trace`` writes, or of a scenario file."""
 
 from __future__ import annotations
 
 import json
 import re
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 from model_check.core.errors import ModelError
 from model_check.core.values import show
-from model_check.reporting.trace_step import title_of
-from model_check.runs.stepper import Stepper
+from model_check.explorer.scenarios import SETUP, Line, Scenario, lines_in, parse
 
-NUMBERED = re.compile(r"^\s*(?:\d+\.|·)\s+(\S.*)$", re.MULTILINE)
+MAX_STEPS = 2_000
+"""The length of the longest run that the explorer shows."""
+NUMBERED = re.compile(r"^[ \t]*(?:\d+\.|·)[ \t]+(\S.*)$", re.MULTILINE)
+VERDICT = re.compile(r"^[^\s#].* is violated\.$", re.MULTILINE)
 EMBEDDED = re.compile(r'<script type="application/json" id="run">(.*?)</script>', re.DOTALL)
 
 
 class BadTrace(ModelError):
-    """A file contains no trace, or a trace of another model."""
+    """A file cannot be read as a trace or a scenario."""
 
 
 def text_of(file: Path) -> str:
@@ -35,56 +38,55 @@ def text_of(file: Path) -> str:
         raise BadTrace(f"{file} is not a trace file: it is not UTF-8 text") from None
 
 
-def read(file: Path) -> tuple[str | None, list[str]]:
-    """Return the flags of a trace file, if it has them, and the titles of its steps."""
+def read(file: Path) -> Scenario:
+    """Return the steps of a file, and its flags if it has them. Raises ``ModelError``."""
     text = text_of(file)
-    steps: list[str] | None
     try:
-        setup, steps = _steps_in(text)
-    except (ValueError, KeyError, TypeError, ElementTree.ParseError):
-        setup, steps = None, None
-    if steps is None:
+        found = _trace_in(text)
+        if found is None:
+            lines = (line for line in lines_in(text, str(file)) if not line.is_comment)
+            _at_most_max_steps((line.text for line in lines if not SETUP.match(line.text)), file)
+            return parse(str(file), text)
+        setup, titles = found
+        return scenario_of(_at_most_max_steps(titles, file), str(file), setup)
+    except (ValueError, KeyError, TypeError, RecursionError, ElementTree.ParseError):
         raise BadTrace(
-            f"{file} has no steps: give a trace as .txt, .json, .itf.json, .svg or .html"
-        )
-    return setup, steps
+            f"{file} has no steps: give a scenario, or a trace as .txt, .json, .itf.json, .svg or "
+            ".html"
+        ) from None
 
 
-def _steps_in(text: str) -> tuple[str | None, list[str]]:
+def scenario_of(titles: Iterable[str], source: str, setup: str = "") -> Scenario:
+    """Return the scenario of a trace's steps, which are written in full."""
+    lines = (
+        Line(f"step {number} of {source}", show(title), is_whole=True)
+        for number, title in enumerate(titles, start=1)
+    )
+    return Scenario(setup=setup, lines=tuple(lines))
+
+
+def _at_most_max_steps(steps: Iterable[str], file: Path) -> list[str]:
+    first = [*islice(steps, MAX_STEPS + 1)]
+    if len(first) > MAX_STEPS:
+        raise BadTrace(f"{file} has more than {MAX_STEPS:,} steps, which the explorer cannot show")
+    return first
+
+
+def _trace_in(text: str) -> tuple[str, Iterator[str]] | None:
+    """Return the flags and the steps of a trace, or ``None`` if the text may be a scenario."""
     if embedded := EMBEDDED.search(text):
         text = embedded[1]
     if text.lstrip().startswith("<svg"):
         groups = ElementTree.fromstring(text).iter("{http://www.w3.org/2000/svg}g")
-        drawn = [group for group in groups if (group.get("class") or "").startswith("step ")]
-        return None, [step[0].text or "" for step in drawn]
-    if not text.lstrip().startswith("{"):
-        steps = NUMBERED.findall(text)
-        if not steps and " is violated." not in text:  # an initial state may violate
-            raise ValueError("the text is not a trace: it has no numbered steps")
-        return None, steps
-    found: dict[str, Any] = json.loads(text)
-    if "#meta" in found:
-        return None, [state["step"] for state in found["states"][1:]]
-    steps = found["steps"] if "steps" in found else found["trace"]
-    return found.get("setup"), [step["title"] for step in steps]
-
-
-def follow(path: Stepper, steps: Sequence[str]) -> tuple[int, ...]:
-    """Take the steps, and return the index of each among the enabled ones. Raises ``BadTrace``."""
-    taken = []
-    for at, step in enumerate(steps, start=1):
-        choices = path.choices()
-        matching = [
-            number
-            for number, choice in enumerate(choices)
-            if any(show(step) == title_of(path.model, choice.step, again=a) for a in (False, True))
-        ]
-        if not matching:
-            raise BadTrace(
-                f"step {at} is not possible here ({step}): give the flags of the run, as in "
-                "--model, --mutant or --servers"
-            )
-        number = next((n for n in matching if not choices[n].has_arrived), matching[0])
-        taken.append(number)
-        path.take(choices[number].step)
-    return tuple(taken)
+        return "", (g[0].text or "" for g in groups if (g.get("class") or "").startswith("step "))
+    if text.lstrip().startswith("{"):
+        found: dict[str, Any] = json.loads(text)
+        if "#meta" in found:
+            return "", (state["step"] for state in found["states"][1:])
+        steps = found["steps"] if "steps" in found else found["trace"]
+        return found.get("setup") or "", (step["title"] for step in steps)
+    if NUMBERED.search(text) or VERDICT.search(text):  # an initial state may violate
+        return "", (step[1] for step in NUMBERED.finditer(text))
+    if ":" not in text:
+        raise ValueError("the text has neither a step nor a setup")
+    return None

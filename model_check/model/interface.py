@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from model_check.core.errors import ModelError
-from model_check.core.model import Action, CoreModel, Fact, Message, State
+from model_check.core.model import Action, CoreModel, Fact, Message, Outcome, State
 from model_check.core.properties import Sent
 from model_check.core.values import names_in, show
 from model_check.model.diagram_style import Look
@@ -158,6 +158,10 @@ class Model(CoreModel[State, Message, Action, Fact]):
         By default, traces list the changed fields.
         """
         return ()
+
+    def why_refused(self, message: Message, outcome: Outcome[State, Message, Fact]) -> str:
+        """Return why the receiver refuses a message in this outcome, or nothing if it does not."""
+        return ""
 
     def is_crash(self, action: Action) -> bool:
         """Return whether an action makes a process lose what it has not stored."""

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Any
 
 from model_check.model import Cell, Look
 from spec.events import ChangeMembership, ClientRequest, Restart, TakeSnapshot
-from spec.log import base_index
+from spec.extensions.check_quorum import hears_leader
+from spec.log import base_index, is_up_to_date, last_index, last_term, term_at
 from spec.messages import (
     AppendEntries,
     AppendEntriesMismatch,
     AppendEntriesSuccess,
     InstallSnapshot,
+    Message,
     PreVote,
     PreVoteResponse,
     RequestVote,
@@ -92,6 +95,38 @@ def _log_changes(before: Server, after: Server, show: Any) -> list[str]:
     if kept < len(new):
         lines.append(f"appends {show(new[kept:])}")
     return lines
+
+
+def refusal(server: Server, request: Message, replies: Sequence[Message]) -> str:
+    """Describe why a server in this state has refused a request, if its replies say that it has."""
+    match request, replies:
+        case _, [StaleTerm(term=term)]:
+            return f"rejects: it is already in term {term}"
+        case RequestVote() as vote, [RequestVoteResponse(vote_granted=False)]:
+            return f"refuses the vote{_why_no_vote(server, vote)}"
+        case PreVote() as poll, [PreVoteResponse(vote_granted=False)]:
+            return f"refuses the pre-vote{_why_no_vote(server, poll)}"
+        case RequestVote(), [] if hears_leader(server):
+            return "ignores it: it hears a leader"
+        case AppendEntries(prev_log_index=index, prev_log_term=term), [AppendEntriesMismatch()]:
+            own = term_at(server.log, index)
+            if own is None:
+                return f"rejects: it has no entry {index}"
+            return "rejects" + f": its entry {index} has term {own}, not {term}" * (own != term)
+        case _:
+            return ""
+
+
+def _why_no_vote(server: Server, request: RequestVote | PreVote) -> str:
+    """Return a colon and the reason, or nothing if an edited rule has refused for none of these."""
+    has_voted = server.voted_for not in (None, request.candidate_id)
+    if isinstance(request, RequestVote) and request.term == server.current_term and has_voted:
+        itself = server.voted_for == server.server_id
+        return f": it has voted for {'itself' if itself else f'S{server.voted_for}'}"
+    term, index = last_term(server.log), last_index(server.log)
+    if not is_up_to_date((request.last_log_term, request.last_log_index), (term, index)):
+        return f": its log is more up-to-date (last {index}@t{term})"
+    return ": it hears a leader" if isinstance(request, PreVote) and hears_leader(server) else ""
 
 
 def _append_entries_label(request: AppendEntries, show: Any) -> str:

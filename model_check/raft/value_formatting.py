@@ -7,12 +7,12 @@ from dataclasses import MISSING, fields, is_dataclass
 from typing import Any
 
 from model_check.core.values import show
-from model_check.model import Look, Model
+from model_check.model import Look, Model, Outcome
 from model_check.raft import diagram_style
 from model_check.raft.properties import server_in
 from spec.driver.disk import Crash
 from spec.driver.sessions import ClientCommand
-from spec.events import Restart
+from spec.events import Receive, Restart, Send
 from spec.log import last_index, latest_configuration
 from spec.state import (
     Command,
@@ -49,6 +49,15 @@ class Notation(Model[State, Any, Any, Any]):
     def changes(self, before: State, after: State) -> Sequence[str]:
         old, new = server_in(before), server_in(after)
         return diagram_style.changes(old, new, self.show) if old and new else ()
+
+    def why_refused(self, message: Any, outcome: Outcome[State, Any, Any]) -> str:
+        """Read the reply in the step's effects, since a disk write may delay its sending."""
+        match outcome.step:
+            case (before, Receive(), _, tuple() as effects) if server := server_in(before):
+                replies = [effect.message for effect in effects if isinstance(effect, Send)]
+                return diagram_style.refusal(server, message, replies)
+            case _:
+                return ""
 
     def label(self, value: Any) -> str:
         return diagram_style.label(value, self.show)

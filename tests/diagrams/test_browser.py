@@ -8,6 +8,7 @@ import shutil
 from base64 import b64decode
 from contextlib import closing
 from threading import Thread
+from urllib.parse import unquote, unquote_plus
 
 import pytest
 from selenium.webdriver import ActionChains, Chrome, ChromeOptions, Keys
@@ -19,8 +20,9 @@ from impl.store.cli.local_cluster import LocalCluster
 from impl.store.cli.local_cluster_page import LocalPage
 from model_check.cli.explore import begin_run
 from model_check.diagrams.trace_export import write
-from model_check.explorer.scenarios import play, scenarios
-from model_check.explorer.server import Explorer, PageServer
+from model_check.explorer.page_data import Explorer
+from model_check.explorer.scenarios import parse, play, scenarios
+from model_check.explorer.server import PageServer
 from model_check.runs.stepper import Stepper
 from tests.diagrams.test_trace_export import Odd
 from tests.support.processes import free_port
@@ -138,6 +140,60 @@ def test_a_leader_is_elected_by_clicks_and_a_reload_shows_it_again(browser, addr
     wait_for(browser, "#processes", "S1: leader, term 1")
     browser.back()
     wait_for(browser, "#processes", "S1: candidate, term 1")
+
+
+def test_a_link_of_an_earlier_release_opens_and_becomes_one_of_labels(browser, address):
+    browser.get(f"{address}{EMPTY}3.12.14.0.x0.x1-2")
+    wait_for(browser, "#processes", "is down")
+    assert 'S2 -> S1: "vote granted t1"' in unquote_plus(browser.current_url)
+    browser.refresh()
+    wait_for(browser, "#processes", "is down")
+    assert text_of(browser, "#links [aria-pressed=true]") == "S2-S3"
+    ActionChains(browser).send_keys(Keys.ARROW_LEFT).perform()
+    WebDriverWait(browser, 60).until(lambda _: "is down" not in text_of(browser, "#processes"))
+
+
+def test_a_refused_vote_is_drawn_and_its_reply_is_the_first_message(browser, address):
+    browser.get(f"{address}?scenario=election#step=6")
+    wait_for(browser, "#bounds", "terms 0 to 99, log length 99")
+    wait_for(browser, "#processes", "client sends 1.2")
+    choose(browser, 3, "election timeout")
+    choose(browser, 3, "election timeout")
+    choose(browser, 2, "from S3: RequestVote t2")
+    assert "refuses the vote: its log is more up-to-date" in text_of(browser, "#step")
+    assert text_of(browser, ".now .refusal").startswith("refuses the vote")
+    assert text_of(browser, ".card:nth-child(3) button") == "from S2: vote refused t2"
+
+
+def test_figure_8_fits_a_laptop_and_its_commentary_a_phone(browser, address):
+    def resize(width, height):
+        metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
+        browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
+
+    browser.get(f"{address}?scenario=figure-8#step=25")
+    wait_for(browser, "#step", "Yet S1 does not commit it")
+    try:
+        resize(1280, 700)
+        assert browser.execute_script("""
+            const { scrollWidth, clientWidth } = byId("diagram");
+            const parts = document.querySelectorAll(".card, #diagram");
+            const bottoms = [...parts].map((part) => part.getBoundingClientRect().bottom);
+            return scrollWidth <= clientWidth && Math.max(...bottoms) <= innerHeight;
+        """)
+        resize(390, 800)
+        script = 'const step = byId("step"); return step.scrollHeight <= step.clientHeight;'
+        assert browser.execute_script(script)
+    finally:
+        browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+def test_a_run_is_saved_as_a_scenario(browser, address):
+    browser.get(address + EMPTY)
+    wait_for(browser, "#step", "Nothing has happened yet")
+    choose(browser, 2, "election timeout")
+    saved = unquote(browser.find_element(By.ID, "save").get_attribute("href").partition(",")[2])
+    assert saved == 'setup: --servers 3 --terms 2\nS2: "election timeout"\n'
+    assert play(parse("", saved), begin_run)[0].states[1].current_term == 1
 
 
 def test_steps_can_be_chosen_with_the_keyboard(browser, address):

@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import json
+import shlex
 from http.client import HTTPConnection
 from threading import Thread
 from urllib.parse import urlencode
 
 import pytest
 
+from model_check.cli.command_line import main
 from model_check.cli.explore import begin_run, explorer_of, flags
 from model_check.cli.model_imports import is_edited
+from model_check.cli.select_model import model_arguments
 from model_check.core.errors import ModelError
-from model_check.explorer.server import Explorer, PageServer, ReloadingExplorer
+from model_check.explorer.page_data import Explorer, ReloadingExplorer
+from model_check.explorer.scenarios import Scenario
+from model_check.explorer.server import PageServer
 from tests.impl.consensus.test_trace_validation import record_run
 from tests.support.doc_runner import ROOT
 
 
 @pytest.fixture(scope="module")
 def server():
-    server = PageServer(Explorer(begin_run, "--servers 3 --terms 2"))
+    server = PageServer(Explorer(begin_run, Scenario(setup="--servers 3 --terms 2")))
     thread = Thread(target=server.serve_forever)
     thread.start()
     yield server
@@ -43,28 +48,79 @@ def run(server, **query):
     return json.loads(text)
 
 
-def number_of(found, label, source=None):
-    return next(
-        number
-        for number, choice in enumerate(found["choices"])
-        if choice["label"].startswith(label) and choice["source"] == source
-    )
+def opened(*arguments):
+    """Return the explorer that the command would serve."""
+    options = flags().parse_args([*map(str, arguments)])
+    return explorer_of(options, shlex.join(model_arguments(map(str, arguments))))
 
 
 def test_a_leader_is_elected_in_three_steps(server):
-    found, path = run(server), []
-    for label, source in (
-        ("election timeout", None),
-        ("RequestVote", "S1"),
-        ("vote granted", "S2"),
-    ):
-        path.append(number_of(found, label, source))
-        found = run(server, setup=found["setup"], path=".".join(map(str, path)))
+    found = run(server)
+    for words in ("S1: ", "S1 -> S2: ", "S2 -> S1: "):
+        step = [one["step"] for one in found["choices"] if one["step"].startswith(words)][-1]
+        found = run(server, setup=found["setup"], path=found["path"] + step)
+    assert found["path"].splitlines() == [
+        'S1: "election timeout"',
+        'S1 -> S2: "RequestVote t1, last 0@t0"',
+        'S2 -> S1: "vote granted t1"',
+    ]
     assert found["looks"][found["states"][-1][0]]["title"] == "leader, term 1"
     assert found["violated"] == []
     assert run(server, setup=found["setup"], path=found["path"]) == found
-    with_faults = run(server, setup=found["setup"], path=f"x0-1.{found['path']}.x2")
-    assert with_faults == {**found, "path": with_faults["path"]}, "only the page interprets faults"
+    with_faults = run(server, setup=found["setup"], path=found["path"], faults="0x0-1.3x2")
+    assert with_faults == {**found, "faults": "0x0-1.3x2"}, "only the page interprets faults"
+
+
+def test_a_link_may_be_longer_than_the_limit_of_the_http_library(server):
+    assert len(run(server, path=f"S1: election # {'long ' * 20_000}")["steps"]) == 1
+
+
+@pytest.mark.parametrize("arguments", [(), ("--servers", 5)])
+def test_elections_go_on_beyond_the_default_bounds_of_a_search(arguments):
+    found = opened(*arguments).answer({"path": "S1: election timeout\n" * 20})
+    assert found["looks"][found["states"][-1][0]]["title"] == "candidate, term 20"
+
+
+def test_the_bounds_are_shown():
+    bounds = opened("--terms", 2).answer({})["bounds"]
+    assert [one.split(":")[0] for one in bounds] == ["servers 3", "terms 0 to 2", "log length 99"]
+
+
+def test_a_scenario_file_opens_with_its_commentary_and_further_flags(tmp_path):
+    (tmp_path / "mine").write_text("setup: --servers 4 --no-goals\nS4: election  # It begins.")
+    found = opened(tmp_path / "mine", "--terms", 7).answer({})
+    assert (found["setup"], found["notes"]) == ("--servers 4 --terms 7", ["It begins."])
+
+
+def test_the_command_refuses_a_file_with_a_step_that_is_not_enabled(tmp_path, capsys):
+    (tmp_path / "mine").write_text("S1: election\nS2 -> S1: vote")
+    assert main(["explore", str(tmp_path / "mine"), "--no-browser"]) == 2
+    assert f"line 2 of {tmp_path}/mine: " in capsys.readouterr().err
+
+
+ACCOUNT = """
+from model_check import Model, Outcome
+
+class Account(Model):
+    processes = (0,)
+    def initial_states(self): return [(one,) for one in {initial}]
+    def actions(self, process, state): return {actions}
+    def act(self, process, state, action): return Outcome(state=state + " " + action)
+"""
+
+
+def test_after_an_edit_a_link_shows_the_same_run_or_names_the_step_that_is_gone(tmp_path):
+    file = tmp_path / "account.py"
+    file.write_text(ACCOUNT.format(initial=["a", "b"], actions=["deposit", "withdraw"]))
+    page = ReloadingExplorer(is_edited, lambda: opened("--model", file))
+    before = page.answer({"setup": "1", "path": "0.1"})
+    link = {key: before[key] for key in ("setup", "path")}
+    actions = ["withdraw all", "withdraw", "deposit"]
+    file.write_text(ACCOUNT.format(initial=["b", "c", "a"], actions=actions))
+    assert page.answer(link)["looks"][-1]["title"] == "b deposit withdraw"
+    file.write_text(ACCOUNT.format(initial=["b", "a"], actions=["withdraw all", "deposit"]))
+    with pytest.raises(ModelError, match=r"line 2 of this link: .*withdraw.* is not enabled"):
+        page.answer(link)
 
 
 def test_response_names_the_violated_property(server):
@@ -109,6 +165,7 @@ def test_user_models_and_recorded_runs_can_be_continued(tmp_path, kind):
     for path in ("0", "0.0"):
         found = explorer.answer({"setup": "", "path": path})
         assert len(found["steps"]) == before + path.count("0")
+        assert explorer.answer({"setup": "", "path": found["path"]}) == found
 
 
 def test_an_edited_model_is_loaded_again(tmp_path):

@@ -1,0 +1,173 @@
+"""The data of the explorer's page for each URL.
+
+The URL contains the setup and every step, so that a link or a reload shows the same run. There is
+no state here except a cache.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from itertools import takewhile
+from threading import Lock
+from typing import Any
+
+from model_check.core.values import Content, show
+from model_check.diagnostics.suggestions import choices_for
+from model_check.diagrams.page import run_of
+from model_check.explorer.links import Item, Link, parse_link
+from model_check.explorer.scenarios import BadScenario, Playback, Played, Scenario, scenarios
+from model_check.explorer.step_labels import labels_of
+from model_check.explorer.trace_loading import MAX_STEPS
+from model_check.reporting.trace_step import which
+from model_check.runs.stepper import Stepper
+
+STRIDE = 16
+"""A run is cached after each multiple of this many lines, so no query replays more of them."""
+Begin = Callable[[str], Stepper]
+"""Starts a run of the model that a setup describes. Raises ``ValueError`` if it is invalid."""
+
+
+class Explorer:
+    """Answers the page's queries about the runs that ``begin`` starts."""
+
+    def __init__(
+        self,
+        begin: Begin,
+        opening: Scenario | None = None,
+        *,
+        initial: Sequence[str] = (),
+        offers_scenarios: bool = True,
+    ) -> None:
+        """Open on a scenario, by default on the first built-in one.
+
+        ``initial`` has the setup of each initial state of a user's model. The built-in scenarios
+        are about Raft, so ``begin`` must understand their flags.
+        """
+        self.scenarios = scenarios() if offers_scenarios else {}
+        self._opening = opening or next(iter(self.scenarios.values()), Scenario())
+        self._initial = initial
+        self._begin = begin
+        self._cached = lru_cache(256)(self._play)
+        self._lock = Lock()
+
+    def answer(self, query: Mapping[str, str]) -> dict[str, Any]:
+        """Return the page's data for one URL. Raises ``ValueError`` or ``ModelError``."""
+        setup, items, faults = self._link_of(query)
+        with self._lock:
+            playback = self._playback(setup, items)
+            path, played = playback.path, playback.played
+            begun = len(path.steps) - len(played)
+            bounds = (one.subject for one in path.model.left_unchecked() if one.kind == "bound")
+            return {
+                **run_of(path.trace()),
+                "setup": setup,
+                "path": "".join(f"{step.label}\n" for step in played),
+                "faults": faults,
+                "begun": begun,
+                "header": None if begun else self._header_of_scenario(setup),
+                "choices": _choices_of(path),
+                "violated": [
+                    {"title": violation.property.full_name, "at": at}
+                    for at, violation in path.violations.values()
+                ],
+                "properties": [prop.title or prop.name for prop in path.properties],
+                "bounds": [*bounds],
+                "notes": self._notes(setup, played),
+                "initial": self._initial if len(self._initial) > 1 else [],
+            }
+
+    def _link_of(self, query: Mapping[str, str]) -> Link:
+        if "path" in query:
+            return parse_link(query, self._opening.setup, self._initial)
+        name = query.get("scenario", query.get("story"))  # its name in links of earlier releases
+        if name and name not in self.scenarios:
+            known = choices_for(name, self.scenarios) if self.scenarios else "the model has none"
+            raise ValueError(f"unknown scenario {name!r}: {known}")
+        scenario = self.scenarios[name] if name else self._opening
+        return Link(scenario.setup, scenario.lines)
+
+    def _playback(self, setup: str, items: tuple[Item, ...]) -> Playback:
+        """Return the run after these lines."""
+        for length in range(0, len(items), STRIDE**2):  # this limits the depth of recursion
+            self._cached(setup, items[:length])
+        return self._cached(setup, items)
+
+    def _play(self, setup: str, items: tuple[Item, ...]) -> Playback:
+        """Continue a cached run to the last of these lines."""
+        if not items:
+            return Playback(self._begin(setup))
+        start = (len(items) - 1) // STRIDE * STRIDE
+        playback = self._cached(setup, items[:start]).copy()
+        for item in items[start:]:
+            if not isinstance(item, int):
+                playback.read(item)
+            elif item < len(choices := playback.path.choices()):
+                playback.take(choices, choices[item])
+            else:
+                raise ValueError(f"step {len(playback.played) + 1} of this link is not enabled")
+        if len(playback.played) > MAX_STEPS:
+            raise ValueError(f"the explorer shows at most {MAX_STEPS:,} steps")
+        return playback
+
+    def _header_of_scenario(self, setup: str) -> str | None:
+        """Return what makes a file of the steps a scenario; ``None`` if no scenario begins here."""
+        if self.scenarios:
+            return f"setup: {setup}\n"
+        return "" if setup in ("", *self._initial[:1]) else None
+
+    def _notes(self, setup: str, played: Sequence[Played]) -> list[str]:
+        """Return the commentary of the scenario that shares the most steps with a run."""
+        candidates: list[list[str]] = [[]]
+        for scenario in (self._opening, *self.scenarios.values()):
+            if scenario.setup == setup:
+                with suppress(BadScenario):  # the model was edited
+                    pairs = zip(self._playback(setup, scenario.lines).played, played, strict=False)
+                    common = takewhile(lambda pair: pair[0].label == pair[1].label, pairs)
+                    candidates.append([step.note for step, _ in common])
+        return max(candidates, key=len)
+
+
+def _choices_of(path: Stepper) -> list[dict[str, Any]]:
+    """Describe each enabled step."""
+    model, choices = path.model, path.choices()
+    last_sent = {
+        Content((step.process, *send)): at
+        for at, step in enumerate(path.steps)
+        for send in (step.outcome.sends if step.outcome else ())
+    }
+    return [
+        {
+            "step": label,
+            "process": model.processes.index(step.process),
+            "source": None if step.source is None else show(model.name_of(step.source)),
+            "label": model.label(step.what) + which(step),
+            "title": model.show(step.what),
+            "sent": last_sent.get(Content((step.source, step.process, step.message)), -1),
+            "again": has_arrived,
+            "crash": step.source is None and model.is_crash(step.action),
+            "idle": not path.does_something(step),
+        }
+        for (step, has_arrived), label in zip(choices, labels_of(model, choices), strict=True)
+    ]
+
+
+class ReloadingExplorer:
+    """An explorer for a user's model, which reloads it when one of its files is edited."""
+
+    def __init__(self, is_edited: Callable[[], bool], begin: Callable[[], Explorer]) -> None:
+        """Load the model with ``begin``. ``is_edited`` reports whether its files have changed."""
+        self._is_edited, self._begin, self._explorer = is_edited, begin, begin()
+        self._is_stale = False
+        self._lock = Lock()
+        self.scenarios = self._explorer.scenarios
+
+    def answer(self, query: Mapping[str, str]) -> dict[str, Any]:
+        """Return the page's data for one URL. Raises ``ValueError``, or any error of ``begin``."""
+        with self._lock:
+            self._is_stale |= self._is_edited()
+            if self._is_stale:
+                self._explorer = self._begin()
+                self._is_stale = False
+        return self._explorer.answer(query)
