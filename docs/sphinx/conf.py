@@ -20,7 +20,6 @@ release = PROJECT["version"]
 extensions = [
     "myst_parser",
     "sphinx.ext.autodoc",
-    "sphinxcontrib.mermaid",
     "api_reference",
     "navigation",
     "source_pages",
@@ -30,10 +29,8 @@ include_patterns = ["*.md", "benchmarks/*.md", "docs/**"]
 exclude_patterns = [".*", "build"]
 
 myst_heading_anchors = 6
-myst_fence_as_directive = ["mermaid"]
 smartquotes = False  # it would turn the -- of a flag into a dash
 lexers["haproxy"] = TextLexer()
-mermaid_height = "auto"
 
 autodoc_default_options = {
     "members": True,

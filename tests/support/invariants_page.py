@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import ast
 import inspect
 import re
 
 from model_check.raft.mutants import every, find
 from model_check.raft.proof.symbolic.covered_events import IMPLIED
 from spec.invariants import FIGURE_3
-from spec.properties.base import Step, Tier, common_indices, identical_through
+from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS
-from spec.properties.history_variables import Applied, Committed, Elected, contains, leads_on
 from tests.checker.test_mutants import KILLED_ALONE
+from tests.support.spec_definitions import attributes_in, code_of, needed_by
 
 TOPICS = {
     "elections": "Terms and elections",
@@ -28,16 +29,6 @@ TOPICS = {
     "check_quorum": "Check-quorum",
     "transfer": "Leadership transfer",
 }
-DEFINITIONS = (
-    Elected,
-    Committed,
-    Applied,
-    Step,
-    contains,
-    leads_on,
-    identical_through,
-    common_indices,
-)
 EVIDENCE = {
     **dict.fromkeys((*IMPLIED, "log_matching"), "proved"),
     **{goal.name: "model-checked" for goal in GOALS},
@@ -54,14 +45,16 @@ def prose(docstring):
     return " ".join(docstring.split()).replace("``", "`").replace("Careful:", "**Careful:**")
 
 
-def source_of(definition):
-    return f"../../{definition.__module__.replace('.', '/')}.py"
+def source_of(module):
+    return f"../../{module.replace('.', '/')}.py"
 
 
-def code_of(predicate):
-    """Return the source of a predicate without its decorator and its docstring."""
-    source = inspect.getsource(predicate)
-    return re.sub(r' *""".*?"""\n', "", source[source.index("\ndef ") + 1 :], count=1, flags=re.S)
+def code_block(*functions, states_itself=False):
+    """Return the code of functions with their helpers. The page has a property's docstring."""
+    first, *others = (one.source for one in code_of(*functions))
+    if states_itself:
+        first = re.sub(r' *""".*?"""\n', "", first, count=1, flags=re.S)
+    return "```py\n" + "\n\n\n".join([first, *others]) + "\n```"
 
 
 def killed_mutants():
@@ -76,25 +69,55 @@ def references(one, tier, function, killed):
     mutant = find(killed[one.name])
     return (
         f"<sub>{tier.capitalize()}, {EVIDENCE.get(one.name, 'model-checked')}. "
-        f"{one.paper}; {one.thesis}. Source: [`{one.name}`]({source_of(function)}). "
+        f"{one.paper}; {one.thesis}. Source: [`{one.name}`]({source_of(function.__module__)}). "
         f"Kills [{mutant.name}](../../model_check/raft/mutants/{mutant.name}.toml): "
         f"{mutant.title}.</sub>"
     )
 
 
 def section(prop, killed):
-    code = f"```py\n{code_of(prop.predicate)}```" if prop in FIGURE_3 else ""
+    code = code_block(prop.predicate, states_itself=True)
     parts = [f"### {prop.title}", prose(prop.statement), code, prose(prop.note)]
     return "\n\n".join([*filter(None, parts), references(prop, prop.tier, prop.predicate, killed)])
 
 
-def definitions():
-    rows = ["| Name | Meaning |", "|---|---|"]
-    for one in DEFINITIONS:
-        call = f"{one.__name__}({', '.join(inspect.signature(one).parameters)})"
-        meaning = prose(one.__doc__.split("\n\n")[0]).removeprefix("Return ")
-        rows.append(f"| [`{call}`]({source_of(one)}) | {meaning[0].upper()}{meaning[1:]} |")
-    return "\n".join(rows)
+def heading_of(one):
+    """Return how a definition is used: a call with its parameters, or an assignment."""
+    match one.node:
+        case ast.FunctionDef(args=args, decorator_list=[]):
+            rest = [f"*{args.vararg.arg}"] if args.vararg else []
+            names = [*(arg.arg for arg in args.args if arg.arg != "self"), *rest]
+            return f"{one.name}({', '.join(names)})"
+        case ast.ClassDef():
+            fields = [field.name for field in one.members if isinstance(field.node, ast.AnnAssign)]
+            return one.name + f"({', '.join(fields)})" * bool(fields)
+        case ast.Assign():
+            return ast.unparse(one.node).replace("|", "\\|")
+        case _:
+            return one.name
+
+
+def meaning_of(one):
+    meaning = prose(one.docstring.split("\n\n")[0]).removeprefix("Return ").replace("|", "\\|")
+    return meaning[:1].upper() + meaning[1:]
+
+
+def definition_rows(functions):
+    """Return a row for each name that the code of these functions uses, in alphabetical order."""
+    code = [one for function in functions for one in code_of(function)]
+    rows, attributes = [], attributes_in(code)
+    for one in sorted(needed_by(code), key=lambda one: one.name.lower()):
+        rows.append(f"| [`{heading_of(one)}`]({source_of(one.module)}) | {meaning_of(one)} |")
+        rows += [
+            f"| `{one.name}.{heading_of(member)}` | {meaning_of(member)} |"
+            for member in one.members
+            if member.name in attributes and member.docstring
+        ]
+    return rows
+
+
+def definitions(rows):
+    return "\n".join(["| Name | Meaning |", "|---|---|", *rows])
 
 
 def tiers():
@@ -104,13 +127,14 @@ def tiers():
 
 
 def index(by_heading):
-    rows = ["| Topic | Properties (those of the safety tier are bold) |", "|---|---|"]
+    rows = ["| Topic | Property | Tier | Proved |", "|---|---|---|---|"]
     for heading, members in by_heading.items():
-        links = []
         for one in members:
-            bold = "**" if getattr(one, "tier", None) is Tier.SAFETY else ""
-            links.append(f"{bold}[{one.title}](#{anchor(one.title)}){bold}")
-        rows.append(f"| [{heading}](#{anchor(heading)}) | {' · '.join(links)} |")
+            topic = f"**[{heading}](#{anchor(heading)})**" * (one is members[0])
+            tier, proved = getattr(one, "tier", Tier.PROGRESS), EVIDENCE.get(one.name) == "proved"
+            rows.append(
+                f"| {topic} | [{one.title}](#{anchor(one.title)}) | {tier} | {'yes' * proved} |"
+            )
     return "\n".join(rows)
 
 
@@ -122,18 +146,29 @@ def invariants_page():
         if prop not in FIGURE_3:
             by_heading.setdefault(TOPICS.get(prop.topic, prop.topic.capitalize()), []).append(prop)
     parts = ["## Figure 3", *(section(prop, killed) for prop in FIGURE_3)]
-    parts += ["## Definitions", definitions()]
+    basic = definition_rows([prop.predicate for prop in FIGURE_3])
+    parts += ["## Definitions", "These are the names in the code above.", definitions(basic)]
     parts += ["## Index", tiers(), index({**by_heading, "Goals": GOALS})]
     for heading, members in by_heading.items():
         parts += [f"## {heading}", *(section(prop, killed) for prop in members)]
     parts += [
         "## Goals",
-        "These must stay possible from every state, even if its messages are lost.",
+        "These must stay possible from every state, even if its messages are lost. The first "
+        "function of each returns the progress that must be reachable, and the second the progress "
+        "that some states have reached.",
     ]
     for goal in GOALS:
         parts += [
             f"### {goal.title}",
             goal.sentence,
+            code_block(goal.asked, goal.reached),
             references(goal, "progress", goal.asked, killed),
         ]
+    functions = [prop.predicate for prop in PROPERTIES]
+    functions += [function for goal in GOALS for function in (goal.asked, goal.reached)]
+    parts += [
+        "## Further definitions",
+        "These are the other names in the code, besides [those of Figure 3](#definitions).",
+        definitions(row for row in definition_rows(functions) if row not in basic),
+    ]
     return "\n\n".join(parts)
