@@ -17,6 +17,7 @@ SECTIONS = {
     "The library": ["embedding", "api/library"],
     "Internals": [
         "architecture",
+        "fencing",
         "inside-the-checker",
         "reductions",
         "testing",

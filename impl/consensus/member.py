@@ -13,11 +13,12 @@ from functools import partial
 
 from impl.consensus.clock.local import LoopClock, Timing
 from impl.consensus.config import tls
-from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.config.address import ConfigError
 from impl.consensus.config.settings import Settings
 from impl.consensus.health.monitor import Monitor
 from impl.consensus.membership.address_book import NOTHING, AddressBook, WithAddresses, load, save
 from impl.consensus.membership.admission import Admission
+from impl.consensus.membership.contacts import Contacts
 from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.invitation import Invitation
 from impl.consensus.membership.reconciler import Reconciler
@@ -36,7 +37,7 @@ from spec.log import base_index, last_index
 from spec.quorum import members
 from spec.raft import SERVER
 from spec.recovery.identity import as_identified
-from spec.state import Configuration, ServerId
+from spec.state import Configuration
 
 TICK_S = 0.25
 """How often a member checks its health, its files, its evidence, and the configuration."""
@@ -77,11 +78,8 @@ class Member:
         self._book = machine if isinstance(machine, WithAddresses) else None
         self._committed, self._saves_from = probes.committed, 0.0
         self.files = SnapshotThread(storage)
-        self._has_moved = False
-        others = dict(settings.members) | self._usable(
-            load(settings.data_dir) if self._book else {}
-        )
-        others.pop(settings.member, None)
+        self._contacts = Contacts(settings, load(settings.data_dir) if self._book else {})
+        others = self._contacts.addresses
         self.peers = Peers(
             cluster=settings.cluster,
             member=settings.member,
@@ -105,6 +103,7 @@ class Member:
             check_first_members(settings, stored)
         invitation = Invitation(settings, self.peers)
         invitation.check_directory(records.identity)
+        invitation.warn_if_unable_to_rejoin(records.identity)
         router = Router(self.peers)
         self._recorder = recorder_of(settings)
         self.disk = DiskThread(storage, clock.now, on_failure, synced)
@@ -131,6 +130,7 @@ class Member:
         if self._book is None:  # it has no commands, and adds the members that its settings list
             self.admission.adding.update(others)
         router.attach(self.node, self.admission)
+        self._contacts.attach(self.node, self.peers, self.admission)
         self.health = Monitor(self)
         self.node.explain = self.health.refusal
         self.admission.is_ready = lambda: self.health.was_ready
@@ -165,23 +165,8 @@ class Member:
 
     def _learn(self, book: AddressBook) -> None:
         """Adopt the peer addresses in the replicated address book, and save it for restarts."""
-        for member, address in self._usable(book).items():
-            if member != self.settings.member and self.peers.addresses.get(member) != address:
-                self.peers.add(member, address)
+        self._contacts.learn(book)
         self._save(book)
-
-    def _usable(self, book: AddressBook) -> dict[ServerId, Address]:
-        """Return the peer addresses in the replicated address book that override the settings.
-
-        If this node's own address differs from the book's, it has moved, or is a copy whose book
-        points at the original cluster. Its settings then win for all the members that they list.
-        """
-        given, own = dict(self.settings.members), book.get(self.settings.member)
-        self._has_moved |= own is not None and own.peers != given.get(
-            self.settings.member, own.peers
-        )
-        trusts_settings = self._has_moved or own is None
-        return {m: p.peers for m, p in book.items() if not (trusts_settings and m in given)}
 
     def _save(self, book: AddressBook) -> None:
         def done(is_written: bool) -> None:
@@ -206,6 +191,7 @@ class Member:
             await asyncio.sleep(TICK_S)
             self.admission.tick()
             self.reconciler.tick()
+            self._contacts.tick()
             self.disk.check_files()
             if self._book and self._book.book and not (self._saving or self.storage.gone):
                 self._save(self._book.book)

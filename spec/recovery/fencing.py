@@ -16,11 +16,13 @@ A fenced node does not campaign, vote, acknowledge or serve: its driver gives it
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum
 
 from spec._util.fast_replace import replace
-from spec.log import last_index, term_at
+from spec.log import is_up_to_date, last_index, last_term, term_at
+from spec.messages import PreVote, RequestVote
 from spec.quorum import is_majority, is_member, members
 from spec.recovery.divergence import (
     START,
@@ -96,6 +98,8 @@ class Evidence:
     """Their member numbers, until another server has been admitted."""
     rollbacks: int = 0
     """How often an operator has accepted a rollback. Each voids all earlier marks."""
+    newest: Position = START
+    """The last entry of the copy from which the latest rollback continues."""
     fence: Fence | None = None
 
 
@@ -115,7 +119,7 @@ def check_evidence(evidence: Evidence, server: Server, theirs: Evidence) -> Evid
     The fence is stored: a restart does not lift it.
     """
     if theirs.rollbacks > evidence.rollbacks:
-        evidence = after_rollback(evidence, server, theirs.rollbacks)
+        evidence = after_rollback(evidence, server, theirs.rollbacks, theirs.newest)
     if evidence.fence is not None:
         return evidence
     cause = _why_outdated(evidence, server, theirs)
@@ -252,32 +256,83 @@ def _lacks(server: Server, history: History, mark: HighWaterMark) -> bool:
 def after_takeover(evidence: Evidence, lost: frozenset[ServerId]) -> Evidence:
     """Record that an operator has declared these servers lost; see ``replacement`` (§6)."""
     declared_lost = evidence.declared_lost | lost
-    return replace(evidence, declared_lost=declared_lost, awaited=member_numbers(lost))
+    return replace(
+        evidence, declared_lost=declared_lost, awaited=member_numbers(lost), newest=START
+    )
 
 
-def after_rollback(evidence: Evidence, server: Server, rollbacks: int) -> Evidence:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Copy:
+    """What the directory of a voter has after a rollback."""
+
+    evidence: Evidence
+    last_entry: Position
+
+
+def last_entry(server: Server) -> Position:
+    """Return the index and the term of the last entry in a server's log (§5.4.1)."""
+    return last_index(server.log), last_term(server.log)
+
+
+def newest_copy(copies: Collection[Copy]) -> Position:
+    """Return the last entry of the most up-to-date log that can be elected (§5.4.1).
+
+    A log that contradicts most others cannot: they ignore it.
+    """
+    usable = [copy for copy in copies if _fence_after_rollback(copy.evidence) is None]
+
+    def _is_electable(copy: Copy) -> bool:
+        agreeing = [other for other in usable if not have_diverged(copy.evidence, other.evidence)]
+        return 2 * len(agreeing) > len(usable)
+
+    ends = [copy.last_entry for copy in usable if _is_electable(copy)]
+    return max(ends, key=_recency, default=START)
+
+
+def after_rollback(
+    evidence: Evidence, server: Server, rollbacks: int, newest: Position
+) -> Evidence:
     """Forget what was acknowledged, since an operator accepts the directories as they are (§5.1).
 
-    The operator raises ``rollbacks`` on one node, and its peers follow. Diverged logs stay apart.
+    The operator's command raises ``rollbacks`` on one node, and chooses the ``newest_copy``. Its
+    peers take both in one step, so no fence is lifted before ``may_lead`` holds older logs back.
+    Diverged logs stay apart.
     """
-    is_stale = evidence.fence is not None and evidence.fence.cause is Cause.STALE_COPY
     return replace(
         evidence,
         own=HighWaterMark(incarnation=evidence.own.incarnation),
         witnessed=(),
         history=tuple(each for each in evidence.history if each[0] <= last_index(server.log)),
         rollbacks=rollbacks,
-        fence=None if is_stale else evidence.fence,
+        newest=newest,
+        fence=_fence_after_rollback(evidence),
     )
 
 
-def defers_to(server: Server, peer: ServerId, theirs: Evidence) -> bool:
-    """Return whether a server must not campaign, since it lacks a member's commits (§5.4.1).
+def _fence_after_rollback(evidence: Evidence) -> Fence | None:
+    is_stale = evidence.fence is not None and evidence.fence.cause is Cause.STALE_COPY
+    return None if is_stale else evidence.fence
 
-    Normally it could not win anyway. After a rollback, this lets the newest copy lead.
+
+def may_lead(evidence: Evidence, last: Position) -> bool:
+    """Return whether a log with this last entry is as up-to-date as the newest copy (§5.4.1).
+
+    After a rollback the election restriction is not enough, since a majority may lack committed
+    entries. So no node campaigns with an older log, or votes for one.
     """
-    committed, _ = theirs.history[-1] if theirs.history else START
-    return theirs.rollbacks > 0 and peer in theirs.members and last_index(server.log) < committed
+    return is_up_to_date(_recency(last), _recency(evidence.newest))
+
+
+def asks_for_older_log(evidence: Evidence, message: object) -> bool:
+    """Return whether a message is ignored, since its candidate may not lead (§5.4.1)."""
+    return isinstance(message, PreVote | RequestVote) and not may_lead(
+        evidence, (message.last_log_index, message.last_log_term)
+    )
+
+
+def _recency(position: Position) -> tuple[Term, Index]:
+    index, term = position
+    return term, index
 
 
 # --- Collecting evidence ------------------------------------------------------------------------

@@ -12,8 +12,8 @@ exchange messages only within one cluster. While its log is empty a node may sti
 identity: it keeps its term and its vote, so it forgets nothing. Its first entry binds it.
 
 A node joins by *invitation*: only a cluster that it has reached at an address in its own settings,
-whose ID it was given, or, failing both, that was told to add it. Any other peer is a *caller*,
-which can only keep it from bootstrapping.
+whose ID it was given, or, failing both, that was told to add its member number, now or earlier. Any
+other peer is a *caller*, which can only keep it from bootstrapping.
 
 A cluster that was created by an earlier release has no ID at first. Its servers use their member
 numbers, and it gets an ID when all its voters have an incarnation.
@@ -207,7 +207,18 @@ def is_invitation(
         return True
     if own.has_entries:
         return contact.is_at_stored_address and member_of(peer.identity.incarnation) in own.members
-    return waits_to_be_added and contact.is_adding
+    member = member_of(own.identity.incarnation)
+    is_counted = member in peer.members and was_added(member, peer.identity)
+    return waits_to_be_added and (contact.is_adding or is_counted)
+
+
+def was_added(member: ServerId, identity: Identity) -> bool:
+    """Return whether a member has joined the cluster of this identity after its creation (§6).
+
+    Only then may it have been started to wait for its addition. A node that waits at the address of
+    a founder is meant for another cluster.
+    """
+    return identity.cluster is not None and member not in member_numbers(identity.cluster)
 
 
 def next_identity(

@@ -4,7 +4,8 @@ The successor is a new server with the same member number (``spec.recovery.ident
 up as a learner, and then takes its predecessor's place in one membership change. The cluster never
 has fewer members on the way, and the proof of joint consensus covers every step.
 
-An operator's changes take the same path, ``next_members``, so none can block another.
+An operator's changes take the same path, ``next_members``, so none can block another. No change
+begins unless it ``can_commit``.
 
 In a cluster of two, no quorum is left to commit a change. But the surviving server was in every
 quorum, so it has every committed entry and knows every vote that counted. It may therefore respond
@@ -30,9 +31,9 @@ from spec.messages import (
     RequestVote,
     RequestVoteResponse,
 )
-from spec.quorum import is_member, members
+from spec.quorum import is_member, is_quorum, members
 from spec.recovery.identity import Identity, Introduction, hears, member_numbers, member_of
-from spec.state import Index, Leader, Server, ServerId
+from spec.state import Configuration, Index, Leader, Server, ServerId
 
 
 def newcomers(
@@ -45,19 +46,16 @@ def newcomers(
 
     These are new data directories of existing members, as after a lost disk, and the servers whose
     member number is ``expected``. A directory that was itself replaced is excluded: it may be a
-    stale copy. So is the successor in a pair, until a takeover has removed its predecessor: the
-    change could not commit, and would shut out the right directory if that came back.
+    stale copy.
     """
     numbers = member_numbers(members(server.configuration))
     old = server.configuration.old
-    irreplaceable = member_numbers(old) if len(old) <= 2 else frozenset()
     return frozenset(
         server_id
         for peer in others
         if (server_id := peer.identity.server_id) is not None
         and hears(identity, peer.identity)
         and server_id not in old
-        and member_of(server_id) not in irreplaceable
         and (member_of(server_id) in numbers or member_of(server_id) in expected)
         and not (peer.is_member and member_of(server_id) in member_numbers(old))
     )
@@ -86,6 +84,21 @@ def members_after(current: frozenset[ServerId], change: Change) -> frozenset[Ser
     joining = frozenset() if change.joining is None else frozenset({change.joining})
     leaving = change.leaving | member_numbers(joining)
     return joining | {i for i in current if member_of(i) not in leaving}
+
+
+def can_commit(server: Server, change: Change, responsive: Set[ServerId]) -> bool:
+    """Return whether a leader has a quorum of both the present and the resulting members (§6).
+
+    ``responsive`` are the servers that have answered since the change was first wanted. A joint
+    configuration is in force once it is in the log. If it cannot commit it stops the cluster, even
+    when the directory that seemed lost comes back. A predecessor never counts: its successor runs
+    in its place. So the successor in a pair waits for a takeover.
+    """
+    old = server.configuration.old
+    running = members_after(
+        frozenset({server.server_id, *responsive}), Change(joining=change.joining)
+    )
+    return is_quorum(Configuration(old=old, new=members_after(old, change)), running)
 
 
 def next_members(server: Server, wanted: Collection[Change]) -> ChangeMembership | None:

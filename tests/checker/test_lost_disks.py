@@ -25,6 +25,7 @@ MUTANTS = [mutant for mutant in every() if mutant.scenario]
 QUICK_SCENARIOS = {
     "grow",
     "split",
+    "restored",
     "longer-list",
     "stuck",
     "stranger",

@@ -1,4 +1,4 @@
-"""Rolling upgrades from earlier releases, and rollback before the last member is upgraded."""
+"""Rolling upgrades from earlier releases, and the rollbacks that the manual allows."""
 
 from __future__ import annotations
 
@@ -104,6 +104,8 @@ def test_a_cluster_is_upgraded_and_rolled_back_under_load(
             nodes[1].start(nodes.first)
             assert nodes[1].wait() == 1
             assert "written in format 3" in nodes[1].log
+        else:
+            restart_each(nodes, (1,), old_root)
     finally:
         nodes.stop()
     assert value == acknowledged > 0

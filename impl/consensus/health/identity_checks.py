@@ -184,10 +184,11 @@ def _why_no_cluster(member: Monitored) -> str:
             )
         if knows_a_cluster(peer) and not (knows_a_cluster(own) or number in admission.invited):
             cluster = show_cluster(peer.identity.cluster)
+            or_by_id = f", or give --cluster-id {cluster}" if cluster else ""
             return (
                 f"{where} is empty, and n{number} of an existing cluster connects to it, but this "
                 "node's settings do not name that cluster: to join it, list its members in "
-                "--members" + (f", or give --cluster-id {cluster}" if cluster else "")
+                f"--members{or_by_id}; a separate one needs new directories and another --cluster"
             )
     if any(peer.has_entries for peer in others.values()):
         if own.identity.has_seen_cluster and own.identity.server_id is None:

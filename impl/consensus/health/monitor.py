@@ -167,7 +167,10 @@ class Monitor:
             return f"{self._name} has neither bootstrapped nor joined a cluster yet"
         if node.leads:
             return f"the leader {self._name} has not heard from a majority"
-        return f"no leader is known: {describe_reachability(self._member)}"
+        text = f"no leader is known: {describe_reachability(self._member)}"
+        if self._member.admission.awaits_newest_copy:
+            text += "; since the rollback, only the newest copy may lead: start all members"
+        return text
 
     def _why_no_commit(self) -> str:
         node = self._node

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from impl.consensus.membership.evidence_keeper import EvidenceKeeper
-from impl.consensus.membership.exclusions import DIVERGED, LATE, LOST, why_excluded
+from impl.consensus.membership.exclusions import DIVERGED, LATE, LOST, RETURNED, why_excluded
 from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.identity_keeper import IdentityKeeper
 from impl.consensus.membership.invitation import Invitation
@@ -31,9 +31,10 @@ from spec.recovery.fencing import (
     Cause,
     Evidence,
     Fence,
-    defers_to,
     fence_of,
     have_diverged,
+    last_entry,
+    may_lead,
 )
 from spec.recovery.identity import (
     Identity,
@@ -66,7 +67,7 @@ class Admission:
     ) -> None:
         """Set up peer admission; ``initial`` is the data directory's first configuration."""
         self._node, self._peers, self.invitation = node, peers, invitation
-        self.evidence_keeper = EvidenceKeeper(node, records, nonce=peers.run or 0)
+        self.evidence_keeper = EvidenceKeeper(node, records, peers)
         self.identity_keeper = IdentityKeeper(
             node, records, initial, may_bootstrap=invitation.may_bootstrap
         )
@@ -83,6 +84,8 @@ class Admission:
         """Why connected peers take no part, by member number."""
         self.adding: set[ServerId] = set()
         """The member numbers that an operator has told this node to add."""
+        self.learners: frozenset[ServerId] = frozenset()
+        """The member numbers that the address book has as joining."""
         self.has_waited = False
         self.checksums: tuple[Checksum, ...] | None = None
         """What an embedded member offers for comparison."""
@@ -101,7 +104,7 @@ class Admission:
         """Fence the node (bar it from Raft) if need be, and start the wait before bootstrapping."""
         self.evidence_keeper.note_history()
         self._update_fence()
-        self._update_campaigning({})
+        self._update_campaigning()
         wait_s = max(BOOTSTRAP_WAIT_S, self._node.timing.election_timeout_s[1])
         self._node.clock.call_later(wait_s, self._end_wait)
 
@@ -143,6 +146,15 @@ class Admission:
                 return member
         return None
 
+    def is_adding(self, member: ServerId) -> bool:
+        """Return whether an operator has said that this member is to join the cluster."""
+        return member in self.adding or member in self.learners or member in self.evidence.awaited
+
+    @property
+    def awaits_newest_copy(self) -> bool:
+        """Whether this node's log is older than the copy from which a rollback continues."""
+        return not may_lead(self.evidence, last_entry(self._node.server))
+
     def is_late(self, member: ServerId) -> bool:
         """Return whether an initial member has had no directory in this cluster so far."""
         identity = self.identity
@@ -170,22 +182,33 @@ class Admission:
             member = member_of(server)
             if member in by_member:
                 by_server[server] = by_member[member]
-            elif self.server_at(member) not in (None, server):
-                by_server[server] = LATE if self.is_late(member) else LOST
+            elif (present := self.server_at(member)) not in (None, server):
+                is_back = present in self._node.server.configuration.old
+                by_server[server] = RETURNED if is_back else LATE if self.is_late(member) else LOST
         return by_server
+
+    def responsive_since(self, moment: float) -> frozenset[ServerId]:
+        """Return the servers that have answered since then, and those declared lost.
+
+        After a takeover this node responds on their behalf.
+        """
+        age_s, failures = self._peers.now() - moment, self._peers.failures()
+        heard = {m for m, s in self._peers.heard_s().items() if s < age_s and m not in failures}
+        return self.evidence.declared_lost.union(i for i, m in self.routes.items() if m in heard)
 
     # --- The transport's gate ---------------------------------------------------------------
 
     def offer(self, peer: ServerId) -> Offer:
         """Return the handshake for a peer: this node's identity, data-loss evidence and so on."""
-        own = self.introduction
+        own, node = self.introduction, self._node
         return Offer(
             introduction=own,
             evidence=for_any_release(self.evidence),
             checksums=self.checksums,
             serves_without=self.serves_without(peer),
             has_quorum=peer in self.exclusions and self.has_quorum(),
-            is_adding=peer in self.adding | self.evidence.awaited and peer not in own.members,
+            is_adding=self.is_adding(peer) and peer not in own.members,
+            last_entry=None if node.leader_id else last_entry(node.server),
             is_empty=not own.has_entries and own.identity.server_id is None,
             had_data=has_had_data(self.evidence, peer),
         )
@@ -250,8 +273,7 @@ class Admission:
             return True
         self._checked[member] = offer.evidence
         self.evidence_keeper.collect(own, {member: offer})
-        evidence = self.evidence
-        return not (evidence.fence or evidence.rollbacks or self._why_excluded(member, offer))
+        return not (self.evidence.fence or self._why_excluded(member, offer))
 
     def reevaluate(self) -> None:
         """Decide this node's identity, its fence and its routes from the offers of all peers."""
@@ -270,7 +292,7 @@ class Admission:
         self._checked = {member: offer.evidence for member, offer in offers.items()}
         self._update_fence()
         self._update_routes(offers)
-        self._update_campaigning(offers)
+        self._update_campaigning()
         if (self._node.fence, self.routes) != before:
             self._peers.offer_changes()
 
@@ -298,15 +320,9 @@ class Admission:
             fence = Fence(cause=Cause.NO_CLUSTER)
         self._node.set_fence(fence)
 
-    def _update_campaigning(self, offers: Mapping[ServerId, Offer]) -> None:
-        server = self._node.server
-        defers = any(
-            defers_to(server, peer, evidence_in(member, offers[member]))
-            for peer, member in self.routes.items()
-            if member in offers
-        )
-        is_allowed = may_campaign(self.identity, server, has_waited=self.has_waited)
-        self._node.timers.may_campaign = is_allowed and not defers
+    def _update_campaigning(self) -> None:
+        is_allowed = may_campaign(self.identity, self._node.server, has_waited=self.has_waited)
+        self._node.timers.may_campaign = is_allowed and not self.awaits_newest_copy
 
     def _update_routes(self, offers: Mapping[ServerId, Offer]) -> None:
         """Map each peer connection to its Raft server ID, and notify the node of changes."""

@@ -1,8 +1,7 @@
 """Membership changes requested by operators. ``impl.consensus.membership.reconciler`` makes them.
 
-Raft decides whether a change is safe. This module also checks availability: it refuses a change if
-no quorum of the new members is reachable, because the cluster would stop as soon as the change
-began.
+Raft decides whether a change is safe. The reconciler begins none that could not commit, because the
+cluster would stop; this module refuses such a change, and names the members that are missing.
 """
 
 from __future__ import annotations
@@ -22,16 +21,16 @@ from impl.consensus.membership.reachability import Connected, unreachable
 from impl.consensus.membership.reconciler import Reconciler
 from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.consensus.transport.peers import Peers
-from spec.quorum import is_quorum
+from spec.quorum import is_majority
 from spec.recovery.identity import member_numbers, member_of
-from spec.recovery.replacement import Change, members_after
+from spec.recovery.replacement import Change, can_commit, members_after
 from spec.state import Configuration, Leader, ServerId
 
 log = logging.getLogger("impl.admin.changes")
 
 POLL_S = 0.01
 ELECTION_S = 2.0
-"""How long a change waits for a leader before it is refused."""
+"""How long a change waits for a leader, and then for a quorum, before it is refused."""
 CONNECT_S = 5.0
 """The timeout for connecting to a new member."""
 
@@ -58,7 +57,7 @@ class _Request:
     leaving: frozenset[ServerId]
     new: Mapping[ServerId, Address]
     cancelled: Mapping[ServerId, Address] = field(default_factory=dict)
-    """Learners and rejoining members that must no longer be added."""
+    """The leaving members that the address book has as joining, or lacks."""
 
 
 @dataclass(eq=False)
@@ -144,6 +143,9 @@ class MembershipChanges:
         cancelled = {member: place.peers} if place and (place.is_joining or is_joining) else {}
         if member not in member_numbers(current.old) and not cancelled:
             raise Refusal("REFUSED", f"n{member} is not a member")
+        if place is None:  # it has announced no address, and would be dialled for ever
+            known = {self.member.settings.member: self.own().peers, **self.network.addresses}
+            cancelled = {member: known[member]} if member in known else {}
         return _Request(frozenset({member}), {}, cancelled)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
@@ -159,9 +161,9 @@ class MembershipChanges:
         self._require_no_conflict(request)
         joining = await self._reach(request)
         change = Change(joining=min(joining, default=None), leaving=request.leaving)
+        await self._require_quorum(change)
         current = self.node.server.configuration
         after = members_after(current.old, change)
-        self._require_reachable_quorum(after)
         index = 0
         if not dry_run:
             self._cancel_additions(request.leaving)
@@ -228,16 +230,30 @@ class MembershipChanges:
             raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
         return frozenset(filter(None, map(server_at, request.new)))
 
-    def _require_reachable_quorum(self, after: frozenset[ServerId]) -> None:
-        missing = unreachable(self.member, after)
-        reached, causes = after - missing.keys(), ", ".join(missing.values())
-        if not is_quorum(Configuration(old=after), reached):
-            raise Refusal(
-                "REFUSED",
-                f"only {len(reached)} of the resulting {len(after)} members are reachable, and "
-                f"{len(after) // 2 + 1} are needed ({causes}); replace the unreachable ones or "
-                "bring them back first",
-            )
+    async def _require_quorum(self, change: Change) -> None:
+        """Raise ``Refusal`` unless enough members answer from now on to commit a change."""
+        why_no_quorum = partial(self._why_no_quorum, change, self.node.clock.now())
+        within_s = max(ELECTION_S, self.member.settings.election_timeout_max)
+        await wait_until(lambda: not (self.node.leads and why_no_quorum()), within_s)
+        await self.require_leadership()
+        if reason := why_no_quorum():
+            remedy = "replace the unreachable ones or bring them back first"
+            raise Refusal("REFUSED", f"{reason}; {remedy}")
+
+    def _why_no_quorum(self, change: Change, since: float) -> str:
+        server, responsive = self.node.server, self.member.admission.responsive_since(since)
+        if can_commit(server, change, responsive):
+            return ""
+        present = {server.server_id, change.joining, *responsive}
+        name, voters = "resulting", members_after(server.configuration.old, change)
+        if is_majority(voters & present, voters):
+            name, voters = "present", server.configuration.old
+        missing = {i: f"n{member_of(i)} has not answered" for i in sorted(voters - present)}
+        causes = ", ".join((missing | unreachable(self.member, missing)).values())
+        return (
+            f"only {len(voters & present)} of the {name} {len(voters)} members are reachable, and "
+            f"{len(voters) // 2 + 1} are needed ({causes})"
+        )
 
     async def _execute(self, change: Change) -> int:
         """Pass a change to the reconciler, wait until C_new is committed, and return its index."""
@@ -250,7 +266,8 @@ class MembershipChanges:
     async def _await_commit(self, change: Change) -> int:
         """Wait for a change. Before it is in the log, give up if it is cancelled or hopeless."""
         now, joining = self.node.clock.now, [change.joining] if change.joining else []
-        term, reached_at = self.node.server.current_term, now()
+        term, asked_at = self.node.server.current_term, now()
+        reached_at = asked_at
         while True:
             self._reconciler.tick()
             server = self.node.server
@@ -268,10 +285,11 @@ class MembershipChanges:
             if after != latest:
                 if change not in self._reconciler.requested or not after:
                     raise Refusal("REFUSED", "a removal has cancelled it; nothing was changed")
-                if not (unreached := ", ".join(unreachable(self.member, joining).values())):
+                unreached = ", ".join(unreachable(self.member, joining).values())
+                if not (obstacle := unreached or self._why_no_quorum(change, asked_at)):
                     reached_at = now()
                 elif now() - reached_at > CONNECT_S:
-                    raise Refusal("REFUSED", f"{unreached}; nothing was changed")
+                    raise Refusal("REFUSED", f"{obstacle}; nothing was changed")
             await asyncio.sleep(POLL_S)
 
 

@@ -6,19 +6,24 @@ from collections.abc import Mapping
 
 from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.legacy_handshake import (
+    copy_in,
     evidence_in,
     introduction_in,
 )
 from impl.consensus.node.node import Node
+from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
 from spec._util.fast_replace import replace
 from spec.log import base_index
-from spec.recovery.divergence import are_current, signed
+from spec.recovery.divergence import START, Position, are_current, signed
 from spec.recovery.fencing import (
+    Copy,
     Evidence,
     after_rollback,
     after_takeover,
     check_evidence,
+    last_entry,
+    newest_copy,
     summary_up_to,
     with_history,
     with_own_mark,
@@ -35,8 +40,9 @@ from spec.state import Server, ServerId, Snapshot
 class EvidenceKeeper:
     """Collects the evidence that reveals lost data, from the node's log and its peers' offers."""
 
-    def __init__(self, node: Node, records: IdentityStore, nonce: int) -> None:
-        self._node, self._records, self._nonce = node, records, nonce
+    def __init__(self, node: Node, records: IdentityStore, peers: Peers) -> None:
+        self._node, self._records, self._peers = node, records, peers
+        self._nonce = peers.run or 0
         self.evidence = records.evidence
         self._summarized: Server | None = None
         """The state that the evidence describes."""
@@ -88,6 +94,9 @@ class EvidenceKeeper:
                 evidence = check_evidence(evidence, server, theirs)
                 if peer.has_entries or own.identity.cluster is not None:
                     evidence = with_witnessed(evidence, server, peer.identity.server_id, theirs)
+        if evidence.rollbacks > self.evidence.rollbacks and evidence.newest == START:
+            # The command ran on release 0.5, which chooses no copy.
+            evidence = replace(evidence, newest=self._newest_copy(own))
         self.evidence = evidence
 
     def save(self) -> None:
@@ -117,8 +126,18 @@ class EvidenceKeeper:
         self.evidence = replace(self.evidence, awaited=self.evidence.awaited - members)
         self.save()
 
-    def accept_rollback(self) -> None:
-        """Make this node and its peers forget what any of them has acknowledged."""
-        rollbacks = self.evidence.rollbacks + 1
-        self.evidence = after_rollback(self.evidence, self._node.server, rollbacks)
+    def accept_rollback(self, own: Introduction) -> None:
+        """Make this node and its peers forget what was acknowledged, and elect the newest copy."""
+        rollbacks, newest = self.evidence.rollbacks + 1, self._newest_copy(own)
+        self.evidence = after_rollback(self.evidence, self._node.server, rollbacks, newest)
         self.save()
+
+    def _newest_copy(self, own: Introduction) -> Position:
+        copies = [
+            copy_in(member, offer)
+            for member, offer in self._peers.offers().items()
+            if (peer := introduction_in(member, offer)).is_member and exchanges_messages(own, peer)
+        ]
+        if own.is_member:
+            copies.append(Copy(evidence=self.evidence, last_entry=last_entry(self._node.server)))
+        return newest_copy(copies)

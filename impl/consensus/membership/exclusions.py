@@ -28,6 +28,7 @@ UNDECIDED = "has not joined a cluster yet"
 REPLACED = "has a directory that was replaced"
 DIVERGED = "has a log that contradicts this node's"
 LATE = "started after the cluster was created, and has no vote until a quorum admits it"
+RETURNED = "has its former directory, but a change that has begun needs its new one too"
 _REASONS = {
     Cause.NO_CLUSTER: UNDECIDED,
     Cause.STALE_COPY: LOST,

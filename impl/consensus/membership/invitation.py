@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import dataclass
 from hashlib import sha256
 
@@ -10,8 +11,17 @@ from impl.consensus.config.settings import Settings
 from impl.consensus.membership.legacy_handshake import introduction_in, is_adding
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
-from spec.recovery.identity import ClusterId, Contact, Identity, Introduction, is_invitation
+from spec.recovery.identity import (
+    ClusterId,
+    Contact,
+    Identity,
+    Introduction,
+    is_invitation,
+    was_added,
+)
 from spec.state import ServerId
+
+log = logging.getLogger("impl.membership.admission")
 
 
 def show_cluster(cluster: ClusterId | None) -> str:
@@ -43,8 +53,24 @@ class Invitation:
             is_at_stored_address=is_reached and reached_at == self.peers.addresses.get(peer),
             is_adding=is_adding(settings.member, peer, offer),
         )
+        return is_invitation(own, theirs, contact, waits_to_be_added=self._waits_to_be_added)
+
+    @property
+    def _waits_to_be_added(self) -> bool:
+        settings = self.settings
         lists_nobody = all(member == settings.member for member, _ in settings.members)
-        return is_invitation(own, theirs, contact, waits_to_be_added=settings.join and lists_nobody)
+        return settings.join and lists_nobody and settings.cluster_id is None
+
+    def warn_if_unable_to_rejoin(self, identity: Identity) -> None:
+        """Log a warning if these settings would leave the node outside after a lost disk."""
+        is_inside = identity.server_id is not None
+        if is_inside and self._waits_to_be_added and not was_added(self.settings.member, identity):
+            cluster = show_cluster(identity.cluster)
+            log.warning(
+                "after a lost disk this node would not rejoin, since its settings do not name its "
+                "cluster: list other members in members%s",
+                f", or set cluster-id to {cluster}" if cluster else "",
+            )
 
     def check_directory(self, identity: Identity) -> None:
         """Raise ``ConfigError`` if the data directory has another cluster ID than the settings."""

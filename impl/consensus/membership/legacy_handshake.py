@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from impl.consensus.transport.wire import Offer
 from spec._util.fast_replace import replace
-from spec.recovery.fencing import Cause, Evidence, HighWaterMark, has_met_predecessor
+from spec.recovery.divergence import START
+from spec.recovery.fencing import Cause, Copy, Evidence, HighWaterMark, has_met_predecessor
 from spec.recovery.identity import Identity, Introduction, member_of
 from spec.state import ServerId
 
@@ -25,6 +26,13 @@ def introduction_in(member: ServerId, offer: Offer) -> Introduction:
 def evidence_in(member: ServerId, offer: Offer) -> Evidence:
     """Return the data-loss evidence in a peer's handshake; it is blank for an earlier release."""
     return offer.evidence or Evidence(own=HighWaterMark(incarnation=member))
+
+
+def copy_in(member: ServerId, offer: Offer) -> Copy:
+    """Return what a peer's directory has. Releases before 0.6 show only what is committed."""
+    evidence = evidence_in(member, offer)
+    committed = max(evidence.history, default=START)
+    return Copy(evidence=evidence, last_entry=offer.last_entry or committed)
 
 
 def for_any_release(evidence: Evidence) -> Evidence:

@@ -14,7 +14,14 @@ from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.membership.admission import Admission
 from impl.consensus.node.node import Node
 from spec.recovery.identity import member_numbers, member_of
-from spec.recovery.replacement import Change, newcomers, next_learners, next_members, repairs
+from spec.recovery.replacement import (
+    Change,
+    can_commit,
+    newcomers,
+    next_learners,
+    next_members,
+    repairs,
+)
 from spec.state import Leader, ServerId
 
 log = logging.getLogger("impl.membership.reconciler")
@@ -33,7 +40,9 @@ class Reconciler:
     def __post_init__(self) -> None:
         self._asked_at = -float("inf")
         self._arrived: frozenset[ServerId] = frozenset()
+        self._wanted_since: dict[Change, float] = {}
         self._wanted: list[Change] = []
+        """The changes that are wanted, and can commit."""
         self.requested: list[Change] = []
         """The changes for which an operator waits. Call ``tick`` after changing the list."""
 
@@ -49,14 +58,16 @@ class Reconciler:
         """
         node, admission = self.node, self.admission
         if not isinstance(role := node.server.role, Leader):
+            self._wanted_since = {}
             return
         book = self.machine.book if self.machine else {}
         returning = {member for member, place in book.items() if place.returns}
         expected = returning | admission.evidence.awaited if self.machine else self.listed
         arrived = newcomers(admission.identity, node.server, admission.participants(), expected)
-        self._log(arrived)
         before, declared_lost = self._wanted, admission.evidence.declared_lost
-        self._wanted = [*self.requested, *repairs(node.server, arrived, declared_lost)]
+        changes = [*self.requested, *repairs(node.server, arrived, declared_lost)]
+        self._wanted = self._possible(changes)
+        self._log(arrived & self.joining)
         learners = {admission.server_at(m) for m, place in book.items() if place.learner}
         if event := next_learners(node.server, self.joining.union(filter(None, learners))):
             node.handle(event)
@@ -66,6 +77,16 @@ class Reconciler:
         if is_due and (change := next_members(node.server, self._wanted)):
             self._asked_at = now
             node.handle(change)
+
+    def _possible(self, changes: list[Change]) -> list[Change]:
+        """Return the changes for which enough members have answered since they were wanted."""
+        now = self.node.clock.now()
+        self._wanted_since = {change: self._wanted_since.get(change, now) for change in changes}
+        return [
+            change
+            for change, since in self._wanted_since.items()
+            if can_commit(self.node.server, change, self.admission.responsive_since(since))
+        ]
 
     def _log(self, arrived: frozenset[ServerId]) -> None:
         current = member_numbers(self.node.server.configuration.old)

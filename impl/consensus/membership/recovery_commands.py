@@ -54,10 +54,11 @@ async def initialize(member: Administered) -> dict[str, Any]:
 
 
 def _existing_cluster(member: Administered) -> str:
-    admission = member.admission
-    nodes = {member.settings.member: admission.introduction, **admission.introductions}
-    for number, node in nodes.items():
-        if knows_a_cluster(node) or node.identity.server_id is not None:
+    """Name a node whose cluster has an initial member. Any other may call a retired machine."""
+    own = member.admission.introduction
+    for number, node in {member.settings.member: own, **member.admission.introductions}.items():
+        is_concerned = node is own or not own.members.isdisjoint({number, *node.members})
+        if is_concerned and (knows_a_cluster(node) or node.identity.server_id is not None):
             cluster = show_cluster(node.identity.cluster) or "of an earlier release"
             return f"n{number} is in the cluster {cluster} already"
     return ""
@@ -104,14 +105,15 @@ async def take_over(member: Administered) -> dict[str, Any]:
 
 
 async def accept_rollback(member: Administered) -> dict[str, Any]:
-    """Lift the fences of all stale copies, and wait until the newest copy leads."""
+    """Choose the newest copy, lift the fences of the stale ones, and wait until it leads."""
     node, admission = member.node, member.admission
     await wait_until(lambda: admission.has_waited, _timeout_s(member))
     offers = member.peers.offers()
     is_stale = node.fence is not None and node.fence.cause is Cause.STALE_COPY
-    if not is_stale and LOST not in admission.exclusions.values():
+    is_older = is_stale or admission.awaits_newest_copy  # which may have been lost since
+    if not is_older and LOST not in admission.exclusions.values():
         raise _refused("no member is known to be an older copy")
-    has_quorum = node.fence is None and reaches_quorum(member)
+    has_quorum = node.fence is None and not is_older and reaches_quorum(member)
     if has_quorum or any(offer.serves_without for offer in offers.values()):
         raise _refused("the cluster has a quorum without the older copies: see status")
     counted = admission.introduction.members.union(
@@ -123,7 +125,7 @@ async def accept_rollback(member: Administered) -> dict[str, Any]:
         if offers[number].serves_without is None:
             raise _refused(f"n{number} runs an earlier version: upgrade it")
     log.warning("accepting a rollback, by command: writes that no member has are lost")
-    admission.evidence_keeper.accept_rollback()
+    admission.evidence_keeper.accept_rollback(admission.introduction)
     admission.tick()
     await _await_effect(member, lambda: _has_leader(member))
     return {"done": True}

@@ -13,6 +13,7 @@ from impl.consensus.transport.wire import NodeMessage, Offer, PeerMessage
 from spec.membership import peers as peers_of
 from spec.messages import AppendEntries, InstallSnapshot
 from spec.recovery.divergence import Openings, overwrites_committed
+from spec.recovery.fencing import asks_for_older_log
 from spec.recovery.identity import (
     member_of,
 )
@@ -54,7 +55,8 @@ class Router:
         if type(message) is InstallSnapshot and (offer := self._peers.incoming_offer(member)):
             self._keeper.expect_snapshot(message.snapshot, evidence_in(member, offer))
         if type(message) is not AppendEntries:
-            self._node.receive(source, message)
+            if not asks_for_older_log(self._keeper.evidence, message):
+                self._node.receive(source, message)
         elif overwrites_committed(self._keeper.evidence.history, self._node.server, message):
             admission.overwriting.add(member)
             admission.reevaluate()

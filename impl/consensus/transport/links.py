@@ -53,6 +53,9 @@ class LinkOwner(Endpoint, Protocol):
     def health(self, peer: ServerId) -> Health | None:
         """Return the periodic report to a peer, if this node makes any."""
 
+    def forget_if_unwanted(self, peer: ServerId) -> bool:
+        """Drop the link to a peer that is no longer needed; return whether it was dropped."""
+
     def on_offer(self, peer: ServerId) -> None:
         """Handle the arrival of a peer's offer."""
 
@@ -61,7 +64,7 @@ class LinkOwner(Endpoint, Protocol):
 
 
 class Link:
-    """Keeps a connection to one peer for as long as the node runs."""
+    """Keeps a connection to one peer for as long as the peer is wanted."""
 
     def __init__(
         self, peers: LinkOwner, peer: ServerId, address: Address, *, is_trial: bool = False
@@ -194,7 +197,7 @@ class Link:
         """Connect, and keep reconnecting, with exponential backoff while the peer is down."""
         first, longest = self._peers.limits.reconnect_s
         pause = first
-        while True:
+        while not self._peers.forget_if_unwanted(self.peer):
             was_up = await self._connect_once()
             if not was_up or self._is_leaving:
                 places, self._is_leaving = self._places(), False

@@ -120,6 +120,8 @@ class Peers:
         self.on_connected: Callable[[ServerId], None] = lambda _peer: None
         self.on_disconnected: Callable[[ServerId], None] = lambda _peer: None
         self.on_refused: Callable[[RejectReason], None] = lambda _why: None
+        self.is_wanted: Callable[[ServerId], bool] = lambda _peer: True
+        """Returns whether to connect to a peer that does not connect to this node."""
         self.report: Callable[[ServerId], tuple[tuple[str, ...], bool]] | None = None
         """Returns this node's problems, and whether the given peer was removed."""
         self.is_down = False
@@ -168,6 +170,16 @@ class Peers:
         self._tasks[peer] = asyncio.get_running_loop().create_task(connecting)
         if before is not None and before.is_open:
             self.on_disconnected(peer)
+
+    def forget_if_unwanted(self, peer: ServerId) -> bool:
+        """Drop the link to a peer that is no longer needed; return whether it was dropped.
+
+        A removed member that connects keeps its link, on which it learns of its removal.
+        """
+        if self.is_wanted(peer) or any(each.peer == peer for each in self.incoming):
+            return False
+        del self.addresses[peer], self.links[peer], self._tasks[peer]
+        return True
 
     async def close(self) -> None:
         """Stop listening and drop all connections."""

@@ -21,7 +21,7 @@ from spec._util.fast_replace import maker
 from spec.messages import Message
 from spec.recovery.fencing import Evidence
 from spec.recovery.identity import Introduction, member_of
-from spec.state import Index, ServerId
+from spec.state import Index, ServerId, Term
 
 VERSION = 3
 """The version of every handshake, and of the messages that all versions of the program understand.
@@ -188,6 +188,8 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the sender excludes the receiver, and has a leader and a quorum, ready or not."""
     is_adding: bool | None = None
     """Whether an operator has told the sender to add the receiver; ``None`` before version 8."""
+    last_entry: tuple[Index, Term] | None = None
+    """The end of the sender's log while it knows no leader; ``None`` before release 0.6."""
     run: int | None = None
     """Generated at each start of the sender's process."""
     serial: int = 0

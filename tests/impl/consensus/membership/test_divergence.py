@@ -27,6 +27,7 @@ def test_of_two_sides_with_a_quorum_only_a_larger_one_is_ready(run_scenario, siz
         others = [await operator.add() for _ in range(size)]
         await operator.remove(founder)
         founder.restore(copy)
+        founder.flags["members"] = others[-1].flags["members"]  # they dial no removed member
         isolate(operator, founder)
         restart_without_marks(founder, *others)
         await ready(founder, *others)
