@@ -33,7 +33,9 @@ from model_check.diagnostics.suggestions import choices_for
 from model_check.explorer.step_labels import find, label_of, on_route, words_of
 from model_check.runs.stepper import Choice, Stepper
 
-SETUP = re.compile(r"setup\s*:\s*(?P<flags>[-#].*)?", re.IGNORECASE)
+SETUP = re.compile(r"setup\s*:\s*(?P<flags>-.*|)(#.*)?", re.IGNORECASE)
+AFTER_FLAGS = re.compile(r"""("[^"]*"|'[^']*')|\s#.*""")
+"""A comment after flags, or a quoted word, in which none begins."""
 BEGINS = re.compile(r"begins\s*:\s*(?P<name>\S+)\s+(?P<count>[0-9]{1,7})\s*(#.*)?", re.IGNORECASE)
 COMMENT = re.compile(r"\s#(?![0-9])")
 """The beginning of a comment after a step. A label may contain a number, such as ``ticket #3``."""
@@ -95,7 +97,7 @@ def parse(name: str, text: str) -> Scenario:
     for line in lines_in(text, name or "the scenario"):
         if found := SETUP.fullmatch(line.text.strip()):
             try:
-                setup = shlex.join(shlex.split(found["flags"] or "", comments=True))
+                setup = shlex.join(shlex.split(AFTER_FLAGS.sub(r"\1", found["flags"])))
             except ValueError as error:
                 raise BadScenario(f"{line.place}: {str(error).lower()}") from None
         elif found := BEGINS.fullmatch(line.text.strip()):

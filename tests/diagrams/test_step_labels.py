@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
@@ -87,6 +88,11 @@ def test_comments_are_the_title_and_the_commentary():
     scenario = parse("name", text)
     assert (scenario.name, scenario.title, scenario.setup) == ("name", "Title", "--terms 1")
     assert [step.note for step in play(scenario, begin_run)[1]] == ["One. Two.", "One. Two.", ""]
+
+
+def test_a_hash_inside_a_flag_is_no_comment():
+    scenario = parse("", "setup: --set A=a#b --set 'B=c #d'  # it's all")
+    assert shlex.split(scenario.setup) == ["--set", "A=a#b", "--set", "B=c #d"]
 
 
 class Talkers(Model):
