@@ -11,7 +11,7 @@ from sphinx.application import Sphinx
 from sphinx.errors import ConfigError
 
 SECTIONS = {
-    "Raft": ["tutorial", "raft", "invariants", "variants", "proofs", "glossary"],
+    "Raft": ["tutorial", "raft", "invariants", "your-raft", "variants", "proofs", "glossary"],
     "The checker": ["checker", "modelling", "api/model-check"],
     "The store": ["store", "guarantees", "compatibility", "operations", "lost-disks", "reference"],
     "The library": ["embedding", "api/library"],

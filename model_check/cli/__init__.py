@@ -14,4 +14,5 @@ their results.
 
 ``check_flags`` has the flags of ``check``, and ``result_files`` writes its files.
 ``advice`` says what to run next. ``variant`` and ``variant_report`` are ``--variant``.
+``check_trace`` checks a run of another implementation of Raft.
 """

@@ -1,0 +1,65 @@
+"""``python -m model_check check-trace``: check a run of any Raft against Figure 3."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from model_check.cli.common_flags import require_writable
+from model_check.cli.result_files import save_json
+from model_check.raft.flags import Parser, UsageError
+from model_check.raft.trace_checking.lines import STANDARD_INPUT, Reader, UnreadableTrace
+from model_check.raft.trace_checking.verdict import check_trace
+from model_check.reporting.limits import gc_disabled
+
+DESCRIPTION = """\
+Check a run of any implementation of Raft against the five properties of Figure 3.
+
+Write one line of JSON after each step that changes a node, with the fields that changed:
+
+  {"node": "a", "term": 3, "role": "leader", "commit": 7, "from": 8, "entries": [[3, "x"]]}
+
+  role      "leader", or anything else
+  entries   replace the log from index "from" on; each is [term, contents], or only a term
+  snapshot  [index, term] of the last entry that it covers
+
+Only the order of each node's own lines matters. See docs/raft/your-raft.md.
+"""
+
+
+def flags() -> argparse.ArgumentParser:
+    parser = Parser(
+        prog="python -m model_check check-trace",
+        description=DESCRIPTION,
+        epilog="exit codes: 0 no violation, 12 a property is violated, 3 nothing to compare,\n"
+        "2 invalid usage or a malformed line",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    help_text = "the files of one run; - or none for standard input"
+    parser.add_argument("files", nargs="*", metavar="FILE", help=help_text)
+    parser.add_argument("--json", metavar="RESULT", help="write the result as JSON to this file")
+    return parser
+
+
+@gc_disabled()
+def run(options: argparse.Namespace) -> int:
+    """Check the files, print the result, and return the exit code."""
+    if options.json and _is_trace(options.json):
+        raise UsageError(f"--json would overwrite the trace {options.json}: name another file")
+    if not options.files and sys.stdin.isatty():
+        raise UsageError("give the files of a trace, or pipe one to standard input")
+    require_writable(options.json)
+    result = check_trace(*options.files or [STANDARD_INPUT])
+    print(result)
+    if options.json:
+        save_json(result.as_json(), options.json)
+    return result.exit_code
+
+
+def _is_trace(path: str) -> bool:
+    """Return whether a file begins with a line of a trace."""
+    with suppress(UnreadableTrace):
+        return Path(path).is_file() and any(Reader().changes([path]))
+    return False

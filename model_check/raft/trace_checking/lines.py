@@ -1,0 +1,146 @@
+"""Read traces: one JSON object for each change of a node."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from codecs import BOM_UTF16_BE, BOM_UTF16_LE
+from collections.abc import Iterable, Iterator, Mapping
+from io import TextIOWrapper
+from typing import Annotated, Any, NamedTuple
+
+import msgspec
+
+from model_check.core.errors import ModelError
+
+Source = str | os.PathLike[str] | Iterable[Mapping[str, Any] | str]
+"""The name of a file, or its lines as dictionaries or as JSON."""
+STANDARD_INPUT = "-"
+PADDING = " \t\r\n\0\ufeff"
+"""White space, the zeros that a crash may leave in a file, and the BOM of a concatenated file."""
+LAST_TOKEN = re.compile(r"[\w.+\\-]*")
+"""What remains of a number, a keyword or an escape sequence that is cut short."""
+Number = Annotated[int, msgspec.Meta(ge=0)]
+
+
+class UnreadableTrace(ModelError):
+    """A trace does not have the format. The message gives the file, the line and the cause."""
+
+
+class Change(msgspec.Struct, frozen=True, gc=False):
+    """The fields of a line. Those that are ``None`` keep their value."""
+
+    node: str | int
+    term: Number | None = None
+    role: str | None = None
+    commit: Number | None = None
+    snapshot: tuple[Number, Number] | None = None
+    first_index: Number | None = msgspec.field(name="from", default=None)
+    entries: list[int | tuple[int, Any]] | None = None  # msgspec crashes on Number in this union
+
+
+FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(Change))
+
+
+class Line(NamedTuple):
+    """One line of a trace, as it was written."""
+
+    file: str
+    number: int
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.file}:{self.number}"
+
+
+class Reader:
+    """Reads the files of one run, and records what it has skipped."""
+
+    def __init__(self) -> None:
+        self.lines = 0
+        self.cut_short: list[Line] = []
+        self.other_fields: set[str] = set()
+
+    def changes(self, sources: Iterable[Source]) -> Iterator[tuple[Line, Change]]:
+        """Yield each line with its fields. Raises ``UnreadableTrace``."""
+        for number, source in enumerate(sources, start=1):
+            if isinstance(source, str | os.PathLike):
+                yield from self._changes_in_file(os.fspath(source))
+            else:
+                yield from self._changes_in(f"trace {number}", source)
+
+    def _changes_in_file(self, path: str) -> Iterator[tuple[Line, Change]]:
+        is_piped = path == STANDARD_INPUT
+        try:
+            with open(sys.stdin.fileno() if is_piped else path, "rb", closefd=not is_piped) as file:
+                if file.peek(2)[:2] in (BOM_UTF16_LE, BOM_UTF16_BE):  # PowerShell writes UTF-16
+                    encoding, errors = "utf-16", "replace"
+                else:  # contents in another encoding stay distinct
+                    encoding, errors = "utf-8", "surrogateescape"
+                with TextIOWrapper(file, encoding, errors) as text:
+                    yield from self._changes_in("<stdin>" if is_piped else path, text)
+        except OSError as error:
+            raise UnreadableTrace(f"{path}: {error.strerror}") from None
+
+    def _changes_in(
+        self, file: str, items: Iterable[Mapping[str, Any] | str]
+    ) -> Iterator[tuple[Line, Change]]:
+        unfinished = None
+        for number, item in enumerate(items, start=1):
+            line = Line(file, number, _text_of(item, f"{file}:{number}"))
+            if not line.text:
+                continue
+            if unfinished:
+                raise UnreadableTrace(
+                    f"{unfinished}: the object does not end on this line, which is not the last one"
+                )
+            if (fields := _object_in(line)) is None:
+                unfinished = line
+                continue
+            self.lines += 1
+            self.other_fields |= fields.keys() - FIELDS
+            yield line, _change_of(line, fields)
+        self.cut_short += [unfinished] if unfinished else []
+
+
+def _text_of(item: Mapping[str, Any] | str, place: str) -> str:
+    """Return a line as JSON without padding."""
+    if isinstance(item, str):
+        return item.strip(PADDING)
+    try:
+        return msgspec.json.encode(item, order="deterministic").decode()
+    except (TypeError, ValueError) as error:
+        raise UnreadableTrace(f"{place}: cannot be written as JSON: {error}") from None
+
+
+def _object_in(line: Line) -> dict[str, Any] | None:
+    """Return the JSON object of a line, or ``None`` if the line is only the beginning of one."""
+    if not line.text.startswith("{"):
+        raise UnreadableTrace(f"{line}: expected a JSON object, not {line.text[:30]!r}")
+    try:
+        found: dict[str, Any] = json.loads(line.text)
+    except json.JSONDecodeError as error:
+        rest = line.text[error.pos :].rstrip("\ufffd")
+        is_cut = error.msg.startswith("Unterminated") or LAST_TOKEN.fullmatch(rest)
+        if is_cut and error.msg != "Extra data":
+            return None
+        problem = f"{error.msg.removesuffix(' at')} at column {error.colno}"
+        raise UnreadableTrace(f"{line}: invalid JSON: {problem}") from None
+    except (ValueError, RecursionError):
+        raise UnreadableTrace(f"{line}: a number is too long, or the nesting too deep") from None
+    return found
+
+
+def _change_of(line: Line, fields: dict[str, Any]) -> Change:
+    """Validate the fields of a line. A number may be quoted, as Protocol Buffers write it."""
+    try:
+        change = msgspec.convert(fields, Change, strict=False)
+    except ValueError as error:
+        raise UnreadableTrace(f"{line}: {str(error).replace('`$.', '`')}") from None
+    if (change.first_index is None) != (change.entries is None):
+        raise UnreadableTrace(
+            f'{line}: "from" and "entries" must be given together; "entries": [] cuts the log'
+        )
+    return change
