@@ -41,7 +41,8 @@ LOCAL_ATTRIBUTES = {
     "_sorted_keys": "an index for this node's watchers",
     "_quiet": "belongs to this node's watchers",
     "_skipped": "spares this node's watchers a TRIMMED after a restore",
-    "_image": "belongs to the snapshot that this node is writing",
+    "_own": "depends on the copies that this node has made",
+    "_family": "the copies that this node has made",
 }
 """The attributes of the key-value store that are not replicated, each with the reason."""
 

@@ -1,14 +1,15 @@
-"""A copy-on-write map, which can be snapshotted while it changes.
+"""A copy-on-write map, whose copies are cheap and independent of each other.
 
-It consists of many small dictionaries (shards). A snapshot (an ``Image``) visits them in order, and
-a shard is copied if it changes before the snapshot reaches it. No operation therefore takes longer
-than one small copy, however large the map is.
+It consists of many small dictionaries (shards). A map and its copies share these, and each copies a
+shard before it first changes it. No operation therefore takes longer than one small copy, however
+large the map is.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Generic, TypeVar
+from weakref import WeakSet
 from zlib import crc32
 
 SHARDS = 4096
@@ -17,44 +18,21 @@ SHARDS = 4096
 Value = TypeVar("Value")
 
 
-class Image(Iterator[tuple[int, dict[bytes, Value]]]):
-    """Iterates over the numbered, non-empty shards of a map as they were at one moment.
-
-    A shard that it yields must be used before the map changes again.
-    """
-
-    def __init__(self, shards: list[dict[bytes, Value]]) -> None:
-        self._shards = shards
-        self._kept: dict[int, dict[bytes, Value]] = {}
-        self._next = 0
-
-    def keep(self, number: int) -> None:
-        """Copy a shard that is about to change, if this point-in-time view has yet to yield it."""
-        if number >= self._next and number not in self._kept:
-            self._kept[number] = self._shards[number].copy()
-
-    def keep_rest(self) -> None:
-        """Keep only the shards that this view has yet to yield, as the map is being discarded."""
-        rest = range(self._next, SHARDS)
-        self._kept = {number: self._kept.get(number, self._shards[number]) for number in rest}
-        self._shards = [{}] * SHARDS
-
-    def __next__(self) -> tuple[int, dict[bytes, Value]]:
-        while (number := self._next) < SHARDS:
-            self._next += 1
-            if shard := self._kept.pop(number, self._shards[number]):
-                return number, shard
-        raise StopIteration
-
-
 class ShardedMap(Generic[Value]):
-    """A sharded hash map with bytes as keys, and one copy-on-write snapshot view at a time."""
+    """A sharded hash map with bytes as keys."""
 
-    def __init__(self) -> None:
-        self._shards: list[dict[bytes, Value]] = [{}] * SHARDS
-        """An empty shard is never changed, so all of them may be one object."""
-        self._image: Image[Value] | None = None
-        self._count = 0
+    def __init__(self, original: ShardedMap[Value] | None = None) -> None:
+        """Create an empty map, or a copy of ``original``."""
+        self._shards: list[dict[bytes, Value]] = [{}] * SHARDS if original is None else [*original]
+        self._count: int = 0 if original is None else len(original)
+        self._is_copy = original is not None
+        self._own: set[int] = set()
+        """The numbers of the shards that may be changed in place."""
+        self._family: WeakSet[object] = WeakSet() if original is None else original._family
+        """The maps that may share shards, as long as they exist."""
+        self._family.add(self)
+        if original is not None:
+            original._own.clear()
 
     def __len__(self) -> int:
         return self._count
@@ -70,44 +48,44 @@ class ShardedMap(Generic[Value]):
     def put(self, key: bytes, value: Value) -> Value | None:
         """Set the value of a key, and return the previous one."""
         number = crc32(key) % SHARDS
-        if self._image is not None:
-            self._image.keep(number)
-        shard = self._shards[number]
+        shard = self._shards[number] if number in self._own else self._take(number)
         previous = shard.get(key)
         if previous is None:
             self._count += 1
-            if not shard:
-                shard = self._shards[number] = {}
         shard[key] = value
         return previous
 
     def pop(self, key: bytes) -> Value:
         """Remove an existing key, and return its value."""
         number = crc32(key) % SHARDS
-        if self._image is not None:
-            self._image.keep(number)
         self._count -= 1
-        return self._shards[number].pop(key)
+        return (self._shards[number] if number in self._own else self._take(number)).pop(key)
+
+    def _take(self, number: int) -> dict[bytes, Value]:
+        """Return a shard that is not shared. All empty shards begin as one object."""
+        if len(self._family) > 1 or not self._shards[number]:
+            self._shards[number] = self._shards[number].copy()
+        self._own.add(number)
+        return self._shards[number]
 
     def shard(self, number: int) -> dict[bytes, Value]:
         """Return one shard, which must not be changed. A key never moves to another one."""
         return self._shards[number]
 
-    def image(self) -> Image[Value]:
-        """Return a copy-on-write view of the map as it is now, for writing a snapshot."""
-        self._image = Image(self._shards)
-        return self._image
+    def image(self) -> Iterator[tuple[int, dict[bytes, Value]]]:
+        """Iterate over the numbered, non-empty shards as they are now, releasing each in turn."""
+        copy = ShardedMap(self)
+        return ((number, copy.fill(number, {})) for number in range(SHARDS) if copy.shard(number))
 
     def release_shards(self) -> list[object]:
-        """Return the shards so that they can be freed; the map must not be used again."""
-        if self._image is not None:
-            self._image.keep_rest()
-        return [*self._shards]
+        """Return the shards to be freed: none for a copy, while another map still uses them."""
+        return [] if self._is_copy and len(self._family) > 1 else [*self._shards]
 
-    def fill(self, number: int, shard: dict[bytes, Value]) -> None:
-        """Replace shard ``number`` by one that was loaded from a snapshot."""
-        self._count += len(shard) - len(self._shards[number])
-        self._shards[number] = shard
+    def fill(self, number: int, shard: dict[bytes, Value]) -> dict[bytes, Value]:
+        """Replace shard ``number``, as by one from a snapshot, and return the previous one."""
+        previous, self._shards[number] = self._shards[number], shard
+        self._count += len(shard) - len(previous)
+        return previous
 
     def check(self) -> None:
         """Raise ``ValueError`` if a loaded shard has keys that belong to another one."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import islice
 from types import MethodType
 from typing import TypeAlias
 
@@ -78,16 +79,20 @@ def integer(value: bytes) -> int | None:
 class Database:
     """The keys of one database. Operations have Redis' names in lower case."""
 
-    def __init__(self, number: int, timeline: Timeline) -> None:
+    def __init__(
+        self, number: int, timeline: Timeline, records: ShardedMap[Record] | None = None
+    ) -> None:
         self.number = number
         self._timeline = timeline
-        self.records: ShardedMap[Record] = ShardedMap()
+        self.records = ShardedMap(records)
         self.due: SortedList[tuple[int, bytes]] = SortedList()
         """The expiry times with their keys, in order."""
+        self._omitted = 0
+        """How many keys with an expiry are not in ``due``. Only a copy omits any."""
         self._unindexed: list[tuple[int, bytes]] = []
         self._data_bytes = 0
-        self.before_change: Callable[[Database, bytes, bytes | None], None] | None = None
-        """For dry runs: called with a key and its next value, and may raise to prevent that."""
+        self.before_change: Callable[[Database, bytes | None, bytes | None], None] | None = None
+        """Gets a key (``None`` for all) and its next value, and may raise to prevent the change."""
         self.operations = {name: self._bound(each) for name, each in OPERATIONS.items()}
         """All operations."""
         self.reads = {n: self.operations[n] for n, each in OPERATIONS.items() if not each.writes}
@@ -107,13 +112,41 @@ class Database:
     @property
     def used_bytes(self) -> int:
         """The memory that counts against the quota."""
-        return self._data_bytes + KEY_BYTES * len(self.records) + EXPIRY_BYTES * len(self.due)
+        expiries = len(self.due) + self._omitted
+        return self._data_bytes + KEY_BYTES * len(self.records) + EXPIRY_BYTES * expiries
+
+    def copy(self, timeline: Timeline, until_ms: int, max_expiries: int) -> Database:
+        """Return a copy that can remove ``max_expiries`` of the keys that expire by a time."""
+        copy = Database(self.number, timeline, self.records)
+        if count := min(max_expiries, self.due.bisect_left((until_ms + 1, b""))):
+            copy.due.update(islice(self.due, count))
+        copy._data_bytes, copy._omitted = self._data_bytes, self._omitted + len(self.due) - count
+        return copy
+
+    def undo_of(self, key: bytes | None) -> Callable[[], None]:
+        """Return a function that undoes the next change of a key, or the next ``drop``."""
+        if key is not None:
+            return partial(self.load, key, self.records.get(key))
+        return partial(self._replace, self.records, self.due, self._omitted, self._data_bytes)
+
+    def _replace(
+        self, records: ShardedMap[Record], due: SortedList, omitted: int, size: int
+    ) -> None:
+        self.records, self.due, self._omitted, self._data_bytes = records, due, omitted, size
+
+    def _unindex(self, key: bytes, record: Record) -> None:
+        """Remove a key that has an expiry from ``due``."""
+        listed = len(self.due)
+        self.due.discard((record.expires_at, key))
+        if len(self.due) == listed:
+            self._omitted -= 1
 
     def load(self, key: bytes, record: Record | None) -> None:
         """Replace or remove the record of a key, without recording a change."""
         if (old := self.records.get(key)) is not None:
             self._data_bytes -= len(key) + len(self.records.pop(key).value)
-            self.due.discard((old.expires_at, key))
+            if old.expires_at:
+                self._unindex(key, old)
         if record is None:
             return
         self.records.put(key, record)
@@ -183,7 +216,7 @@ class Database:
         else:
             self._data_bytes += len(value) - len(old.value)
             if old.expires_at:
-                self.due.discard((old.expires_at, key))
+                self._unindex(key, old)
         if expires_at:
             self.due.add((expires_at, key))
         return "OK"
@@ -192,7 +225,7 @@ class Database:
         if self.before_change is not None:
             self.before_change(self, key, None)
         if record.expires_at:
-            self.due.discard((record.expires_at, key))
+            self._unindex(key, record)
         self._forget(key)
 
     def _forget(self, key: bytes) -> None:
@@ -307,10 +340,12 @@ class Database:
     @write(FIRST, Stores.NOTHING)
     def flush(self) -> Result:
         """Remove all keys. Record each removal for watchers, unless there are too many to keep."""
-        if len(self.records) <= MAX_EVENTS or self.before_change is not None:
+        if len(self.records) <= MAX_EVENTS:
             for key, record in [item for shard in self.records for item in shard.items()]:
                 self._remove(key, record)
         else:
+            if self.before_change is not None:
+                self.before_change(self, None, None)
             self._timeline.note(0, b"", None)  # forces watchers to read the keys again
             self._timeline.forget((self._timeline.revision, self._timeline.number - 1))
             self.drop()
@@ -319,9 +354,9 @@ class Database:
 
     def drop(self) -> None:
         """Discard all keys without recording changes."""
-        is_large, shards = len(self.records) > MAX_EVENTS, self.records.release_shards()
-        self.records, self.due, self._data_bytes = ShardedMap(), SortedList(), 0
-        if is_large:
+        shards = self.records.release_shards() if len(self.records) > MAX_EVENTS else []
+        self._replace(ShardedMap(), SortedList(), 0, 0)
+        if shards:
             free(shards)
 
     @write(FIRST, Stores.ARGUMENTS)

@@ -1,9 +1,8 @@
 """Preconditions that the leader checks before a command enters the log.
 
-The leader has applied all entries before the new one, to the store or to a copy of it
-(``impl.store.data.speculation``). It appends the command, or a substitute if a precondition fails.
-If the entry commits, all logs have the same entries before it (Log Matching), so the decision holds
-on every node.
+The leader has applied all entries before the new one, to the store or to a copy of it. It appends
+the command, or a substitute if a precondition fails. If the entry commits, all logs have the same
+entries before it (Log Matching), so the decision holds on every node.
 
 **Versions.** A member that does not know an operation would diverge from the others. So a newer
 operation enters the log only if all members are known to support it, or if such an operation was
@@ -27,8 +26,7 @@ import msgspec
 from impl.machine import CONDITIONAL
 from impl.store.data.batch_header import HEADER, PREPARED_SINCE, postpone_batches
 from impl.store.data.database import MAX_VALUE_BYTES
-from impl.store.data.dry_run import DryRun, parts_of
-from impl.store.data.interface import Store
+from impl.store.data.dry_run import DryRun, Store, parts_of
 from impl.store.data.operations import FIRST, OPERATIONS, Stores
 from impl.store.data.revisions import ALL, Timeline
 
@@ -143,12 +141,11 @@ def for_log(
     timeline = store.timeline
     entry = [_parsed(command, max(version, timeline.version), member) for command in commands]
     has_limits = sum(map(len, commands)) > store.room or any(g.longest or g.quota for g in entry)
-    bare = [given.command for given in entry]
-    dry_run = DryRun(store, bare, time_ms) if has_limits else None
+    dry_run = DryRun(store, time_ms) if has_limits else None
     decided: list[bytes] = []
     for given in entry:
         if dry_run is None and any(key in c for _, key, _ in given.missing for c in decided):
-            dry_run = DryRun(store, bare, time_ms)
+            dry_run = DryRun(store, time_ms)
             for command in decided:
                 dry_run.run(command)
         is_set = any(

@@ -101,6 +101,13 @@ class Timeline:
         """The revision before ``skip``, and the position after it. This is not replicated state."""
         self.forget((0, 0))
 
+    def copy(self) -> Timeline:
+        """Return an independent copy."""
+        copy = object.__new__(Timeline)
+        vars(copy).update(vars(self))
+        copy._events, copy._newest, copy._quiet = self._events.copy(), self._newest.copy(), {}
+        return copy
+
     @property
     def now_ms(self) -> int:
         """The present time, which is never before the log's."""

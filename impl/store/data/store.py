@@ -9,6 +9,7 @@ appends a tick (an empty batch) when ``next_due`` has come.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from hashlib import sha256
 from itertools import chain, islice
@@ -21,10 +22,12 @@ from impl.consensus.sessions import Packed, Sessions
 from impl.machine import Failure, Result, StateMachine, decode_result, encode_result
 from impl.store.data.cow_map import SHARDS
 from impl.store.data.database import Database, Operation, Shard, bounded
+from impl.store.data.dry_run import Meter
 from impl.store.data.limits import StoreLimits
 from impl.store.data.operations import OPERATIONS
 from impl.store.data.preconditions import for_leader, for_log
 from impl.store.data.revisions import FORMAT, Position, Timeline
+from impl.store.data.sessions_copy import SessionsCopy
 
 __all__ = ["Failure", "KeyValueStore", "Result", "StateMachine", "decode_result", "encode_result"]
 
@@ -75,12 +78,15 @@ class _Head(msgspec.Struct, array_like=True, forbid_unknown_fields=True):
 class KeyValueStore:
     """The databases, the sessions and the recent changes."""
 
+    on_change: Callable[[], None] | None = None
+    """Called after a batch that changed something, and after a restore."""
+    meter: Meter | None = None
+    """On a copy: measures each operation that ``execute`` runs."""
+
     def __init__(self, limits: StoreLimits | None = None) -> None:
         self.limits = limits = limits or StoreLimits()
         self.quota = limits.quota
         """The current quota, which ``CONFIG SET maxmemory`` changes."""
-        self.on_change: Callable[[], None] | None = None
-        """Called after a batch that changed something, and after a restore."""
         self._begin(Timeline(limits.history_bytes), [], Sessions(limits.sessions))
 
     def _begin(self, timeline: Timeline, databases: list[Database], sessions: Sessions) -> None:
@@ -92,7 +98,7 @@ class KeyValueStore:
         self._reads = Operations(self.database(0).reads)
         self._reads |= {
             "in": self._in_reads,
-            "exec": lambda *arguments: self._exec(self._reads, *arguments),
+            "exec": lambda *arguments: self._exec(self._in_reads, *arguments),
             "time": self._time,
             "revision": lambda: timeline.revision,
             "echo": lambda value: value,
@@ -101,7 +107,7 @@ class KeyValueStore:
         self._all = Operations(self._reads | self.database(0).operations)
         self._all |= {
             "in": self.execute,
-            "exec": lambda *arguments: self._exec(self._all, *arguments),
+            "exec": lambda *arguments: self._exec(self.execute, *arguments),
             "flush_all": self._flush_all,
             "session_open": lambda: sessions.open(timeline.time_ms),
             "session_call": self._session_call,
@@ -295,6 +301,38 @@ class KeyValueStore:
         for database in self._databases:
             database.records.check()
 
+    # --- Copies ---------------------------------------------------------------------------------
+
+    def copy(self, entries: Sequence[tuple[int, Sequence[bytes]]] = ()) -> KeyValueStore:
+        """Return a copy-on-write copy, which has applied these entries and must be closed.
+
+        Each further ``apply`` continues the last entry, so the copy predicts that entry's results.
+        Changes of either store do not affect the other, except as ``SessionsCopy`` says.
+        """
+        until_ms = max([self.time_ms, *(time_ms for time_ms, _ in entries)])
+        # An entry removes a bounded number of expired keys, and names fewer keys than it has bytes.
+        max_expiries = sum(
+            self.limits.expired_per_batch + sum(map(len, commands)) for _, commands in entries
+        )
+        timeline = self.timeline.copy()
+        databases = [each.copy(timeline, until_ms, max_expiries) for each in self._databases]
+        copy = object.__new__(KeyValueStore)
+        copy.limits, copy.quota = self.limits, self.quota
+        copy._begin(timeline, databases, SessionsCopy(self._sessions))
+        for entry in entries:
+            copy.apply(*entry)
+        copy.limits = replace(self.limits, expired_per_batch=0)  # only an entry's start does that
+        return copy
+
+    def close(self) -> None:
+        """Free a copy now: a store has reference cycles, and full collections are rare."""
+        self._all.clear()
+        self._reads.clear()
+        for database in self._databases:
+            database.drop()
+            database.operations.clear()
+            database.reads.clear()
+
     # --- A new cluster begins with the state of another one -------------------------------------
 
     def start_new_cluster(self, saved_at_ms: int, origin: str) -> None:
@@ -330,10 +368,14 @@ class KeyValueStore:
 
     # --- Operations that are not about the keys of one database ---------------------------------
 
-    def execute(self, number: int, operation: list[Any]) -> Result:
+    def execute(self, number: int, operation: Any) -> Result:
         """Run an operation in database ``number``, or on the whole store if it is store-wide."""
         name, *arguments = operation
-        return (self.database(number).operations.get(name) or self._all[name])(*arguments)
+        database = self.database(number)
+        run = database.operations.get(name) or self._all[name]
+        if self.meter is None:
+            return run(*arguments)
+        return self.meter.measure(database, operation, partial(run, *arguments))
 
     def _in_reads(self, number: int, operation: list[Any]) -> Result:
         name, *arguments = operation
@@ -341,18 +383,18 @@ class KeyValueStore:
 
     def _flush_all(self) -> Result:
         for database in self._databases:
-            database.flush()
+            self.execute(database.number, ["flush"])
         return "OK"
 
     def _exec(
-        self, known: Operations, watched: list[list[Any]], operations: list[list[Any]]
+        self, execute: Operation, watched: list[list[Any]], operations: list[list[Any]]
     ) -> Result:
         """Run all operations, or return ``None`` if a watched key has changed."""
-        if not self.are_unchanged(watched):
+        if not self._are_unchanged(watched):
             return None
-        return bounded([known[name](*arguments) for name, *arguments in operations])
+        return bounded([execute(0, operation) for operation in operations])
 
-    def are_unchanged(self, watched: list[list[Any]]) -> bool:
+    def _are_unchanged(self, watched: list[list[Any]]) -> bool:
         """Return whether each ``[key, revision]`` or ``[key, revision, database]`` still holds."""
         return all(
             self.database(database[0] if database else 0).revision(key) == revision
@@ -362,10 +404,8 @@ class KeyValueStore:
     def _session_call(
         self, client_id: int, serial: int, oldest: int, operation: list[Any]
     ) -> Result:
-        name, *arguments = operation
-        return self._sessions.call(
-            self.timeline.time_ms, client_id, serial, oldest, lambda: self._all[name](*arguments)
-        )
+        run = partial(self.execute, 0, operation)
+        return self._sessions.call(self.timeline.time_ms, client_id, serial, oldest, run)
 
     def _time(self) -> Result:
         now_ms = max(self.timeline.clock_ms, self.timeline.time_ms) - self.timeline.skew_ms

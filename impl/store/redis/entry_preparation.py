@@ -1,8 +1,7 @@
 """At the leader: runs the scripts of the next log entry, and puts their effects in their place.
 
-The commands of the entry are executed in order on a copy of the store
-(``impl.store.data.speculation``). A script thus sees every write that precedes it in the log, and
-cannot conflict with any.
+The commands of the entry are executed in order on a copy of the store, which has first applied the
+rest of the log. A script thus sees every write that precedes it, and cannot conflict with any.
 
 All other writes wait meanwhile. So an entry has a budget of time and bytes, beyond which prepared
 batches are postponed, and a slow script is left to its client's node unless it conflicts there.
@@ -23,7 +22,6 @@ from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.database import result_size
 from impl.store.data.preconditions import CLOCK_AHEAD, with_quota
-from impl.store.data.speculation import SpeculativeStore
 from impl.store.redis.command_actions import pack
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.fair_scheduling import LARGE, SLICE_S
@@ -77,8 +75,7 @@ class _Entry:
     def __init__(self, services: ClientServices, draft: Draft) -> None:
         self._services = services
         self._draft = draft
-        real = services.watchers.store
-        self._store = SpeculativeStore.ahead_of(real, draft.unapplied, draft.time_ms)
+        self._store = services.watchers.store.copy([*draft.unapplied, (draft.time_ms, ())])
         self._is_clock_ahead = services.node.time.is_ahead
         self._logged: list[bytes] = []
         self._entry_bytes = sum(len(c) for c in draft.commands if not c.startswith(HEADER))

@@ -49,7 +49,7 @@ from impl.store.data.dry_run import (
     ValueTooLong,
     too_long,
 )
-from impl.store.data.operations import keys_read
+from impl.store.data.operations import Stores, keys_read, stored_by
 from impl.store.data.preconditions import has_unix_time
 from impl.store.data.store import DATABASES, KeyValueStore
 from impl.store.redis.commands.command_info import find
@@ -217,9 +217,9 @@ class _Calls:
             self.out_of_memory = self.out_of_memory or Failure("OOM", text)
             raise Refused(self.out_of_memory)
 
-    def _before_change(self, database: Database, key: bytes, value: bytes | None) -> None:
+    def _before_change(self, database: Database, key: bytes | None, value: bytes | None) -> None:
         self._meter.count(database, key, value)
-        self._unchanged.discard((database.number, key))
+        self._unchanged.discard((database.number, key or b""))
 
     def _fetch(self, keys: list[bytes]) -> bool:
         """Fetch keys that the script has not loaded yet; return ``False`` if they are too large."""
@@ -308,7 +308,7 @@ class _Calls:
         if self._remaining_bytes < 0 or len(self.changes) == MAX_CHANGES:
             return _error("the script exceeds the limit on the number or size of its writes")
         before = self._store.timeline.revision
-        self._meter.begin(operation[0])
+        self._meter._checks_length = stored_by(operation[0]) >= Stores.LONGER_VALUE
         database = self._store.database(self._database)
         database.before_change = self._before_change
         try:
