@@ -491,6 +491,8 @@ class Node:
             case BecameLeader(term=term):
                 log.info("became leader in term %d", term, extra={"term": term})
                 self.time.discard_comparisons()
+                if (preparer := self._proposer.preparation.preparer) is not None:
+                    preparer.on_elected()
                 self._on_leader_known(self._core.server.server_id)
             case TransferAborted(to=to):
                 log.info("leadership transfer to n%d timed out", member_of(to))

@@ -40,6 +40,12 @@ class Draft:
 class Preparer(Protocol):
     """Does what ``impl.machine.Deciding`` does, but ahead of the state machine, and not at once."""
 
+    def on_elected(self) -> None:
+        """Learn that this node has become the leader."""
+
+    def on_queued(self, commands: Sequence[bytes]) -> Sequence[bytes]:
+        """See commands before they wait for the entry in preparation, and return those to queue."""
+
     def is_needed(self, commands: Sequence[bytes]) -> bool:
         """Return whether there are commands that ``decide`` cannot resolve."""
 
@@ -69,6 +75,7 @@ class Preparation:
         self._writes = writes
         self._schedule_turn = schedule_turn
         self._prepared: Prepared | None = None
+        writes.on_queued = lambda given: self.preparer.on_queued(given) if self.preparer else given
 
     def begin(self, server: Server, writes: Sequence[PendingWrite], draft: Draft) -> None:
         """Start to prepare the writes at the head of the queue."""

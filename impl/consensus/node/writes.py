@@ -68,6 +68,7 @@ class Writes:
         self.queue: deque[PendingWrite] = deque()
         self._open: deque[Batch] = deque()
         self.queued_bytes = 0
+        self.on_queued: Callable[[Sequence[bytes]], Sequence[bytes]] = lambda commands: commands
 
     @property
     def open_bytes(self) -> int:
@@ -76,6 +77,7 @@ class Writes:
 
     def add(self, commands: Sequence[bytes], answer: Answer, is_for_leader: bool = False) -> None:
         """Queue a write."""
+        commands = self.on_queued(commands)
         deadline = self.clock.now() + self.timing.request_s
         size = sum(map(len, commands))
         self.queue.append(PendingWrite(commands, deadline, answer, is_for_leader, size))

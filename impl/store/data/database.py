@@ -8,7 +8,7 @@ WATCH compares revisions.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import islice
 from types import MethodType
@@ -569,14 +569,13 @@ class Database:
         return [b"0" if cursor >= SHARDS else b"%d" % cursor, keys]
 
 
-def bounded(results: list[Result]) -> Result:
+def bounded(results: Iterable[Result]) -> Result:
     """Replace a transaction's results by errors once their total size exceeds the limit."""
-    remaining = MAX_RESULT_BYTES
-    for index, result in enumerate(results):
+    kept, remaining = [], MAX_RESULT_BYTES
+    for result in results:
         remaining -= result_size(result)
-        if remaining < 0 and isinstance(result, bytes | list):
-            results[index] = TOO_MUCH
-    return results
+        kept.append(TOO_MUCH if remaining < 0 and isinstance(result, bytes | list) else result)
+    return kept
 
 
 def result_size(result: Result) -> int:

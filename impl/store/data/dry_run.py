@@ -11,26 +11,21 @@ value. Adding a TTL does not count as growth, since it is a way to free memory.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from math import inf
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import msgspec
 
 from impl.machine import Failure, Result
 from impl.store.data.database import KEY_BYTES, MAX_VALUE_BYTES, Database
-from impl.store.data.limits import StoreLimits
 from impl.store.data.operations import Stores, stored_by
 from impl.store.data.revisions import Timeline
 
-T = TypeVar("T")
-
-OUT_OF_MEMORY = ["fail", "OOM", "command not allowed when used memory > 'maxmemory'."]
+OUT_OF_MEMORY = Failure("OOM", "command not allowed when used memory > 'maxmemory'.")
 NOT_AN_OPERATION = (msgspec.DecodeError, LookupError, TypeError, ValueError)
 """The exceptions raised by an address book command or a malformed one. Neither changes a key."""
-SCRATCH = StoreLimits(history_bytes=1 << 20)
-"""The limits of a store whose changes nobody watches."""
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list).decode
@@ -56,22 +51,11 @@ class Store(Protocol):
     def close(self) -> None: ...
 
 
-def parts_of(operation: object, kind: type[T]) -> Iterator[T]:
-    """Yield all values of a type in a nested operation: ``str`` for names, ``bytes`` for keys."""
-    values = [operation]
-    while values:
-        if isinstance(value := values.pop(), kind):
-            yield value
-        elif isinstance(value, list | tuple):
-            values += value
+class LimitExceeded(Exception):
+    """A command or a script has met a limit. Trying the rest of it might exhaust memory."""
 
-
-class ValueTooLong(Exception):
-    """An operation would exceed ``max-value``. The argument is the error's text."""
-
-
-class QuotaExceeded(Exception):
-    """A command has grown the data too far; trying the rest of it might exhaust memory."""
+    def __init__(self, failure: Failure) -> None:
+        self.failure = failure
 
 
 @dataclass
@@ -95,23 +79,23 @@ class Meter:
             database.before_change = None
 
     def count(self, database: Database, key: bytes | None, value: bytes | None) -> None:
-        """Count a change before it is made. Raise ``ValueTooLong`` or ``QuotaExceeded``."""
+        """Count a change before it is made. Raise ``LimitExceeded``."""
         if key is None:
             self.growth -= database.used_bytes
             return
         if self._checks_length and value is not None and len(value) > self.max_value:
-            raise ValueTooLong(too_long(len(value), self.max_value))
+            raise LimitExceeded(too_long(len(value), self.max_value))
         old = database.records.get(key)
         step = _size(key, value) - _size(key, None if old is None else old.value)
         if step > 0 and self.growth > max(0, self.free_bytes) + MAX_VALUE_BYTES:
-            raise QuotaExceeded
+            raise LimitExceeded(OUT_OF_MEMORY)
         self.growth += step
         self._largest_step = max(self._largest_step, step)
 
     def check_quota(self) -> None:
-        """Raise ``QuotaExceeded`` unless the quota allows all changes so far."""
+        """Raise ``LimitExceeded`` unless the quota allows all changes so far."""
         if self.growth > 0 and max(0, self.growth - self._largest_step) > self.free_bytes:
-            raise QuotaExceeded
+            raise LimitExceeded(OUT_OF_MEMORY)
 
 
 def _size(key: bytes, value: bytes | None) -> int:
@@ -134,9 +118,10 @@ class _Attempt(Meter):
             self._request = operation[-1]
         try:
             result = super().measure(database, operation, run)
-        except ValueTooLong as error:
-            result, self.is_rewritten = Failure("ERR", str(error)), True
-            operation[:] = "fail", result.code, result.text
+        except LimitExceeded as exceeded:
+            if (result := exceeded.failure) is OUT_OF_MEMORY:
+                raise
+            operation[:], self.is_rewritten = ("fail", result.code, result.text), True
         if operation is self._request:  # before its session keeps the result
             self.check_quota()
         return result
@@ -172,7 +157,7 @@ class DryRun:
             attempt.check_quota()
         except NOT_AN_OPERATION:
             return command
-        except QuotaExceeded:
+        except LimitExceeded:
             for undo in reversed(attempt.undo.values()):
                 undo()
             timeline.revision = revision
@@ -188,12 +173,12 @@ def _out_of_memory(operation: list[Any]) -> list[Any]:
     """
     match operation:
         case ["session_call", *call, _]:
-            return ["session_call", *call, OUT_OF_MEMORY]
+            return ["session_call", *call, _out_of_memory([])]
         case ["exec", watched, [["session_call", *_] as script]]:
             return ["exec", watched, [_out_of_memory(script)]]
-    return OUT_OF_MEMORY
+    return ["fail", OUT_OF_MEMORY.code, OUT_OF_MEMORY.text]
 
 
-def too_long(length: int, max_value: int) -> str:
-    """Return the error text for a value that exceeds ``max-value``."""
-    return f"{length} bytes are too long: max-value is {max_value}"
+def too_long(length: int, max_value: int) -> Failure:
+    """Return the error for a value that exceeds ``max-value``."""
+    return Failure("ERR", f"{length} bytes are too long: max-value is {max_value}")

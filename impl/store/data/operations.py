@@ -87,6 +87,15 @@ def stored_by(name: object) -> Stores:
     return Stores.NOTHING if declaration is None else declaration.stores
 
 
+def names_in(operation: object) -> set[str]:
+    """Return the names and options in a nested operation."""
+    parts = [operation]
+    for part in parts:
+        if isinstance(part, list | tuple):
+            parts += part
+    return {part for part in parts if isinstance(part, str)}
+
+
 def keys_read(operation: object) -> Iterator[bytes]:
     """Yield the keys that the reads in an operation name."""
     match operation:

@@ -23,11 +23,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from impl.machine import CONDITIONAL
-from impl.store.data.batch_header import HEADER, PREPARED_SINCE, postpone_batches
+from impl.machine import CONDITIONAL, Failure
+from impl.store.data.batch_header import HEADER, PREPARED_SINCE, failing, postpone_batches
 from impl.store.data.database import MAX_VALUE_BYTES
-from impl.store.data.dry_run import DryRun, Store, parts_of
-from impl.store.data.operations import FIRST, OPERATIONS, Stores
+from impl.store.data.dry_run import DryRun, Store
+from impl.store.data.operations import FIRST, OPERATIONS, Stores, names_in
 from impl.store.data.revisions import ALL, Timeline
 
 CHECKED_SINCE = 4
@@ -68,7 +68,7 @@ def conditional(
     They are a minimum version, a limit on value size, and that the watched keys in ``missing`` were
     not set meanwhile. If one was, ``otherwise`` is logged instead.
     """
-    declared = [OPERATIONS[name] for name in OPERATIONS.keys() & parts_of(operation, str)]
+    declared = [OPERATIONS[name] for name in OPERATIONS.keys() & names_in(operation)]
     since = max((each.since for each in declared), default=FIRST)
     needs_dry_run = Stores.LONGER_VALUE if max_value < MAX_VALUE_BYTES else Stores.ANYTHING
     is_bounded = any(each.stores >= needs_dry_run for each in declared)
@@ -78,27 +78,33 @@ def conditional(
     return CONDITIONAL + _encode(_Conditional([*missing], command, otherwise, longest, since))
 
 
-def with_quota(command: bytes, quota: int) -> bytes:
-    """Attach to a command the ``maxmemory`` of the node that received it."""
-    given = _Conditional([], command, b"")
-    if command.startswith(CONDITIONAL):
-        given = _decode(command.removeprefix(CONDITIONAL))
-    given.quota = quota
-    return CONDITIONAL + _encode(given)
+def bare_command(command: bytes) -> bytes:
+    """Return a command without its preconditions."""
+    if command.startswith(CONDITIONAL) and not command.startswith(HEADER):
+        return _decode(command.removeprefix(CONDITIONAL)).command
+    return command
+
+
+def first_version(operation: object) -> int:
+    """Return the first wire version that has all of the operations in a nested one."""
+    names = OPERATIONS.keys() & names_in(operation)
+    return max((OPERATIONS[name].since for name in names), default=FIRST)
+
+
+def too_old(member: int) -> Failure:
+    """Return the error for a command that a member may not understand."""
+    return Failure("ERR", f"n{member} is not known to understand this command: upgrade it first")
 
 
 def has_unix_time(operation: object) -> bool:
     """Return whether an operation has an absolute deadline."""
-    return "at" in parts_of(operation, str)
+    return "at" in names_in(operation)
 
 
 def refuse_unix_time(command: bytes) -> bytes:
     """Return a command, or a failing substitute if it has an absolute deadline."""
-    bare = command
-    if command.startswith(CONDITIONAL):
-        bare = _decode(command.removeprefix(CONDITIONAL)).command
-    if has_unix_time(msgspec.msgpack.decode(bare)):
-        return _encode(("fail", "TRYAGAIN", CLOCK_AHEAD))
+    if has_unix_time(msgspec.msgpack.decode(bare_command(command))):
+        return failing(Failure("TRYAGAIN", CLOCK_AHEAD))
     return command
 
 
@@ -108,8 +114,7 @@ def _parsed(command: bytes, version: int, member: int) -> _Conditional:
         given = _decode(command.removeprefix(CONDITIONAL))
         if given.since <= version:
             return given
-        text = f"n{member} is not known to understand this command: upgrade it first"
-        command = _encode(("fail", "ERR", text))
+        command = failing(too_old(member))
     return _Conditional([], command, b"")
 
 

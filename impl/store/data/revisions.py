@@ -28,8 +28,6 @@ FORMAT = 1
 """The snapshot format of a state that only operations of the first version have changed."""
 ALL = 1 << 62
 """The number in a position that follows all events of its revision."""
-REVISIONS_PER_MS = 1000
-"""More revisions, and more sessions, than any cluster makes."""
 MAX_QUIET, MAX_QUIET_BYTES = 10_000, 1024
 """For how many prefixes, and up to which length, quiet periods are remembered."""
 
@@ -128,10 +126,6 @@ class Timeline:
         self._newest: list[Event] = []
         """The events that are in no piece yet."""
         self._newest_bytes = 0
-
-    def unseen_at(self, time_ms: int) -> int:
-        """Return how many revisions an earlier restore of the same backup may have used by now."""
-        return REVISIONS_PER_MS * abs(time_ms - self.saved_at_ms) if self.saved_at_ms else 0
 
     def skip(self, count: int) -> None:
         """Never use the next revisions. A watcher at one of them gets TRIMMED."""

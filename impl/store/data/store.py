@@ -36,6 +36,8 @@ NEWEST = 1 << 30
 """A version that supports every operation."""
 UNSEEN_REVISIONS = 1 << 40
 """More revisions than a cluster makes after a snapshot was saved."""
+REVISIONS_PER_MS = 1000
+"""More revisions, and more sessions, than any cluster makes."""
 TOLERATED_MS = 60_000
 """How far the log's time may be ahead of the time at which a state was saved."""
 
@@ -93,7 +95,7 @@ class KeyValueStore:
         """Install the given state, and rebuild the operation dispatch tables that refer to it."""
         self.timeline = timeline
         self._databases = databases
-        self._sessions = sessions
+        self.sessions = sessions
         self._next_due = self._find_next_due()
         self._reads = Operations(self.database(0).reads)
         self._reads |= {
@@ -121,11 +123,6 @@ class KeyValueStore:
         while len(self._databases) <= number:
             self._databases.append(Database(len(self._databases), self.timeline))
         return self._databases[number]
-
-    @property
-    def sessions(self) -> Sessions:
-        """The session table."""
-        return self._sessions
 
     @property
     def key_counts(self) -> dict[int, tuple[int, int]]:
@@ -242,7 +239,7 @@ class KeyValueStore:
     def snapshot(self) -> Iterator[bytes]:
         """Return the chunks of the present state; see ``StateMachine``."""
         timeline, events = self.timeline, self.timeline.pieces()
-        opened, sessions = self._sessions.pack()
+        opened, sessions = self.sessions.pack()
         head = _Head(
             format=timeline.version,
             time_ms=timeline.time_ms,
@@ -262,7 +259,7 @@ class KeyValueStore:
         new = KeyValueStore(self.limits)
         yield from new._fill(chunks)
         previous = self._databases
-        self._begin(new.timeline, new._databases, new._sessions)
+        self._begin(new.timeline, new._databases, new.sessions)
         if self.on_change is not None:
             self.on_change()
         for database in previous:
@@ -285,7 +282,7 @@ class KeyValueStore:
         timeline.saved_at_ms = head.saved_at_ms
         timeline.revision = head.revision
         timeline.forget(head.dropped)
-        self._sessions.unpack(head.opened, head.sessions)
+        self.sessions.unpack(head.opened, head.sessions)
         for chunk in islice(rest, head.event_chunks):
             timeline.add(chunk)
             yield
@@ -318,11 +315,16 @@ class KeyValueStore:
         databases = [each.copy(timeline, until_ms, max_expiries) for each in self._databases]
         copy = object.__new__(KeyValueStore)
         copy.limits, copy.quota = self.limits, self.quota
-        copy._begin(timeline, databases, SessionsCopy(self._sessions))
+        copy._begin(timeline, databases, SessionsCopy(self.sessions))
         for entry in entries:
             copy.apply(*entry)
         copy.limits = replace(self.limits, expired_per_batch=0)  # only an entry's start does that
         return copy
+
+    def exchange_keys(self, copy: KeyValueStore) -> None:
+        """Take over the keys and the history of a copy, which can then only be closed."""
+        databases, copy._databases = copy._databases, self._databases
+        self._begin(copy.timeline, databases, self.sessions)
 
     def close(self) -> None:
         """Free a copy now: a store has reference cycles, and full collections are rare."""
@@ -349,22 +351,22 @@ class KeyValueStore:
         offset = int.from_bytes(sha256(origin.encode()).digest()) % (16 * UNSEEN_REVISIONS)
         timeline.revision += UNSEEN_REVISIONS + offset
         timeline.forget((timeline.revision, 0))
-        self._sessions.skip(UNSEEN_REVISIONS + offset)
+        self.sessions.skip(UNSEEN_REVISIONS + offset)
         timeline.saved_at_ms = saved_at_ms + timeline.skew_ms
         ahead_ms = timeline.time_ms - timeline.skew_ms - saved_at_ms
         if ahead_ms > TOLERATED_MS:
             timeline.time_ms -= ahead_ms
             for database in self._databases:
                 database.set_back(ahead_ms)
-            self._sessions.set_back(ahead_ms)
+            self.sessions.set_back(ahead_ms)
             self._next_due = self._find_next_due()
 
     def _skip_numbers_of_earlier_restores(self, time_ms: int) -> None:
         """Let the first entry's time distinguish two restores that were given the same input."""
-        unseen = self.timeline.unseen_at(time_ms)
+        unseen = REVISIONS_PER_MS * abs(time_ms - self.timeline.saved_at_ms)
         self.timeline.saved_at_ms = 0
         self.timeline.skip(unseen)
-        self._sessions.skip(unseen)
+        self.sessions.skip(unseen)
 
     # --- Operations that are not about the keys of one database ---------------------------------
 
@@ -389,23 +391,17 @@ class KeyValueStore:
     def _exec(
         self, execute: Operation, watched: list[list[Any]], operations: list[list[Any]]
     ) -> Result:
-        """Run all operations, or return ``None`` if a watched key has changed."""
-        if not self._are_unchanged(watched):
-            return None
-        return bounded([execute(0, operation) for operation in operations])
-
-    def _are_unchanged(self, watched: list[list[Any]]) -> bool:
-        """Return whether each ``[key, revision]`` or ``[key, revision, database]`` still holds."""
-        return all(
-            self.database(database[0] if database else 0).revision(key) == revision
-            for key, revision, *database in watched
-        )
+        """Run all operations, unless a watched ``[key, revision, database = 0]`` has changed."""
+        for key, revision, *database in watched:
+            if self.database(database[0] if database else 0).revision(key) != revision:
+                return None
+        return bounded(execute(0, operation) for operation in operations)
 
     def _session_call(
         self, client_id: int, serial: int, oldest: int, operation: list[Any]
     ) -> Result:
         run = partial(self.execute, 0, operation)
-        return self._sessions.call(self.timeline.time_ms, client_id, serial, oldest, run)
+        return self.sessions.call(self.timeline.time_ms, client_id, serial, oldest, run)
 
     def _time(self) -> Result:
         now_ms = max(self.timeline.clock_ms, self.timeline.time_ms) - self.timeline.skew_ms

@@ -15,6 +15,7 @@
 caches in the ``tracking_table``, by the options in ``tracking``. These parts see a connection
 through ``client_interfaces``.
 
-``scripts`` decides where an EVAL runs, and ``script_workers`` has the processes for it. Most go to
-the leader in ``prepared_batches``, where ``entry_preparation`` replaces them by their effects.
+``scripts`` decides where an EVAL runs. Most go to the leader in ``prepared_batches``, where
+``entry_preparation`` replaces them by their effects. At any node, a ``script_runner`` has a worker
+interpret a script (``script_messages``), and ``script_calls`` executes its commands.
 """

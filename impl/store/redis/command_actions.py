@@ -11,15 +11,13 @@ the ``command`` or ``query`` of an action only when all earlier batches have bee
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from enum import Enum, auto
 from typing import TypeAlias, cast, final
 
 import msgspec
 
 from impl.machine import Result
-from impl.store.data.dry_run import parts_of
 from impl.store.data.operations import FIRST, OPERATIONS
-from impl.store.data.preconditions import conditional
+from impl.store.data.preconditions import conditional, first_version
 from impl.store.redis.change_stream import Xread, found
 from impl.store.redis.commands.data import Operation, unchanged
 from impl.store.redis.replies import NO_ARRAY, OK, encode
@@ -66,31 +64,23 @@ class _Request(_Notes):
         return encode(result, self.protocol)
 
 
-class Place(Enum):
-    """Where a script must run, after an attempt at the other place."""
-
-    HERE = auto()
-    LEADER = auto()
-
-
 class Script(_Request):
     """EVAL or a related command, which ``impl.store.redis.scripts`` runs."""
 
     database: int
     args: list[bytes]
-    answer: Callable[[list[bytes]], bytes]
-    """Returns the reply to a non-data command that the script calls."""
+    client: int = 0
+    """The ``token`` of its connection."""
     call: tuple[int, int, int] | None = None
     """The session, the serial number and the oldest pending number, for ``SESSION CALL``."""
     is_cached: bool = False
     """Whether running it fills ``cached_keys``."""
     revisions: tuple[int, int] = (0, 0)
     """The store's revision before and after it, once it has run at this node."""
-    place: Place | None = None
 
     @property
     def is_management(self) -> bool:
-        """Whether it is SCRIPT, which concerns this node's script cache."""
+        """Whether it is SCRIPT, which runs no script."""
         return self.args[0].upper() == b"SCRIPT"
 
 
@@ -147,8 +137,7 @@ class Read(_Request):
     @property
     def is_in_all_versions(self) -> bool:
         """Whether every member can apply the read, if it goes in the log."""
-        names = OPERATIONS.keys() & parts_of(self.query, str)
-        return all(OPERATIONS[name].since == FIRST for name in names)
+        return first_version(self.query) == FIRST
 
 
 class DerivedRead(Read):

@@ -14,9 +14,7 @@ from impl.consensus.config.address import Address
 from impl.consensus.node.requests import NotDone
 from impl.consensus.transport.connections import tune_socket
 from impl.store.redis.client_memory_limit import UNCOUNTED
-from impl.store.redis.command_actions import (
-    Execute,
-)
+from impl.store.redis.command_actions import Execute, Script
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.fair_scheduling import (
     SLICE_BYTES,
@@ -33,6 +31,8 @@ log = logging.getLogger("impl.redis.connection")
 WRITE_SLICE_BYTES = 1 << 18
 """After this many bytes of replies, encoding pauses until the client's next turn."""
 POLL_S = 0.01
+GONE_S = 0.5
+"""How long a script may outlive its client, who may have sent it without awaiting the reply."""
 STALLED_S = 1.0
 """A client that reads no reply for this long may be sending its whole pipeline before it reads."""
 SURPLUS_SILENCE_S = 1.0
@@ -108,6 +108,18 @@ class ClientConnection(asyncio.Protocol):
 
     def eof_received(self) -> bool:
         """Keep the connection open until the client has all its replies."""
+        if not self.has_ended and self._is_busy:
+            asyncio.get_running_loop().call_later(GONE_S, self._kill_slow_script)
+        return self._end_input()
+
+    def _kill_slow_script(self) -> None:
+        if Script in map(type, self._pipeline.running):
+            killing = self._services.scripts.kill(self.session.token)
+            self._services.in_background(killing, lambda outcome: None)
+        if self._is_busy:
+            asyncio.get_running_loop().call_later(GONE_S, self._kill_slow_script)
+
+    def _end_input(self) -> bool:
         self.has_ended = True
         self._pipeline.unblock(None)  # the client may be gone, which we cannot detect
         return self._transport.get_extra_info("sslcontext") is None and self._is_busy
@@ -371,6 +383,6 @@ class ClientConnection(asyncio.Protocol):
 
     def close(self) -> None:
         """Close the connection when the client has all replies."""
-        self.eof_received()
+        self._end_input()
         if not self._is_busy:
             self._transport.close()

@@ -4,7 +4,7 @@ The commands of the entry are executed in order on a copy of the store, which ha
 rest of the log. A script thus sees every write that precedes it, and cannot conflict with any.
 
 All other writes wait meanwhile. So an entry has a budget of time and bytes, beyond which prepared
-batches are postponed, and a slow script is left to its client's node unless it conflicts there.
+batches are postponed.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ import msgspec
 from impl.consensus.node.preparation import Draft
 from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
-from impl.store.data.database import result_size
-from impl.store.data.preconditions import CLOCK_AHEAD, with_quota
+from impl.store.data.database import bounded, result_size
+from impl.store.data.preconditions import first_version, too_old
+from impl.store.data.store import KeyValueStore
 from impl.store.redis.command_actions import pack
-from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.fair_scheduling import LARGE, SLICE_S
-from impl.store.redis.prepared_batches import DECLINED, TOO_SLOW, Header, ScriptRequest
-from impl.store.redis.script_workers import MAX_SECONDS, STOPPED, TIMED_OUT, ScriptResult, key_query
-from impl.store.redis.scripts import asking, effects_of, log_notes, time_us, with_limits
+from impl.store.redis.fair_scheduling import SLICE_S
+from impl.store.redis.prepared_batches import Header, ScriptRequest
+from impl.store.redis.script_calls import Effects
+from impl.store.redis.script_runner import STOPPED
+from impl.store.redis.scripts import echoed, logged
 from impl.store.redis.services import ClientServices
-from impl.store.redis.session import Session
 
 log = logging.getLogger("impl.redis.entry_preparation")
 
@@ -40,9 +40,6 @@ MAX_ENTRY_BYTES = 28 << 20
 """No script makes an entry longer than this, since it must fit into one message."""
 STARVING = 2
 """A batch that was postponed so often gets the budget before those that have waited less."""
-WORKER_TIMEOUT_S = 0.5
-CONTENDED_TIMEOUT_S = 2 * MAX_SECONDS
-"""How long writes wait for one script, even if its worker gets no CPU time."""
 
 _NOTHING = pack(("echo", None))
 _FOREIGN = b"\x00"
@@ -55,6 +52,14 @@ class EntryPreparer:
 
     def __init__(self, services: ClientServices) -> None:
         self._services = services
+
+    def on_elected(self) -> None:
+        """Start the worker, so that no write has to wait for that."""
+        self._services.scripts.runners[0].worker.start()
+
+    def on_queued(self, commands: Sequence[bytes]) -> Sequence[bytes]:
+        """Let SCRIPT KILL overtake the script behind which it would wait."""
+        return self._services.scripts.obey_kills(commands)
 
     def is_needed(self, commands: Sequence[bytes]) -> bool:
         """Return whether there is a prepared batch among the commands."""
@@ -76,7 +81,6 @@ class _Entry:
         self._services = services
         self._draft = draft
         self._store = services.watchers.store.copy([*draft.unapplied, (draft.time_ms, ())])
-        self._is_clock_ahead = services.node.time.is_ahead
         self._logged: list[bytes] = []
         self._entry_bytes = sum(len(c) for c in draft.commands if not c.startswith(HEADER))
         self._spent_bytes = 0
@@ -118,13 +122,12 @@ class _Entry:
                 return
             began_at = now()
             if position in header.scripts:
-                command = await self._effects(header.scripts[position])
-                self._entry_bytes += len(command)
-                self._spent_bytes += len(command)
-            elif began_at > self._yields_at:
-                await asyncio.sleep(0)
-                self._yields_at = now() + SLICE_S
-            (result,) = self._execute([command])
+                result = await self._add_script(header.scripts[position])
+            else:
+                if began_at > self._yields_at:
+                    await asyncio.sleep(0)
+                    self._yields_at = now() + SLICE_S
+                (result,) = self._execute([command])
             self._spent_s += now() - began_at
             self._spent_bytes += result_size(result)
             if isinstance(result, Failure) and result.code == POSTPONED.code:
@@ -141,50 +144,32 @@ class _Entry:
         """Add commands, and apply them to the copy."""
         return self._store.apply(self._draft.time_ms, self._add(commands))
 
-    async def _effects(self, request: ScriptRequest) -> bytes:
-        """Run a script, and return the command that takes its place."""
-        computed = await self._run(request)
-        if isinstance(computed, Failure):
-            return failing(DECLINED if computed == STOPPED else computed)
-        if computed.has_unix_time and self._is_clock_ahead:
-            return failing(Failure("TRYAGAIN", CLOCK_AHEAD))
-        effects = effects_of(computed, request.call, is_cached=request.is_cached)
-        command = with_limits(effects, computed, request.job)
-        needs_log = computed.changes or request.call or request.is_contended
-        if len(computed.reply) > LARGE and not needs_log:
-            return failing(DECLINED)
-        if self._entry_bytes + len(command) > MAX_ENTRY_BYTES:
-            return failing(DECLINED)
-        log_notes(computed)
-        if request.job.quota == self._store.quota:
-            return command
-        return with_quota(command, request.job.quota)
+    async def _add_script(self, request: ScriptRequest) -> Result:
+        """Run a script, add the command that takes its place, and return that command's result."""
+        runner, draft = self._services.scripts.runners[0], self._draft
+        async with runner.turn:
+            with closing(self._store.copy()) as copy:
+                effects = await runner.run(request.job, copy, request.client)
+                version = max(draft.version, self._store.timeline.version)
+                if isinstance(effects, Effects) and first_version([*effects.names]) > version:
+                    effects = too_old(draft.member)
+                command = pack(logged(effects, request.call, request.is_cached))
+                if effects == STOPPED or self._entry_bytes + len(command) > MAX_ENTRY_BYTES:
+                    return self._execute([POSTPONE])[0]
+                self._entry_bytes += len(command)
+                self._spent_bytes += len(command)
+                if isinstance(effects, Failure):
+                    return self._execute([command])[0]
+                self._logged.append(command)
+                return self._keep(copy, effects, request)
 
-    async def _run(self, request: ScriptRequest) -> ScriptResult | Failure:
-        job, store, workers = request.job, self._store, self._services.interpreter
-        if not workers.is_ready and not request.is_contended:
-            workers.start()
-            return DECLINED
-        job.found = [(job.database, job.keys, self._query(key_query(job.database, job.keys)))]
-        job.time_us = time_us(self._query)
-        job.quota = min(filter(None, (job.quota, store.quota)), default=0)
-        job.used_bytes = store.used_bytes
-        ask = asking(self._query, self._answer)
-        try:
-            if request.is_contended:
-                async with asyncio.timeout(CONTENDED_TIMEOUT_S):
-                    return await workers.compute(job, ask, is_urgent=True)
-            async with asyncio.timeout(WORKER_TIMEOUT_S):
-                computed = await workers.compute_if_quick(job, ask)
-        except TimeoutError:
-            text = f"the script did not end within {CONTENDED_TIMEOUT_S:g} s"
-            return Failure("TRYAGAIN", text) if request.is_contended else TOO_SLOW
-        return TOO_SLOW if computed == TIMED_OUT else computed
+    def _keep(self, copy: KeyValueStore, effects: Effects, request: ScriptRequest) -> Result:
+        """Continue with a script's copy. Repeating its changes could outlast a heartbeat."""
 
-    def _query(self, query: object) -> Result:
-        return self._store.query(self._draft.time_ms, query)
+        def keep() -> Result:
+            self._store.exchange_keys(copy)
+            return bounded([*echoed(effects, request.is_cached), *effects.results])
 
-    def _answer(self, args: list[bytes]) -> bytes:
-        """Return the reply to a script's command that is not about data, such as INFO."""
-        services = self._services
-        return Session(KNOWN, services.about, sentinel=services.sentinel).answer(args)
+        if request.call is None:
+            return keep()
+        return self._store.sessions.call(self._store.time_ms, *request.call, keep)

@@ -91,4 +91,5 @@ class ClientListener(ClientServices):
         self.announcer.close()
         for client in (*self.clients, *self.surplus):
             client.close()
-        self.interpreter.close()
+        for runner in self.scripts.runners:
+            runner.worker.close()

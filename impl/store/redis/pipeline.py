@@ -22,17 +22,13 @@ from impl.store.redis.command_actions import (
     Admin,
     Local,
     LoggedRead,
-    Place,
     Read,
     ReadChanges,
     Script,
     Unparsed,
     Write,
 )
-from impl.store.redis.fair_scheduling import (
-    COMMAND_COST,
-    LARGE,
-)
+from impl.store.redis.fair_scheduling import COMMAND_COST, LARGE
 from impl.store.redis.pipeline_batches import (
     COPYING,
     Backlog,
@@ -44,7 +40,6 @@ from impl.store.redis.pipeline_batches import (
 )
 from impl.store.redis.prepared_batches import PreparedBatch
 from impl.store.redis.replies import encode, failure_of
-from impl.store.redis.scripts import CONFLICT
 from impl.store.redis.services import ClientServices
 from impl.store.redis.session import Session
 from impl.store.redis.tracker import Tracker
@@ -117,9 +112,8 @@ class Pipeline:
     def _script(self, action: Script, running: list[Action]) -> None:
         """Send a script to the leader if it writes or begins a pipeline, or else run it here."""
         services, scripts = self._services, self._services.scripts
-        if scripts.may_run_at_leader(action):
-            if action.place is None:
-                self._extend_logged(running)
+        if not action.is_management and scripts.leader_prepares():
+            self._extend_logged(running)
             is_pipeline = any(isinstance(later, Write | Script) for later in running[1:])
             if is_pipeline or scripts.needs_log(action):
                 self._write(running, is_prepared=True)
@@ -132,10 +126,9 @@ class Pipeline:
             self.tracker.hold(running)
         services.in_background(scripts.run(action), partial(self._end_script, action, running))
 
-    def _end_script(self, action: Script, running: list[Action], outcome: Outcome) -> None:
+    def _end_script(self, action: Script, running: list[Action], outcome: Outcome | None) -> None:
         """Reply to a script that has run at this node, or queue it for the leader."""
-        if outcome == CONFLICT and self._services.scripts.leader_prepares():
-            action.place = Place.LEADER
+        if outcome is None:
             put_back(running, self.backlog, 0)
             self.answer(())
             return

@@ -70,7 +70,7 @@ def extend_logged(running: list[Action], backlog: Backlog, limit: int, scripts: 
             action = LoggedRead(action.protocol, packed, action, cached_keys=action.cached_keys)
         elif isinstance(action, Script):
             script_bytes += scripts.size_of(action)
-            if not scripts.may_run_at_leader(action) or script_bytes > MAX_IN_FLIGHT:
+            if action.is_management or not can_prepare or script_bytes > MAX_IN_FLIGHT:
                 break
             is_prepared = True
         elif not isinstance(action, Local) or action.follows:

@@ -15,16 +15,12 @@ from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.preconditions import refuse_unix_time
 from impl.store.redis.batching import Requester
-from impl.store.redis.command_actions import Action, LoggedRead, Place, Script, Write, pack
+from impl.store.redis.command_actions import Action, LoggedRead, Script, Write, pack
 from impl.store.redis.commands.data import Refused
 from impl.store.redis.pipeline_batches import Backlog, put_back
-from impl.store.redis.script_workers import Job
-from impl.store.redis.scripts import logged_reply
+from impl.store.redis.script_messages import Job
+from impl.store.redis.scripts import reply_of
 from impl.store.redis.services import ClientServices
-
-DECLINED = Failure(POSTPONED.code, "declined")
-TOO_SLOW = Failure(POSTPONED.code, "slow")
-"""The results of a script that the leader leaves to the client's node."""
 
 
 class ScriptRequest(msgspec.Struct, array_like=True):
@@ -35,7 +31,9 @@ class ScriptRequest(msgspec.Struct, array_like=True):
     is_cached: bool
     """As in ``Script``."""
     is_contended: bool
-    """Whether it has met a conflict at the client's node, so that it must run here even if slow."""
+    """Always true, so that a leader of version 0.5 does not decline the script."""
+    client: int = 0
+    """Identifies the connection for ``Scripts.kill``. Version 0.5 omits and ignores this."""
 
 
 class Header(msgspec.Struct, array_like=True):
@@ -75,39 +73,31 @@ class PreparedBatch:
             job = self._services.scripts.job(action)
         except Refused as refused:
             return failing(refused.failure)
-        is_contended = action.place is Place.LEADER
-        self._scripts[position] = ScriptRequest(job, action.call, action.is_cached, is_contended)
+        request = ScriptRequest(job, action.call, action.is_cached, True, action.client)
+        self._scripts[position] = request
         return POSTPONE
 
     def answer(self, results: Sequence[Result]) -> None:
-        """Pass on the results of the executed commands, and queue the others again.
+        """Pass on the results of the executed commands, and queue the others again."""
+        self._services.in_background(self._replies(results), self._client.answer)
 
-        Results before the header and after the batch, which a ``Tracker`` asks for, are kept.
-        """
+    async def _replies(self, results: Sequence[Result]) -> list[Result]:
+        """Convert the results. Those around the batch, which a ``Tracker`` asks for, are kept."""
         margin = (len(results) - len(self._actions) - 1) // 2
         start, end = margin + 1, len(results) - margin
         executed: list[Result] = []
         for action, result in zip(self._actions, results[start:end], strict=True):
-            request = self._scripts.get(len(executed))
             if isinstance(result, Failure) and result.code == POSTPONED.code:
-                self._postpone(action, result, request)
+                kept = next(index for index, each in enumerate(self._running) if each is action)
+                put_back(self._running, self._backlog, kept)
                 break
-            if isinstance(action, Script) and request is not None:
-                result = logged_reply(action, request.job, result)
+            if isinstance(action, Script) and (request := self._scripts.get(len(executed))):
+                result = await reply_of(action, request.job, result)
             executed.append(result)
         if not executed:
             self._actions[0].postponements += 1
         self._count(self._actions[: len(executed)])
-        self._client.answer([*results[:margin], *executed, *results[end:]])
-
-    def _postpone(self, first: Action, reason: Failure, request: ScriptRequest | None) -> None:
-        if isinstance(first, Script) and request is not None and reason != POSTPONED:
-            first.place = Place.HERE
-            first.postponements = 0
-            if reason == TOO_SLOW:
-                self._services.interpreter.note_slow(request.job)
-        kept = next(index for index, action in enumerate(self._running) if action is first)
-        put_back(self._running, self._backlog, kept)
+        return [*results[:margin], *executed, *results[end:]]
 
     def fail(self, outcome: NotDone | Unknown) -> None:
         """Pass on the failure of the whole batch."""

@@ -1,24 +1,22 @@
 """EVAL and related commands: Lua scripts whose effects are one log entry.
 
-A script runs once, in a worker process (``impl.store.redis.script_workers``), and its changes
-become one command, like a transaction. So no replica runs scripts, and a script whose process ends
-early has changed nothing.
+A script runs on a copy of the store (``impl.store.redis.script_runner``), and its changes become
+one command, like a transaction. So no replica runs scripts.
 
-A script that writes normally runs at the leader (``impl.store.redis.prepared_batches``). This
-module runs the others at the node that received them: those that only read, slow ones, and all
-while the leader has an earlier version. Here a script is optimistic: its changes take effect only
-if its keys have not changed meanwhile. After such a conflict it goes to the leader, or else runs
-again.
+A script that writes runs at the leader, in the order of the log
+(``impl.store.redis.prepared_batches``). One that seems only to read runs at the node that received
+it. If it changes something after all, that run is discarded, and the script goes to the leader.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
 import re
 from collections.abc import Callable, Sequence
+from contextlib import closing, nullcontext
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from typing import Any, TypeAlias, cast
 from weakref import WeakValueDictionary
 
@@ -26,38 +24,37 @@ import msgspec
 
 from impl.consensus.node.requests import Answer, Done, NotDone, Outcome, outcome_of
 from impl.machine import Failure, Result, decode_result
-from impl.store.data.database import MAX_RESULT_BYTES, TOO_MUCH
-from impl.store.data.preconditions import CLOCK_AHEAD, conditional
-from impl.store.redis.command_actions import REVISION, Place, Script, pack
+from impl.store.data.preconditions import bare_command, conditional
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.command_actions import REVISION, Script, pack
 from impl.store.redis.commands.data import (
     COMMANDS,
     Operation,
     Refused,
     number,
     shown,
+    unchanged,
     wrong_number,
 )
-from impl.store.redis.replies import Rendered
-from impl.store.redis.script_workers import Ask, Job, ScriptResult, WorkerPool, digest, key_query
+from impl.store.redis.fair_scheduling import LARGE
+from impl.store.redis.replies import RETRIED, Rendered, encode
+from impl.store.redis.script_calls import Effects
+from impl.store.redis.script_messages import Job, digest
+from impl.store.redis.script_runner import ScriptRunner
 from spec.state import Index
 
-log = logging.getLogger("impl.redis.scripts")
-
 ATTEMPTS = 100
-"""The maximum number of runs of a script whose keys other clients keep changing."""
-WAIT_FOR_KEY_S = 5.0
-"""How long a script waits for others that use the same key."""
-LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
-"""The levels of ``redis.log``."""
+"""The maximum number of runs of a script under a leader of version 0.4 or earlier."""
 FLAGS = {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
 """The flags that a script may declare in its first line."""
 MAX_KNOWN = 1000
 MAX_KNOWN_BYTES = 16 << 20
 """The limits of the script cache, which evicts the least recently used."""
-MAX_EFFECTS_BYTES = 24 << 20
-"""The limit on the changes of a script and its reply together, which share a log entry."""
-CONFLICT = NotDone("other clients kept changing the keys of the script", "TRYAGAIN")
+CONFLICT = NotDone("other clients kept changing the keys of the script", RETRIED)
+NOT_BUSY = Failure("NOTBUSY", "No scripts in execution right now.")
 
+_KILL = pack(("echo", ("script kill", 0)))[:-1]
+"""Begins a write that asks the leader to kill a client's script. In the log it has no effect."""
 _WRITES = {name.encode() for name, command in COMMANDS.items() if command.writes}
 _QUOTED_WORD = re.compile(rb"""['"](\w+)['"]""")
 
@@ -76,14 +73,14 @@ class _Cached:
 class Scripts:
     """Caches and runs the scripts of one node."""
 
-    workers: WorkerPool
+    runners: Sequence[ScriptRunner]
+    """Two. A leader keeps the first for the log, so that no write waits for a reading script."""
+    store: KeyValueStore
+    now_ms: Callable[[], float]
     read: Request
-    query: Callable[[object], Result]
     write: Request
     max_value: int
-    memory: Callable[[], tuple[int, int]] = lambda: (0, 0)
-    """Returns the quota and its usage."""
-    is_clock_ahead: Callable[[], bool] = lambda: False
+    leads: Callable[[], bool] = lambda: False
     leader_prepares: Callable[[], bool] = lambda: False
     """Returns whether the leader's version runs scripts."""
 
@@ -94,15 +91,6 @@ class Scripts:
 
     # --- Where a script runs --------------------------------------------------------------------
 
-    def may_run_at_leader(self, action: Script) -> bool:
-        """Return whether a script may be part of a prepared batch."""
-        if action.place is Place.HERE or action.is_management or not self.leader_prepares():
-            return False
-        try:
-            return action.place is Place.LEADER or not self.workers.is_slow(self.job(action))
-        except Refused:
-            return True  # the error becomes its result
-
     def needs_log(self, action: Script) -> bool:
         """Guess whether a script needs a log entry. A wrong guess only costs time."""
         try:
@@ -111,7 +99,7 @@ class Scripts:
             return False
         cached = self._known.get(job.name)
         writes = job.may_write and cached is not None and cached.writes
-        return writes or action.call is not None or action.place is Place.LEADER
+        return writes or action.call is not None
 
     def size_of(self, action: Script) -> int:
         """Return the bytes of a script's text and arguments."""
@@ -120,86 +108,82 @@ class Scripts:
 
     # --- Running a script at this node ----------------------------------------------------------
 
-    async def run(self, action: Script) -> Outcome:
-        """Handle SCRIPT, EVAL or a related command. After ``CONFLICT``, the leader may run it."""
+    async def run(self, action: Script) -> Outcome | None:
+        """Handle SCRIPT, EVAL or a related command. Return ``None`` if the leader must run it."""
         try:
             if action.is_management:
-                return _done(await self._manage(action.args))
+                return await self._manage(action.args)
             job = self.job(action)
         except Refused as refused:
             return _done(refused.failure)
-        is_conflict_cheap = self.leader_prepares() and not self.workers.is_slow(job)
-        if is_conflict_cheap or not self.needs_log(action):
-            return await self._evaluate(job, action)
         turn = self._turns.setdefault(b"".join(action.args[3:4]), asyncio.Lock())
-        try:
-            async with asyncio.timeout(WAIT_FOR_KEY_S):
-                await turn.acquire()
-        except TimeoutError:
-            return CONFLICT
-        try:
-            return await self._evaluate(job, action)
-        finally:
-            turn.release()
-
-    async def _evaluate(self, job: Job, action: Script) -> Outcome:
-        """Run a script optimistically: retry if a key it read changes before its writes apply."""
-        known = {job.database: job.keys}
-        for _ in range(ATTEMPTS):
-            computed = await self._compute(job, action, known)
-            if not isinstance(computed, ScriptResult):
-                return computed
-            condition = computed.condition
-            if not computed.changes and action.call is None:
-                was_read_atomically = len(condition) == sum(map(len, known.values()))
-                if was_read_atomically or self.query(("exec", condition, [])) is not None:
-                    return _done(_reply(job, computed.reply))
-            elif (written := await self._commit(job, action, computed)) != CONFLICT:
-                return written
-            if self.leader_prepares():
-                break
-            known = {}
-            for key, _, *other in condition:
-                known.setdefault(other[0] if other else 0, []).append(key)
+        async with turn if self.needs_log(action) else nullcontext():
+            for _ in range(ATTEMPTS):
+                if (outcome := await self._attempt(job, action)) != CONFLICT:
+                    return outcome
         return CONFLICT
 
-    async def _compute(
-        self, job: Job, action: Script, known: dict[int, list[bytes]]
-    ) -> ScriptResult | Outcome:
-        """Read the known keys and run a script on them; return an outcome if either fails."""
-        queries = [key_query(number, keys) for number, keys in known.items()]
-        outcome = await outcome_of(partial(self.read, [("revision",), *queries]))
-        if not isinstance(outcome, Done):
-            return outcome
-        revision, *found = cast(list[Any], outcome.results)
-        action.revisions = revision, revision
-        job.found = [(*item, x) for item, x in zip(known.items(), found, strict=True)]
-        job.time_us = time_us(self.query)
-        was_clock_ahead = self.is_clock_ahead()
-        job.quota, job.used_bytes = self.memory()
-        computed = await self.workers.compute(job, asking(self.query, action.answer))
-        if isinstance(computed, Failure):
-            return _done(computed)
-        if computed.has_unix_time and was_clock_ahead:
-            return NotDone(CLOCK_AHEAD, "TRYAGAIN")
-        log_notes(computed)
-        _note_reads(action, job, computed.read_keys)
-        if computed.changes and job.name in self._known:
+    async def _attempt(self, job: Job, action: Script) -> Outcome | None:
+        """Run a script on a recent state. Only an old leader is sent its changes."""
+        if not isinstance(read := await outcome_of(partial(self.read, ())), Done):
+            return read
+        effects = await self._run_here(job, action)
+        if action.call is None and isinstance(effects, Failure):
+            return _done(effects)
+        if action.call is None and isinstance(effects, Effects) and not effects.changes:
+            return _done(await reply_of(action, job, echoed(effects, action.is_cached)))
+        if action.call is None and job.name in self._known:
             self._known[job.name].writes = True
-        return computed
+        return None if self.leader_prepares() else await self._commit(job, action, effects)
 
-    async def _commit(self, job: Job, action: Script, computed: ScriptResult) -> Outcome:
-        """Write a script's changes, unless one of its keys has changed."""
-        guarded: Operation = ("exec", computed.condition, [effects_of(computed, action.call)])
-        commands = [REVISION, with_limits(guarded, computed, job), REVISION]
-        written = await outcome_of(partial(self.write, commands))
-        if not isinstance(written, Done):
+    async def _run_here(self, job: Job, action: Script) -> Effects | Failure:
+        """Run a script on the state that this node has applied."""
+        store, (first, second) = self.store, self.runners
+        runner = second if self.leads() or first.is_slow else first
+        async with runner.turn:
+            action.revisions = store.timeline.revision, store.timeline.revision
+            now_ms = self.now_ms()
+            time_ms = int(min(now_ms, (store.next_due() or inf) - 1))  # only the log expires keys
+            with closing(store.copy([(time_ms, ())])) as copy:
+                copy.timeline.clock_ms = now_ms
+                return await runner.run(job, copy, action.client)
+
+    async def _commit(self, job: Job, action: Script, effects: Effects | Failure) -> Outcome:
+        """Write a script's changes, unless a key that it has named has changed."""
+        seen = effects if isinstance(effects, Effects) else Effects()
+        watched = [unchanged(*key, at) for key, at in seen.revisions.items() if at is not None]
+        guarded = pack(("exec", watched, [logged(effects, action.call, action.is_cached)]))
+        commands = [REVISION, conditional(guarded, [*seen.names], job.max_value), REVISION]
+        if not isinstance(written := await outcome_of(partial(self.write, commands)), Done):
             return written
-        before, result, after = written.results
-        action.revisions = cast(int, before), cast(int, after)
+        before, result, after = cast(list[Any], written.results)
         if result is None:
             return CONFLICT
-        return _done(logged_reply(action, job, result[0]) if isinstance(result, list) else result)
+        action.revisions = before, after
+        return _done(await reply_of(action, job, result[0] if isinstance(result, list) else result))
+
+    # --- Ending a slow script -------------------------------------------------------------------
+
+    async def kill(self, client: int) -> Outcome:
+        """End the slow scripts of a client (0 for any), at this node and at the leader."""
+        is_killed = self._kill_here(client)
+        outcome = await outcome_of(partial(self.write, [_KILL + pack(client)]))
+        if is_killed or (isinstance(outcome, Done) and outcome.results[0] == "OK"):
+            return _done("OK")
+        return _done(NOT_BUSY) if isinstance(outcome, Done) else outcome
+
+    def obey_kills(self, commands: Sequence[bytes]) -> Sequence[bytes]:
+        """Execute the requests to kill among commands that reach the leader; make them reply OK."""
+        if not (self.runners[0].is_slow or self.runners[1].is_slow) or not self.leads():
+            return commands
+        return [pack(("echo", "OK")) if self._obeys(each) else each for each in commands]
+
+    def _obeys(self, command: bytes) -> bool:
+        bare = bare_command(command)
+        return bare.startswith(_KILL) and self._kill_here(msgspec.msgpack.decode(bare)[1][1])
+
+    def _kill_here(self, client: int) -> bool:
+        return sum(runner.kill(client) for runner in self.runners) > 0
 
     # --- The cache ------------------------------------------------------------------------------
 
@@ -228,7 +212,8 @@ class Scripts:
         # A SESSION CALL may be retried on any node, including one that cannot handle
         # pre-rendered replies, so it always uses RESP2.
         job.protocol = 2 if action.call else action.protocol
-        job.quota, job.used_bytes = self.memory()
+        job.quota = self.store.quota
+        self.runners[0].worker.start()  # this node may become the leader
         return job
 
     def _cache(self, source: bytes) -> bytes:
@@ -243,20 +228,20 @@ class Scripts:
             size -= len(known.pop(next(iter(known))).source)
         return name
 
-    async def _manage(self, args: list[bytes]) -> Result:
-        """Handle SCRIPT LOAD, EXISTS and FLUSH for this node; clients reload after NOSCRIPT."""
+    async def _manage(self, args: list[bytes]) -> Outcome:
+        """Handle SCRIPT. The cache is this node's own; clients reload after NOSCRIPT."""
         match args[1].upper():
+            case b"KILL":
+                return await self.kill(0)
             case b"LOAD":
-                source = args[2]
-                check = b"do return end " + without_shebang(source)[0]  # compiled but not executed
-                computed = await self.workers.compute(Job(check, [], [], False, 0), self.query)
-                if isinstance(computed, Failure):
-                    return computed
-                return decode_result(computed.reply) or self._cache(source)
+                check = b"do return end " + without_shebang(args[2])[0]  # compiled but not executed
+                effects = await self._run_here(Job(check, [], [], False, 0), Script(2, 0, args))
+                problem = effects if isinstance(effects, Failure) else decode_result(effects.reply)
+                return _done(problem or self._cache(args[2]))
             case b"EXISTS":
-                return [int(name.lower() in self._known) for name in args[2:]]
+                return _done([int(name.lower() in self._known) for name in args[2:]])
         self._known.clear()  # FLUSH
-        return "OK"
+        return _done("OK")
 
 
 def without_shebang(source: bytes) -> tuple[bytes, bool]:
@@ -279,66 +264,39 @@ def without_shebang(source: bytes) -> tuple[bytes, bool]:
     return end + rest, b"no-writes" in flags  # keep the newline, to preserve line numbers
 
 
-def asking(query: Callable[[object], Result], answer: Callable[[list[bytes]], bytes]) -> Ask:
-    """Return a function that answers a worker's questions, about data and about the node."""
-
-    def ask(question: Operation) -> Result:
-        match question:
-            case ["answer", args]:
-                return answer(cast(list[bytes], args))
-        return query(question)
-
-    return ask
+def echoed(effects: Effects, is_cached: bool) -> list[Any]:
+    """Return what the log keeps besides a script's changes, so that a retry gets the same reply."""
+    return [effects.reply, sorted(effects.read_keys)] if is_cached else [effects.reply]
 
 
-def time_us(query: Callable[[object], Result]) -> int:
-    """Return the time that a script sees, in microseconds."""
-    seconds, rest_us = cast(list[bytes], query(("time",)))
-    return 1_000_000 * int(seconds) + int(rest_us)
-
-
-def log_notes(computed: ScriptResult) -> None:
-    """Write what a script has passed to ``redis.log`` to this node's log."""
-    for level, text in computed.notes:
-        log.log(LEVELS[level], "script: %s", shown(text))
-
-
-def effects_of(
-    computed: ScriptResult, call: tuple[int, int, int] | None, *, is_cached: bool = False
+def logged(
+    effects: Effects | Failure, call: tuple[int, int, int] | None, is_cached: bool
 ) -> Operation:
-    """Return a script's changes, with its reply so that a retried request gets the same one."""
-    read_keys = [("echo", computed.read_keys)] if is_cached else []
-    effects: Operation = ("exec", [], [("echo", computed.reply), *read_keys, *computed.changes])
-    returned = len(computed.reply) + (sum(map(len, computed.read_keys)) if is_cached else 0)
-    if returned > min(MAX_RESULT_BYTES, MAX_EFFECTS_BYTES - sum(map(len, computed.changes))):
-        effects = ("fail", TOO_MUCH.code, TOO_MUCH.text)
-    return effects if call is None else ("session_call", *call, effects)
+    """Return the operation that takes a script's place in the log."""
+    operation: Operation
+    if isinstance(effects, Effects):
+        echoes = [("echo", value) for value in echoed(effects, is_cached)]
+        operation = "exec", [], [*echoes, *effects.changes]
+    else:
+        operation = "fail", effects.code, effects.text
+        call = None if effects.code == RETRIED else call
+    return operation if call is None else ("session_call", *call, operation)
 
 
-def with_limits(operation: Operation, computed: ScriptResult, job: Job) -> bytes:
-    """Encode an operation that has a script's changes, with the preconditions of these."""
-    changes = [*map(msgspec.msgpack.decode, computed.changes)]
-    return conditional(pack(operation), changes, job.max_value)
-
-
-def logged_reply(action: Script, job: Job, result: Result) -> Result:
-    """Return a script's reply, given the result of ``effects_of``; note the keys that it read."""
-    if not isinstance(result, list) or not isinstance(result[0], bytes):
+async def reply_of(action: Script, job: Job, result: Result) -> Result:
+    """Return a script's reply, given the result of ``logged``; note the keys that it read."""
+    if not isinstance(result, list) or not isinstance(reply := result[0], bytes):
         return result
-    if len(result) > 1 and isinstance(result[1], list):  # no change has a list as its result
-        _note_reads(action, job, cast(list[bytes], result[1]))
-    return _reply(job, result[0])
+    read_keys = result[1] if len(result) > 1 else None  # no change has a list as its result
+    if action.is_cached and isinstance(read_keys, list) and read_keys:
+        action.cached_keys = [*job.keys, *cast(list[bytes], read_keys)]  # as in Redis
 
+    def rendered() -> Any:
+        value: Any = decode_result(reply)
+        return Rendered(value if job.protocol == 3 else encode(value, action.protocol))
 
-def _note_reads(action: Script, job: Job, read_keys: Sequence[bytes]) -> None:
-    if action.is_cached and read_keys:  # Redis tracks the declared keys
-        action.cached_keys = [*job.keys, *read_keys]
-
-
-def _reply(job: Job, reply: bytes) -> Result:
-    """Decode the reply of a Lua script."""
-    result = decode_result(reply)
-    return cast(Result, Rendered(cast(bytes, result))) if job.protocol == 3 else result
+    # A million elements would keep the event loop from its heartbeats.
+    return cast(Result, await asyncio.to_thread(rendered) if len(reply) > LARGE else rendered())
 
 
 def _done(result: Any) -> Done:

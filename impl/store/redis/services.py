@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TypeVar
 
 from impl.consensus.node.node import Node
@@ -18,14 +18,16 @@ from impl.store.redis.change_stream import Watchers
 from impl.store.redis.client_interfaces import Connection
 from impl.store.redis.client_memory_limit import ClientMemory
 from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.config_command import RedisConfig
 from impl.store.redis.fair_scheduling import LargeWriteQueue, LoopQueue
 from impl.store.redis.leader_announcements import LeaderAnnouncer
 from impl.store.redis.replies import CODES
-from impl.store.redis.script_workers import WorkerPool
+from impl.store.redis.script_calls import Host
+from impl.store.redis.script_runner import ScriptRunner, Worker
 from impl.store.redis.scripts import Scripts
 from impl.store.redis.sentinel import Sentinel
-from impl.store.redis.session import InfoSections
+from impl.store.redis.session import InfoSections, Session
 from impl.store.redis.tracking_table import TrackingTable
 
 K = TypeVar("K")
@@ -70,7 +72,7 @@ class ClientServices:
     query: Callable[[object], Result]
     password: str | None = None
     sentinel: Sentinel | None = None
-    interpreter: WorkerPool = field(default_factory=WorkerPool)
+    new_worker: Callable[[], Worker] = Worker
 
     def __post_init__(self) -> None:
         self.now = self.node.clock.now
@@ -92,17 +94,21 @@ class ClientServices:
         self.is_log_late = False
         """See ``Node.is_log_late``."""
         store = self.watchers.store
+        host = Host(
+            lambda: Session(KNOWN, self.about, sentinel=self.sentinel),
+            lambda: self.node.time.is_ahead,
+            self.limits.memory,
+        )
         self.scripts = Scripts(
-            self.interpreter,
+            [ScriptRunner(self.new_worker(), host, self.now) for _ in range(2)],
+            store,
+            self.node.time.exact_ms,
             self.node.read,
-            self.query,
             self.node.write,
             self.limits.value,
-            lambda: (store.quota, store.used_bytes),
-            lambda: self.node.time.is_ahead,
+            lambda: self.node.leads,
             lambda: self.node.leader_version >= PREPARED_SINCE,
         )
-        self.interpreter.max_copied_bytes = self.limits.memory
         self.clients: set[Connection] = set()
         self.surplus: list[Connection] = []
         """The clients beyond the limit, oldest first."""

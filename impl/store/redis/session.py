@@ -8,7 +8,8 @@ often it is sent (§8).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, NoReturn, TypeAlias
+from random import getrandbits
+from typing import Any, TypeAlias
 
 from impl.machine import Failure
 from impl.store.data.database import MAX_VALUE_BYTES, NOT_AN_INTEGER, integer
@@ -81,6 +82,8 @@ class Session:
         self._max_value = max_value
         self.sentinel = sentinel
         self.identity: Identity = Identity(password)
+        self.token = getrandbits(63)
+        """Identifies the connection in the cluster."""
         self._parser = Parser(is_authenticated=self.identity.is_authenticated)
         self.is_closed = False
         """Whether the connection closes after the pending replies."""
@@ -235,7 +238,7 @@ class Session:
             if command.writes:
                 for argument in args:
                     if len(argument) > self._max_value:
-                        self._reject_too_long(args)
+                        raise Refused(too_long(max(map(len, args)), self._max_value))
             if self._transaction is not None:
                 operation = within(self.database, operation_in_queue(command, args))
                 self._transaction.add(operation, sum(map(len, args)))
@@ -258,10 +261,6 @@ class Session:
         if self._transaction is not None:
             self._transaction.is_aborted = True
         return Local(error(failure.code, failure.text))
-
-    def _reject_too_long(self, args: list[bytes]) -> NoReturn:
-        """Refuse an argument that is longer than ``max-value``; see also ``_write``."""
-        raise Refused(Failure("ERR", too_long(max(map(len, args)), self._max_value)))
 
     def _write(self, operation: Operation) -> Write:
         packed = conditional(pack(operation), operation, self._max_value)
@@ -307,8 +306,8 @@ class Session:
         if "no_multi" in command.flags:
             raise Refused(Failure("ERR", "Command not allowed inside a transaction"))
         size = sum(map(len, args))
-        if name == "script" and command.name != "script|kill":
-            queued = Queued(self.identity.protocol, self.database, args, self.answer)
+        if name == "script":
+            queued = Queued(self.identity.protocol, self.database, args)
             self._transaction.add(queued, size)
             return queued
         self._transaction.add(args, size)
@@ -346,9 +345,7 @@ class Session:
 
     def answer(self, args: list[bytes]) -> bytes:
         """Return the reply to a local command of a transaction or a script."""
-        later, self._transaction = self._transaction, None
         action = self._action(args)
-        self._transaction = later
         assert isinstance(action, Local), "other commands have the flag no_multi or noscript"
         return action.render()
 
@@ -417,7 +414,7 @@ class Session:
         if inner[0].upper() == b"EXEC":
             return self.execute(inner, (client_id, serial, oldest))
         if inner[0].lower() in _SCRIPTS and is_free:
-            return Script(protocol, self.database, inner, self.answer, (client_id, serial, oldest))
+            return Script(protocol, self.database, inner, self.token, (client_id, serial, oldest))
         command = _DATA.get(inner[0].lower())
         if command is None or not is_free:
             raise Refused(Failure("ERR", "SESSION CALL takes a data command, a script, or EXEC"))
@@ -427,8 +424,8 @@ class Session:
         operation = within(self.database, bare)
         if not command.writes:
             return Read(protocol, operation)
-        if max(map(len, inner)) > self._max_value:
-            self._reject_too_long(inner)
+        if (longest := max(map(len, inner))) > self._max_value:
+            raise Refused(too_long(longest, self._max_value))
         call = "session_call", client_id, serial, oldest, operation
         return Write(protocol, pack(call)) if bare[0] in _PLAIN else self._write(call)
 

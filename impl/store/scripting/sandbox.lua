@@ -3,7 +3,7 @@
 -- Scripts read the globals and the libraries, but cannot change them. Lua 5.1 cannot lock a table,
 -- so a script gets an empty proxy table in place of the real one.
 local code, name, keys, arguments, node = ...
-local error, getinfo, loadstring, pcall, setfenv = error, debug.getinfo, loadstring, pcall, setfenv
+local error, getinfo, loadstring, setfenv = error, debug.getinfo, loadstring, setfenv
 local HERE = getinfo(1, 'S').source
 local READ_ONLY = 'Attempt to modify a readonly table'
 
@@ -42,7 +42,7 @@ end
 local globals = {_VERSION = _VERSION, KEYS = keys, ARGV = arguments}
 for known in ([[
   assert collectgarbage error gcinfo getmetatable ipairs rawequal select tonumber tostring type
-  unpack xpcall
+  unpack
 ]]):gmatch('%S+') do globals[known] = _G[known] end
 
 -- These functions operate on the real table behind a proxy.
@@ -67,6 +67,57 @@ local function text_of(problem)
   return (tostring(problem):gsub('^redis:%d+: ', ''))
 end
 
+-- A limit ends the script: every function that catches errors raises ``exceeded`` again.
+local exceeded
+
+local function unless_exceeded(...)
+  if exceeded then error(exceeded, 0) end
+  return ...
+end
+
+-- Note a lack of memory or of stack, unless ``frame`` shows that the script has chosen the text.
+local function note_limit(problem, frame)
+  local is_own = frame and (frame.func == error or frame.func == assert)
+  if type(problem) == 'string' and not is_own
+    and (problem:find('not enough memory$') or problem:find('stack overflow$')) then
+    exceeded = exceeded or text_of(problem)
+  end
+end
+
+-- Do what ``xpcall`` does. For a lack of memory, Lua calls no handler.
+local function protected(call, handler)
+  local is_handling, handled
+  local function ended(is_done, ...)
+    if not is_done and ... ~= handled then note_limit((...)) end
+    return unless_exceeded(is_done, ...)
+  end
+  return ended(xpcall(call, function(problem)
+    if not is_handling then note_limit(problem, getinfo(2, 'f')) end
+    is_handling = true -- a handler's own error is passed to it, until the stack overflows
+    if not exceeded then handled = handler(problem) end
+    return handled
+  end))
+end
+
+function globals.xpcall(...)
+  if select('#', ...) < 2 then xpcall(...) end
+  local call, handler = ...
+  if type(handler) ~= 'function' then handler = function() return 'error in error handling' end end
+  return protected(call, handler)
+end
+
+local resume = coroutine.resume
+
+local function resumed(thread, is_done, ...)
+  if not is_done then note_limit((...), getinfo(thread, 0, 'f')) end
+  return unless_exceeded(is_done, ...)
+end
+
+function coroutine.resume(thread, ...)
+  if type(thread) ~= 'thread' then fail("bad argument #1 to 'resume' (coroutine expected)") end
+  return resumed(thread, resume(thread, ...))
+end
+
 -- ``redis.call`` raises tables, but ``pcall`` returns their message, as in older Redis versions.
 local function plain(is_done, problem, ...)
   if not is_done then
@@ -78,13 +129,16 @@ local function plain(is_done, problem, ...)
 end
 
 function globals.pcall(...)
-  return plain(pcall(...))
+  local words, count = {...}, select('#', ...)
+  if count == 0 then pcall() end
+  local function call() return (unpack(words, 1, 1))(unpack(words, 2, count)) end
+  return plain(protected(call, unless_exceeded))
 end
 
 function globals.loadstring(text, title)
   local loaded, problem = loadstring(' ' .. text, title or text) -- the space rules out bytecode
-  if loaded then setfenv(loaded, globals._G) end
-  return loaded, problem
+  if loaded then setfenv(loaded, globals._G) else note_limit(problem) end
+  return unless_exceeded(loaded, problem)
 end
 
 function globals.load(read, title)
@@ -101,6 +155,7 @@ end
 
 -- --- redis --------------------------------------------------------------------------------------
 
+local protocol = 2 -- the version of RESP in which the script sees replies
 local redis = {
   LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
@@ -112,9 +167,9 @@ local function refuse(text)
 end
 
 function redis.pcall(...)
-  local count = select('#', ...)
-  if count < 100 then return node.call(...) end
-  return node.call_many({...}, count)
+  local reply = node.call({...}, select('#', ...), protocol)
+  if reply == true then exceeded = 'the script has met a limit' end
+  return unless_exceeded(reply)
 end
 
 function redis.call(...)
@@ -158,7 +213,7 @@ end
 function redis.setresp(...)
   if select('#', ...) ~= 1 then refuse('redis.setresp() requires one argument.') end
   if ... ~= 2 and ... ~= 3 then refuse('RESP version must be 2 or 3.') end
-  node.set_protocol(...)
+  protocol = ...
 end
 
 function redis.set_repl(...)
@@ -169,7 +224,7 @@ function redis.set_repl(...)
 end
 
 function redis.acl_check_cmd(...)
-  if node.knows(tostring((...))) then return true end
+  if redis.pcall('command', 'info', tostring((...)))[1] then return true end
   refuse('Invalid command passed to redis.acl_check_cmd()')
 end
 
@@ -200,7 +255,7 @@ globals._G = locked(globals)
 local script = setfenv(loadstring(code), globals._G)
 
 local function result()
-  local is_done, reply = xpcall(script, function(problem)
+  local is_done, reply = protected(script, function(problem)
     if type(problem) ~= 'table' then problem = {err = 'ERR ' .. text_of(problem)} end
     local place = caller(true)
     if place then problem.source, problem.line = place.source, place.currentline end
@@ -213,5 +268,5 @@ local function result()
   return {err = ('%s script: %s, on %s:%d.'):format(text, name, reply.source, reply.line)}
 end
 
--- Return the script's result, and a function that removes a table's metatable for raw reads.
-return result(), function(value) return debug.setmetatable(value, nil) end
+-- Return the script's result and protocol, and a function that removes a metatable for raw reads.
+return result(), protocol, function(value) return debug.setmetatable(value, nil) end

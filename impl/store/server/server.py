@@ -46,7 +46,7 @@ from impl.store.data.store import KeyValueStore
 from impl.store.redis.auth import VERSION
 from impl.store.redis.change_stream import Watchers
 from impl.store.redis.listener import ClientListener
-from impl.store.redis.script_workers import WorkerPool
+from impl.store.redis.script_runner import Worker
 from impl.store.redis.sentinel import Members, Sentinel
 from impl.store.redis.session import InfoSections
 from impl.store.server.clock_correction import correct_clock, share_skew
@@ -78,10 +78,10 @@ class StoreServer:
         reload_settings: Callable[[], Settings],
         clock: LoopClock | None = None,
         observe: Observer | None = None,
-        interpreter: WorkerPool | None = None,
+        new_worker: Callable[[], Worker] = Worker,
         limits: ServerLimits | None = None,
     ) -> None:
-        """Assemble a server. ``clock`` gives time and randomness; ``interpreter`` runs Lua."""
+        """Assemble a server. ``clock`` gives time and randomness; a worker runs Lua."""
         limits = limits or ServerLimits.of(settings)
         self._settings = settings
         self._reload_settings = reload_settings
@@ -146,7 +146,7 @@ class StoreServer:
             query=lambda query: store.query(self.node.time.exact_ms(), query),
             password=read_password(settings.password_file) if settings.password_file else None,
             sentinel=self._sentinel,
-            interpreter=interpreter or WorkerPool(),
+            new_worker=new_worker,
         )
         self.metrics.observe(self, self.listener.commands, self.listener.errors)
 

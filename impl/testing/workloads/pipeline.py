@@ -13,7 +13,9 @@ from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, re
 from impl.testing.workloads.scripts import ContendedCounter, evaluation
 
 PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
-"""Its reply is too long for the log, so the leader postpones it and all that follows it."""
+"""Its reply is so long that a thread renders it."""
+AT_A_LIMIT = b"redis.call('APPEND', KEYS[1], '0,') redis.pcall('SETRANGE', KEYS[1], 2^30, 'x')"
+"""It must change nothing."""
 
 
 def _append(key: bytes, number: int) -> list[Words]:
@@ -22,6 +24,8 @@ def _append(key: bytes, number: int) -> list[Words]:
     match number % 5:
         case 2:
             return [evaluation(append, number)]
+        case 3:
+            return [(b"EVAL", AT_A_LIMIT, b"1", key), append]
         case 4:
             return [(b"MULTI",), append, (b"EXEC",)]
     return [append]

@@ -104,7 +104,7 @@ class FakeTransport:
             fault = nodes.faults.pop(0) if nodes.faults else nodes.then
             nodes.is_in_doubt |= fault not in ("refuses", "has ended all sessions")
         if fault == "has ended all sessions":
-            nodes.server.store._sessions._sessions.clear()
+            nodes.server.store.sessions._sessions.clear()
             fault = "none"
         if fault.startswith("gets it"):
             nodes.late.append(lambda: nodes.server.execute(last))

@@ -97,9 +97,8 @@ def keys(known: Known, args: list[bytes]) -> list[tuple[bytes, Sequence[str]]]:
         raise Refused(Failure("ERR", "The command has no key arguments"))
     if not command.min_args <= len(args) <= command.max_args:
         raise Refused(Failure("ERR", "Invalid number of arguments specified for command"))
-    first, last, step = command.keys
-    if first:
-        key_args = args[first : last + 1 or None : step]
+    if command.keys[0]:
+        key_args = command.keys_in(args)
     elif "numkeys" in command.usage:
         count = max(0, integer(args[2]) or 0)
         key_args = args[3 : 3 + count] if len(args) >= 3 + count else []

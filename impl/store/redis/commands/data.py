@@ -76,6 +76,11 @@ class Command(Generic[T]):
         self.options = syntax.OptionReader(self.parts, begin)
         self.writes = "write" in self.flags
 
+    def keys_in(self, args: list[bytes]) -> list[bytes]:
+        """Return the keys among the command's arguments."""
+        first, last, step = self.keys
+        return args[first : last + 1 or None : step] if first else []
+
     def given(self, args: list[bytes]) -> syntax.Options:
         """Parse the command's options, such as NX or EX. Raise ``Refused`` on a syntax error."""
         options = self.options.read(args)

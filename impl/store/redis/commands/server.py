@@ -55,9 +55,9 @@ def _derived(derive: Callable[[bytes], object]) -> Handler:
     )
 
 
-def _refuse(text: str, code: str = "ERR") -> Handler:
+def _refuse(text: str) -> Handler:
     def refuse(session: Session, args: list[bytes]) -> NoReturn:
-        raise Refused(Failure(code, text))
+        raise Refused(Failure("ERR", text))
 
     return refuse
 
@@ -249,7 +249,7 @@ def _xread(session: Session, args: list[bytes]) -> Action:
 
 
 def _script(session: Session, args: list[bytes]) -> Action:
-    return Script(session.identity.protocol, session.database, args, session.answer)
+    return Script(session.identity.protocol, session.database, args, session.token)
 
 
 def _encoding(value: bytes) -> bytes:
@@ -387,7 +387,7 @@ _COMMANDS: Mapping[str, Command[Handler]] = table(
     "noscript scripting -",
     ("script|load script", _script, "Cache a script and return its digest"),
     ("script|exists sha1...", _script, "Check the script cache"),
-    ("script|kill", _refuse("No scripts in execution right now.", "NOTBUSY"), "Refused"),
+    ("script|kill", _script, "End a slow script"),
     ("script|flush [ASYNC | SYNC]", _script, "Empty the script cache"),
     "noscript connection -",
     ("wait numreplicas timeout", _deferred(_wait), "Count the replicas that have all writes"),

@@ -26,9 +26,7 @@ from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
 from impl.store.redis.parser import ExactParser, Parser, ProtocolError
 from impl.store.redis.replies import encode
-from impl.store.redis.script_workers import Job
 from impl.store.redis.session import Session
-from impl.store.scripting.lua import Interpreter
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 WORDS = st.lists(
@@ -707,18 +705,11 @@ def test_only_sentinel_patterns_can_be_subscribed_to(server: Server) -> None:
     assert isinstance(client.call("PSUBSCRIBE", "news"), hiredis.ReplyError)
 
 
-def test_a_script_respects_max_value() -> None:
-    job = Job(
-        b"return {redis.call('append', 'k', '12345'), redis.pcall('append', 'k', '12345')}",
-        [],
-        [],
-        True,
-        9,
-        found=[(0, [b"k"], [[0], [-2], [None]])],
-    )
-    computed = Interpreter().run(job, 1, lambda query: None)
-    assert len(computed.changes) == 1
-    assert b"10 bytes are too long: max-value is 9" in computed.reply
+def test_a_script_respects_max_value(server: Server) -> None:
+    server.scripts.max_value, client = 9, server.connect()
+    script = "return {redis.call('append', 'k', '12345'), redis.pcall('append', 'k', '12345')}"
+    assert "10 bytes are too long: max-value is 9" in str(client.call("EVAL", script, "0"))
+    assert client.call("GET", "k") is None
 
 
 @pytest.fixture

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import re
 import shutil
 import tracemalloc
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
+from itertools import count
 from pathlib import Path
 from typing import Any, cast
 
@@ -17,14 +17,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl.consensus.node.requests import Answer, Done
-from impl.machine import Result, decode_result
+from impl.consensus.node.requests import Answer
+from impl.machine import Result
 from impl.store.data.database import Record
 from impl.store.redis import scripts
-from impl.store.redis.command_actions import Script
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.script_workers import Ask, Job, Process, ScriptResult, WorkerPool
+from impl.store.redis.script_calls import Calls
+from impl.store.redis.script_runner import Worker
 from impl.store.redis.scripts import ATTEMPTS
+from impl.testing.nodes import InProcess
 from tests.impl import DATA
 from tests.support.redis_commands import (
     DATA_COMMANDS,
@@ -44,6 +45,10 @@ needs_redis = pytest.mark.skipif(
 WITH_KEYS = DATA_COMMANDS.filter(
     lambda words: (c := KNOWN.get(words[0].decode().lower())) is not None and c.keys[0] > 0
 )
+WITHOUT_KEYS = st.sampled_from(
+    [(b"FLUSHDB",), (b"FLUSHALL",), (b"DBSIZE",), (b"PING",), (b"SELECT", b"0"), (b"SELECT", b"1")]
+)
+KEYS = b"a", b"b", b"c", b"{d}", b""
 ALL_AT_ONCE = b"""
 local replies, at = {}, 1
 while at <= #ARGV do
@@ -101,14 +106,14 @@ def test_script_replies_match_redis_for_random_commands(tmp_path: Path) -> None:
     with real_redis(tmp_path) as redis:
 
         @settings(max_examples=200)
-        @given(st.lists(WITH_KEYS, max_size=25))
-        def compare(commands: list[Words]) -> None:
+        @given(st.lists(WITH_KEYS | WITHOUT_KEYS, max_size=25), st.sets(st.sampled_from(KEYS)))
+        def compare(commands: list[Words], declared: set[bytes]) -> None:
             reader = hiredis.Reader()
             connection = Server().connect()
             ask(redis, reader, (b"FLUSHALL",))
             arguments = [word for words in commands for word in (b"%d" % len(words), *words)]
-            whole = (b"EVAL", ALL_AT_ONCE, b"0", *arguments)
-            for words in (whole, (b"MGET", b"a", b"b", b"c", b"{d}", b"")):
+            whole = (b"EVAL", ALL_AT_ONCE, b"%d" % len(declared), *sorted(declared), *arguments)
+            for words in (whole, (b"MGET", *KEYS)):
                 ours = parsed(connection.send(encoded(*words)))
                 assert str(ours) == str(ask(redis, reader, words))
 
@@ -172,33 +177,35 @@ def test_keyspace_commands_in_a_script_see_its_own_writes(client: Connection) ->
     assert client.call("DBSIZE") == 0
 
 
-def test_the_script_process_fetches_undeclared_keys_from_its_node() -> None:
-    process = Process()
-    server = Server(process)
-    server.connect().call("SET", "a", "1")
+def test_a_worker_is_replaced_after_a_fault_of_its_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(Worker()) as worker:
+        client = Server(worker).connect()
+        client.call("SET", "a", "1")
+        assert client.call("EVAL", "return redis.call('GET', 'a')", "0") == b"1"
+        monkeypatch.setattr(Calls, "execute", lambda *_: 1 / 0)
+        with pytest.raises(ZeroDivisionError):
+            client.call("EVAL", "return redis.call('GET', 'b')", "0")
+        monkeypatch.undo()
+        assert client.call("EVAL", "return redis.call('KEYS', '*')", "0") == [b"a"]
 
-    async def result(script: bytes) -> Result:
-        outcome = await server.scripts.run(Script(2, 0, [b"EVAL", script, b"0"], bytes))
-        assert isinstance(outcome, Done)
-        return outcome.results[0]
 
-    def broken(query: object) -> Result:
-        if query == ("time",):
-            return [b"0", b"0"]
-        raise ZeroDivisionError
+@pytest.mark.parametrize("declared", [("0",), ("1", "a")], ids=["undeclared", "declared"])
+def test_a_script_sees_exact_deadlines(server: Server, client: Connection, declared) -> None:
+    deadline, times = server.time_ms + 10_000, count(server.time_ms, 7)
+    client.call("SET", "a", "1", "PXAT", str(deadline))
+    server.query = lambda query: server.store.query(next(times), query)
+    server.scripts.now_ms = times.__next__
+    script = "return {redis.call('PEXPIRETIME', 'a'), redis.call('PEXPIRETIME', 'a')}"
+    assert client.call("EVAL", script, *declared) == [deadline, deadline]
 
-    async def run() -> None:
-        try:
-            assert await result(b"return redis.call('GET', 'a')") == b"1"
-            server.scripts.query = broken
-            with pytest.raises(ZeroDivisionError):
-                await result(b"return redis.call('GET', 'b')")
-            server.scripts.query = server.query
-            assert await result(b"return redis.call('KEYS', '*')") == [b"a"]
-        finally:
-            process.close()
 
-    asyncio.run(run())
+def test_commands_on_known_keys_take_few_round_trips(client: Connection, monkeypatch) -> None:
+    answer, asked = Calls.answer, []
+    monkeypatch.setattr(Calls, "answer", lambda *call: asked.append(call) or answer(*call))
+    script = "for n = 1, 500 do redis.call('INCR', KEYS[1]) redis.call('INCR', 'other') end"
+    client.call("EVAL", script, "1", "a")
+    assert client.call("MGET", "a", "other") == [b"500", b"500"]
+    assert len(asked) < 12
 
 
 def test_errors_name_their_script_and_line(client: Connection) -> None:
@@ -259,33 +266,6 @@ def test_eval_inside_a_transaction_is_rejected(client: Connection) -> None:
 COUNT = "return redis.call('set', KEYS[1], (redis.call('get', KEYS[1]) or 0) + 1, 'GET')"
 
 
-def test_short_scripts_do_not_wait_for_long_ones() -> None:
-    asked: list[tuple[str, bytes]] = []
-
-    class Fake(Process):
-        def __init__(self, name: str) -> None:
-            self.name = name
-
-        async def compute(self, job: Job, ask: Ask) -> ScriptResult:
-            asked.append((self.name, job.source))
-            self.took_s = float(job.arguments[0])
-            return ScriptResult(b"", [], [], [])
-
-    async def run() -> None:
-        pool = WorkerPool(Fake("quick"), Fake("slow"))
-        for source, took_s in (
-            (b"a", b"9"),
-            (b"a", b"9"),
-            (b"b", b"0"),
-            (b"a", b"0"),
-            (b"a", b"0"),
-        ):
-            await pool.compute(Job(source, [], [took_s], True, 9), lambda _: None)
-
-    asyncio.run(run())
-    assert [name for name, _ in asked] == ["quick", "slow", "quick", "slow", "quick"]
-
-
 class Interfering(Server):
     """A server on which another client writes first, ``times`` times."""
 
@@ -318,27 +298,34 @@ return sum
 """
 
 
-class WritesDuringScript(Server):
-    """A server on which another client changes two keys while a script is reading."""
+class WritesDuringScript(InProcess):
+    """A worker during whose first script another client changes two keys."""
 
-    queries = 0
+    server: Server
+    calls = 0
 
-    def query(self, query: object) -> Result:
-        self.queries += 1
-        if self.queries == 100:
-            self.connect().call("MSET", "count:1", "5", "count:300", "5")
-        return super().query(query)
+    async def run(self, calls: Calls):
+        def interrupted(args: list[bytes]) -> Result:
+            self.calls += 1
+            if self.calls == 100:
+                self.server.connect().call("MSET", "count:1", "5", "count:300", "5")
+            return execute(args)
+
+        execute, calls.execute = calls.execute, interrupted
+        return await super().run(calls)
 
 
 @pytest.mark.parametrize("writes", [(), ("yes",)], ids=["reads", "writes"])
 def test_script_reads_many_undeclared_keys_from_one_consistent_state(
     writes: tuple[str, ...],
 ) -> None:
-    for server, sum_of_all in ((Server(), 300), (WritesDuringScript(), 308)):
-        client = server.connect()
-        client.call("MSET", *(word for n in range(1, 301) for word in (f"count:{n}", "1")))
-        assert client.call("EVAL", COMPUTED_KEYS, "0", *writes) == sum_of_all, "consistent"
-        assert client.call("GET", "sum") == (b"%d" % sum_of_all if writes else None)
+    worker = WritesDuringScript()
+    worker.server = Server(worker)
+    client, sum_of_all = worker.server.connect(), 308 if writes else 300
+    client.call("MSET", *(word for n in range(1, 301) for word in (f"count:{n}", "1")))
+    assert client.call("EVAL", COMPUTED_KEYS, "0", *writes) == sum_of_all
+    assert client.call("GET", "sum") == (b"308" if writes else None)
+    assert worker.calls == (602 if writes else 300), "only a conflicting write is repeated"
 
 
 def test_a_script_is_run_in_the_database_of_its_client(server: Server, client: Connection) -> None:
@@ -374,15 +361,12 @@ def test_the_worker_imports_nothing_from_the_working_directory(tmp_path, monkeyp
     (tmp_path / "random.py").write_text("raise SystemExit(1)")
     monkeypatch.chdir(tmp_path)
 
-    async def run():
-        with closing(Process()) as worker:
-            return await worker.compute(Job(b"return 7", [], [], False, 0), print)
-
-    assert decode_result(asyncio.run(run()).reply) == 7
+    with closing(Worker()) as worker:
+        assert Server(worker).connect().call("EVAL", "return 7", "0") == 7
 
 
 @pytest.mark.slow
-def test_a_workers_copy_of_undeclared_keys_is_bounded(server: Server, client: Connection) -> None:
+def test_a_scripts_copy_of_the_keys_is_bounded(server: Server, client: Connection) -> None:
     value = bytes(1 << 20)
     for number in range(100):
         server.store.database(0).load(b"%d" % number, Record(value, 1, 0))

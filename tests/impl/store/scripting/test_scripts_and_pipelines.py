@@ -12,11 +12,11 @@ from random import Random
 
 import pytest
 
-from impl.client.connection import Connection
+from impl.client.connection import Connection, encode
 from impl.store.data.batch_header import PREPARED_SINCE
+from impl.store.data.store import KeyValueStore
 from impl.store.redis import entry_preparation
 from impl.store.redis.prepared_batches import PreparedBatch
-from impl.store.redis.script_workers import QUICK_S, TIMED_OUT
 from impl.testing import network
 from impl.testing.nodes import InProcess
 from spec.log import last_index
@@ -66,15 +66,14 @@ def run_apart(run_scenario, monkeypatch):
 @pytest.fixture
 def worker_takes_time(monkeypatch):
     """Make a script take as many seconds as its first argument says."""
-    compute = InProcess.compute
+    run = InProcess.run
 
-    async def slowly(self, job, ask):
-        needed_s = float(job.arguments[0]) if job.arguments else 0
-        await asyncio.sleep(min(needed_s, job.max_seconds))
-        self.took_s = needed_s
-        return TIMED_OUT if needed_s > job.max_seconds else await compute(self, job, ask)
+    async def slowly(self, calls):
+        job, *_ = calls.start()
+        await asyncio.sleep(float(job.arguments[0]) if job.arguments else 0)
+        return await run(self, calls)
 
-    monkeypatch.setattr(InProcess, "compute", slowly)
+    monkeypatch.setattr(InProcess, "run", slowly)
 
 
 async def send(node, commands, times=1):
@@ -150,22 +149,143 @@ def test_postponed_commands_keep_their_order_and_do_not_starve(run_apart, monkey
 
 
 @pytest.mark.slow
-def test_a_slow_script_delays_writers_only_if_they_change_its_keys(run_apart, worker_takes_time):
-    slow = (*SCRIPT, "0.4")
+def test_a_slow_script_that_only_reads_delays_no_writer(run_apart, worker_takes_time):
+    async def scenario(operator, leader, *_):
+        (script, _), (_, rounds) = await asyncio.gather(
+            send(leader, [(*READER, "0.4")]), send(leader, [SCRIPT], 10)
+        )
+        assert rounds < 1.3
+        assert int(script[0] or 0) < 3, "it saw the state at its start"
+
+    run_apart(scenario)
+
+
+def test_a_follower_runs_a_short_script_beside_a_slow_one(run_apart, worker_takes_time):
+    async def scenario(operator, _, follower, __):
+        slow = asyncio.create_task(follower.ask(*READER, "2"))
+        await asyncio.sleep(0.2)
+        assert (await send(follower, [READER]))[1] < 3
+        await slow
+
+    run_apart(scenario)
+
+
+@pytest.mark.parametrize("writes", ["'SET'", "'S' .. 'ET'"], ids=["named", "hidden"])
+def test_a_script_that_counts_keys_is_atomic_while_workers_start(run_apart, monkeypatch, writes):
+    monkeypatch.setattr(InProcess, "is_ready", False)
+    acquire = f"return #redis.call('KEYS', '*') < 3 and redis.call({writes}, KEYS[1], 1)"
+
+    async def scenario(operator, *nodes):
+        asked = (node.ask("EVAL", acquire, 1, n) for n, node in enumerate(4 * nodes))
+        assert (await asyncio.gather(*asked)).count(b"OK") == 3
+
+    run_apart(scenario)
+
+
+def test_a_new_leader_starts_its_worker(run_apart, monkeypatch):
+    started = set()
+    monkeypatch.setattr(InProcess, "start", lambda self: started.add(self))
 
     async def scenario(operator, leader, follower, _):
-        for delay_s in (QUICK_S, 0):  # the first run shows that it is slow
-            script, (_, rounds) = await asyncio.gather(
-                send(follower, [slow]), send(leader, [("INCR", "other")], 10)
-            )
-            assert isinstance(script[0][0], int)
-            assert rounds < 1.3 + delay_s / ROUND_TRIP_S / 10
-        writer = asyncio.create_task(send(leader, [INCR], 60))
-        script = asyncio.create_task(send(follower, [slow]))
-        await count_together(script, writer)
-        assert script.result()[0][0] < writer.result()[0][-1], "it did not outwait the writer"
+        assert len(started) == 1
+        await operator.transfer(follower)
+        assert len(started) == 2
+
+    run_apart(scenario)
+
+
+@pytest.mark.parametrize("asked", range(3), ids=["leader", "its node", "another"])
+@pytest.mark.parametrize("maxmemory", ["0", "1"])
+def test_any_node_kills_a_slow_script(run_apart, worker_takes_time, asked, maxmemory):
+    async def scenario(operator, *nodes):
+        await nodes[0].ask("SET", "n", 1)
+        await nodes[asked].ask("CONFIG", "SET", "maxmemory", maxmemory)
+        assert (await nodes[asked].ask("SCRIPT", "KILL")).startswith("NOTBUSY")
+        script = asyncio.create_task(nodes[1].ask(*SCRIPT, "3"))
+        await asyncio.sleep(0.2)
+        (held, _), (killed, rounds) = await asyncio.gather(
+            send(nodes[asked], [INCR]), send(nodes[asked], [("SCRIPT", "KILL")])
+        )
+        assert (held, killed) == ([2], [b"OK"])
+        assert rounds < 4
+        assert (await script).startswith("ERR Script killed")
 
     run_apart(scenario, request_timeout="5s")
+
+
+@pytest.mark.parametrize(("place", "asked"), [(1, 1), (0, 1)], ids=["here", "at the leader"])
+def test_a_slow_script_that_only_reads_is_killed(run_apart, worker_takes_time, place, asked):
+    async def scenario(operator, *nodes):
+        script = asyncio.create_task(nodes[place].ask(*READER, "3"))
+        await asyncio.sleep(0.2)
+        assert await nodes[asked].ask("SCRIPT", "KILL") == b"OK"
+        assert (await script).startswith("ERR Script killed")
+
+    run_apart(scenario)
+
+
+@pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])
+def test_only_a_slow_script_ends_when_its_client_has_gone(run_apart, worker_takes_time, place):
+    async def abandon(node, seconds):
+        _, writer = await asyncio.open_connection("127.0.0.1", node.clients)
+        writer.write(encode((*SCRIPT, seconds)))
+        writer.close()
+        await asyncio.sleep(0.1)
+
+    async def scenario(operator, *nodes):
+        await abandon(nodes[place], "3")
+        replies, rounds = await send(nodes[2], [INCR])
+        assert replies == [1]
+        assert rounds * ROUND_TRIP_S < 0.7
+        attended = asyncio.create_task(nodes[place].ask(*SCRIPT, "1.5"))
+        await asyncio.sleep(0.1)
+        await abandon(nodes[place], "0.01")
+        assert await attended == 2
+        await asyncio.sleep(0.2)
+        assert await nodes[2].ask("GET", "n") == b"3"
+
+    run_apart(scenario, request_timeout="5s")
+
+
+def test_a_script_is_stopped_in_time_for_the_writes_behind_it(run_apart, worker_takes_time):
+    async def scenario(operator, leader, follower, _):
+        term = leader.raft.server.current_term
+        (script, _), (held, _) = await asyncio.gather(
+            send(leader, [(*SCRIPT, "60")]), send(follower, [INCR])
+        )
+        assert "the script was stopped" in str(script[0])
+        assert (held, leader.raft.server.current_term) == ([1], term)
+
+    run_apart(scenario, request_timeout="5s")
+
+
+def test_a_pause_of_the_node_does_not_stop_a_small_script(run_scenario, worker_takes_time):
+    async def scenario(operator, node):
+        script = asyncio.create_task(send(node, [(*READER, "6.2")]))
+        await asyncio.sleep(0.05)
+        node.machine.pause()
+        await asyncio.sleep(6)
+        node.machine.resume()
+        assert (await script)[0] == [None]
+
+    run_scenario(scenario, 1)
+
+
+def test_the_leader_executes_a_scripts_commands_once_before_it_logs_them(run_apart, monkeypatch):
+    """Executing them all again, at once, would keep it from sending heartbeats."""
+    execute, executed = KeyValueStore.execute, []
+
+    def counted(store, number, operation):
+        executed.append(operation[0])
+        return execute(store, number, operation)
+
+    async def scenario(operator, leader, *_):
+        monkeypatch.setattr(KeyValueStore, "execute", counted)
+        await leader.ask("EVAL", "redis.call('SETRANGE', 'k', 9, 'x')", 0)
+        await asyncio.sleep(0.2)
+        assert executed.count("setrange") == 1 + 3, "and each node applies the entry"
+
+    run_apart(scenario)
 
 
 @pytest.mark.slow

@@ -1,0 +1,211 @@
+"""Runs a script on a private copy of the store. There is no other way in which one runs.
+
+Nothing else changes the copy, so a script sees one state. A script that meets a limit or is killed
+has no effects, and so changes nothing.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic
+
+import msgspec
+
+from impl.machine import Failure
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.commands.data import shown
+from impl.store.redis.script_calls import Calls, Effects, Host
+from impl.store.redis.script_messages import MAX_LUA_S, Answer, Job, Progress, Start, framed
+
+log = logging.getLogger("impl.redis.scripts")
+
+MAX_ELAPSED_S, START_S = 4.0, 30.0
+"""The time for a script with all its commands, and apart from that for the start of a worker."""
+SLOW_S = 0.1
+"""After this time a script is slow, and can be killed."""
+PAUSE_S = 0.5
+"""A longer pause of the whole node counts only as this much of a script's time."""
+TURN_S = 0.004
+"""How long a script may occupy the event loop, apart from one slow command."""
+LEVELS = (logging.DEBUG, logging.INFO, logging.INFO, logging.WARNING)
+"""The levels of ``redis.log``."""
+KILLED = Failure("ERR", "Script killed by user with SCRIPT KILL: it has changed nothing")
+STOPPED = Failure("TRYAGAIN", "SHUTDOWN this node is shutting down")
+TIMED_OUT = Failure(
+    "ERR",
+    f"the script was stopped after {MAX_LUA_S:g} s of CPU time in Lua or {MAX_ELAPSED_S:g} s "
+    "in all: it has changed nothing",
+)
+
+_decode = msgspec.msgpack.Decoder(Progress).decode
+
+
+class ScriptRunner:
+    """Runs one script at a time. Hold ``turn`` while you copy the store and call ``run``."""
+
+    def __init__(self, worker: Worker, host: Host, now: Callable[[], float] = monotonic) -> None:
+        self.worker = worker
+        self.turn = asyncio.Lock()
+        self._host, self._now = host, now
+        self._client = 0
+        self._elapsed_s = 0.0
+        self._stopped_by: Failure | None = None
+
+    async def run(self, job: Job, copy: KeyValueStore, client: int = 0) -> Effects | Failure:
+        """Run a script, which changes ``copy``; after a failure, that must be discarded."""
+        calls, last = Calls(job, copy, self._host), Progress([])
+        self._client, self._stopped_by = client, None
+        self._count_time()
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None) as self._deadline:
+                    last = await self.worker.run(calls)
+        finally:
+            self._timer.cancel()
+            self._elapsed_s = 0.0
+        for level, text in last.notes:
+            log.log(LEVELS[level], "script: %s", shown(text))
+        return calls.end(self._stopped_by or last.outcome or TIMED_OUT)
+
+    def _count_time(self, since: float | None = None) -> None:
+        self._timer = asyncio.get_running_loop().call_later(SLOW_S, self._count_time, self._now())
+        if since is not None and self.worker.is_ready:
+            self._elapsed_s += min(self._now() - since, PAUSE_S)
+        if self._elapsed_s >= MAX_ELAPSED_S:
+            self._stop(TIMED_OUT)
+
+    @property
+    def is_slow(self) -> bool:
+        """Whether a script has been running for ``SLOW_S``."""
+        return self._elapsed_s > 0
+
+    def kill(self, client: int) -> bool:
+        """End the script of a client (0 for any) if it is slow; return whether it was."""
+        if is_killed := self.is_slow and client in (0, self._client):
+            self._stop(KILLED)
+        return is_killed
+
+    def _stop(self, reason: Failure) -> None:
+        if self._stopped_by is None:
+            self._stopped_by = reason
+            self._deadline.reschedule(0)
+
+
+class Worker:
+    """A process that interprets one script at a time."""
+
+    is_ready = False
+    """Whether it has completed its start."""
+    _process: subprocess.Popen[bytes] | None = None
+    _is_busy = _is_closed = False
+    _turn_ends_at = 0.0
+
+    def start(self) -> None:
+        """Start the process, unless it exists. If that fails, the next script reports why."""
+        if self._process is None and not self._is_closed:
+            with suppress(OSError):
+                self._spawn()
+
+    def _spawn(self) -> None:
+        path = filter(None, (str(Path(__file__).parents[3]), os.environ.get("PYTHONPATH")))
+        ours, theirs = socket.socketpair()
+        with ours, theirs:
+            # The event loop's subprocess API forks, which is slow if the node uses much memory.
+            # -P keeps the working directory out of the module path.
+            self._process = subprocess.Popen(
+                [sys.executable, "-P", "-m", "impl.store.scripting.lua"],
+                stdin=theirs.fileno(),
+                stdout=theirs.fileno(),
+                env=os.environ | {"PYTHONPATH": os.pathsep.join(path)},
+            )
+            self._socket = socket.socket(fileno=ours.detach())
+        self._socket.setblocking(False)
+        self._poll = select.poll()
+        self._poll.register(self._socket, select.POLLIN)
+
+    async def run(self, calls: Calls) -> Progress:
+        """Run a script, and return its last message. Cancelling this replaces the process."""
+        if self._is_closed:
+            return Progress([], outcome=STOPPED)
+        self._is_busy = True
+        try:
+            return await self._converse(calls)
+        except BaseException as error:
+            code = self._kill()
+            self.start()
+            if not isinstance(error, EOFError | OSError):
+                raise
+            text = f"the script was not executed: its worker process exited ({code}, {error})"
+            failure = TIMED_OUT if code == -signal.SIGPROF else Failure("ERR", text)
+            return Progress([], outcome=STOPPED if self._is_closed else failure)
+        finally:
+            self._is_busy = False
+
+    async def _converse(self, calls: Calls) -> Progress:
+        if self._process is None or self._process.poll() is not None:
+            self._kill()
+            self._spawn()
+        if not self.is_ready:
+            async with asyncio.timeout(START_S):
+                await asyncio.get_running_loop().sock_recv(self._socket, 4)
+            self.is_ready = True
+        message: Start | Answer = calls.start()
+        while True:
+            await asyncio.get_running_loop().sock_sendall(self._socket, framed(message))
+            progress = await self._receive()
+            for args in progress.predicted:
+                calls.execute(args)
+                await self._share_loop()
+            if progress.outcome is not None:
+                return progress
+            message = calls.answer(progress.call)
+            await self._share_loop()
+
+    async def _share_loop(self) -> None:
+        """Yield when the turn is over; after a slow command, long enough for heartbeats."""
+        if (late_s := monotonic() - self._turn_ends_at) > 0:
+            await asyncio.sleep(TURN_S if late_s > TURN_S else 0)
+            self._turn_ends_at = monotonic() + TURN_S
+
+    async def _receive(self) -> Progress:
+        """Await a message. Within a turn, block: one round of a busy loop outlasts many calls."""
+        received = bytearray()
+        while len(received) < 4 + int.from_bytes(received[:4]):
+            left_s = self._turn_ends_at - monotonic()
+            if left_s > 0 and self._poll.poll(1000 * left_s):
+                piece = self._socket.recv(1 << 16)
+            else:
+                await asyncio.sleep(0)  # sock_recv does not yield if there are data
+                piece = await asyncio.get_running_loop().sock_recv(self._socket, 1 << 16)
+                self._turn_ends_at = monotonic() + TURN_S
+            if not piece:
+                raise EOFError
+            received += piece
+        return _decode(memoryview(received)[4:])
+
+    def close(self) -> None:
+        """End the worker for good. Clients may send its unfinished script to another node."""
+        self._is_closed = True
+        if self._is_busy and self._process is not None:
+            self._process.kill()  # ``run`` closes the socket, which the loop still watches
+        else:
+            self._kill()
+
+    def _kill(self) -> int | None:
+        """Kill the process, if there is one, and return its exit code."""
+        process, self._process, self.is_ready = self._process, None, False
+        if process is None:
+            return None
+        self._socket.close()
+        process.kill()
+        return process.wait()
