@@ -29,16 +29,17 @@ class ApplyGracePeriod:
         self._others_apply_until = 0.0
 
     def applied_in(self, took_s: float) -> None:
-        """Record a local apply; if this server leads, its followers do the same work now."""
+        """Record a local apply, which other servers may still be doing, however short its entry."""
         if took_s > self._heartbeat_s:
             self._others_apply_until = self._clock.now() + SLOWER * took_s
 
     def left_s(self, server: Server, applied: Index) -> float:
         """Return the remaining grace period, in seconds."""
+        measured_s = max(0.0, self._others_apply_until - self._clock.now())
         if isinstance(server.role, Leader):
-            return max(0.0, self._others_apply_until - self._clock.now())
+            return measured_s
         last = last_index(server.log)  # the leader may be applying entries not yet applied here
         latest = range(max(applied + 1, last - LATEST), last + 1)
         entries = [entry_at(server.log, Index(index)) for index in latest]
         size = sum(len(e.payload.data) for e in entries if e and isinstance(e.payload, Command))
-        return size * APPLY_S_PER_BYTE if size >= LARGE else 0.0
+        return max(measured_s, size * APPLY_S_PER_BYTE if size >= LARGE else 0.0)

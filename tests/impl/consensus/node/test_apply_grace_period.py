@@ -60,6 +60,15 @@ def test_grace_period_is_proportional_to_the_leaders_own_apply_time() -> None:
     assert waiting.left_s(server, 0) == pytest.approx(0.5)
 
 
+def test_a_follower_waits_after_a_short_entry_that_was_slow_to_apply() -> None:
+    waiting = grace.ApplyGracePeriod(SimpleNamespace(now=lambda: 0.0), heartbeat_s=0.04)
+    cluster = ScriptedCluster()
+    follower = cluster.nodes[min(cluster.nodes.keys() - {cluster.leader})]
+    assert waiting.left_s(follower.server, follower.applied_index) == 0
+    waiting.applied_in(1.0)
+    assert waiting.left_s(follower.server, follower.applied_index) == grace.SLOWER
+
+
 def test_leader_keeps_sending_heartbeats_during_the_grace_period() -> None:
     cluster = ScriptedCluster()
     leader = cluster.leader
