@@ -127,6 +127,7 @@ class Worker:
                 stdin=theirs.fileno(),
                 stdout=theirs.fileno(),
                 env=os.environ | {"PYTHONPATH": os.pathsep.join(path)},
+                process_group=0,  # out of the reach of Ctrl-C, even while it starts
             )
             self._socket = socket.socket(fileno=ours.detach())
         self._socket.setblocking(False)

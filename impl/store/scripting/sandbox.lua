@@ -3,7 +3,7 @@
 -- Scripts read the globals and the libraries, but cannot change them. Lua 5.1 cannot lock a table,
 -- so a script gets an empty proxy table in place of the real one.
 local code, name, keys, arguments, node = ...
-local error, getinfo, loadstring, setfenv = error, debug.getinfo, loadstring, setfenv
+local error, getinfo, loadstring, resume = error, debug.getinfo, loadstring, coroutine.resume
 local HERE = getinfo(1, 'S').source
 local READ_ONLY = 'Attempt to modify a readonly table'
 
@@ -105,8 +105,6 @@ function globals.xpcall(...)
   if type(handler) ~= 'function' then handler = function() return 'error in error handling' end end
   return protected(call, handler)
 end
-
-local resume = coroutine.resume
 
 local function resumed(thread, is_done, ...)
   if not is_done then note_limit((...), getinfo(thread, 0, 'f')) end
