@@ -60,8 +60,8 @@ class Contacts:
         is_only_listed = member in self._given and member not in self._in_book
         if member in counted or is_only_listed or admission.is_adding(member):
             return True
-        if not admission.introduction.has_entries:
-            return True
+        if not (admission.introduction.has_entries and admission.introduction.members):
+            return True  # its log does not say who the members are
         # A removed member that still runs may know only followers, but only a leader informs it.
         offers = self._peers.offers() if self._node.leads else {}
         return any(member in offers[follower].reaches for follower in counted & offers.keys())

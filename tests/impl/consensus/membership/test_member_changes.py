@@ -122,6 +122,19 @@ def test_a_member_that_is_removed_before_it_has_run_is_not_dialled(run_scenario)
     run_scenario(scenario)
 
 
+def test_a_learner_whose_log_names_no_members_dials_them_after_a_move(run_scenario) -> None:
+    async def scenario(operator: Operator, first: ServerNode) -> None:
+        learner = await operator.add(as_learner=True)
+        await asyncio.sleep(1)
+        await learner.stop()
+        operator.move(learner)
+        learner.start()
+        await asyncio.sleep(3)
+        assert learner.raft.leader == first.member
+
+    run_scenario(scenario, 1)
+
+
 def test_init_is_refused_while_a_later_member_counts_the_initial_ones(run_scenario) -> None:
     async def scenario(operator: Operator, founder: ServerNode) -> None:
         await operator.add()
