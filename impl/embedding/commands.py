@@ -12,7 +12,6 @@ from types import GenericAlias, NoneType
 from typing import Any, TypeVar, cast, get_type_hints, overload
 from zlib import crc32
 
-from msgspec import ValidationError
 from msgspec.msgpack import encode
 
 from impl.embedding import format_1
@@ -28,9 +27,7 @@ from impl.embedding.codec.containers import Row
 from impl.embedding.codec.delegated import decode_with
 from impl.embedding.codec.descriptions import describe
 from impl.embedding.codec.hints import codec_of
-from impl.embedding.codec.native import native_encoder
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.codec.scalars import Scalar
 from impl.errors import TooLarge
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -47,9 +44,8 @@ MAX_ARGUMENT_DEPTH = 1000
 Call = tuple[str, int, bytes]
 """The name of a command, the *form* of its arguments, and their encoding.
 
-In format 1, the form is the number of arguments. In format 2 it is ``GENERAL``, or a lower number
-that identifies the caller's types: a member with the same types may then let msgspec decode the
-arguments and encode the result.
+In format 1, the form is the number of arguments. In format 2 it is ``GENERAL``; release 0.5 has
+also written lower numbers, with the same encoding.
 """
 GENERAL = -1
 
@@ -128,10 +124,7 @@ class Command:
         """Runs the method, given the object and all arguments by position."""
         self.result = codec_for(hints["return"], f"the result of {title}")
         self.returns_none = hints["return"] is NoneType
-        typed_decoder = format_1.decoder(hints["return"])
-        self.decode_native_result = typed_decoder or self.result.decode
-        has_shortcut = typed_decoder and not isinstance(self.result, Scalar)
-        self._encode_native = native_encoder(self.result) if has_shortcut else None
+        self._decode_format_1_result = format_1.decoder(hints["return"])
         self.parameters = {p.name: hints[p.name] for p in parameters}
         """The type of each parameter, by name."""
         self._define_arguments()
@@ -146,11 +139,10 @@ class Command:
         self.description = describe(self.arguments)
         self.versions = [format_1.version(hint) for hint in hints]
         self.signature_checksum = crc32(encode((self.description, describe(self.result))))
-        self._ordinary_form = GENERAL - 1 - (self.signature_checksum << 16)
         self._decoders: dict[int, Callable[[bytes], tuple[Any, ...]]] = {}
         for count in range(self._least, len(hints) + 1):
             if decoder := format_1.decoder(GenericAlias(tuple, hints[:count])):
-                self._decoders[count] = self._decoders[self._ordinary_form - count] = decoder
+                self._decoders[count] = decoder
 
     def encode(self, args: tuple[Any, ...], named: dict[str, Any]) -> Call:
         """Return a call with these arguments. Raises ``TypeError`` or ``TooLarge``."""
@@ -171,7 +163,7 @@ class Command:
             raise TypeError(f"argument {path} of {self.title}: {error.reason}") from None
         if len(data := serialize(plain)) > MAX_BYTES:
             raise TooLarge(f"the arguments of {self.title} exceed {MAX_BYTES:,} bytes")
-        return self.name, self._ordinary_form - len(args) if packing.is_ordinary else GENERAL, data
+        return self.name, GENERAL, data
 
     def encode_in_format_1(self, args: tuple[Any, ...]) -> Call:
         """Return a call in format 1. Raises ``Unreadable`` if that would change an argument."""
@@ -193,23 +185,13 @@ class Command:
 
     def decode(self, form: int, data: bytes) -> tuple[Any, ...]:
         """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
-        if (decoder := self._decoders.get(form)) is not None:
-            try:
-                return decoder(data)
-            except (ValidationError, RecursionError):
-                if is_format_1(form):  # otherwise, only the codec decides that it is unreadable
-                    return tuple(with_deep_stack(decode_with, decoder, data))
+        if form in self._decoders:
+            return tuple(with_deep_stack(decode_with, self._decoders[form], data))
         return tuple(self.arguments.decode(data))
 
-    def encode_native_result(self, form: int, value: object) -> bytes | None:
-        """Encode a result as in ``codec.native``, if it is native and the caller has its type."""
-        if self._encode_native and form in self._decoders:
-            return self._encode_native(value)
-        return None
-
     def decode_result(self, form: int, data: bytes) -> Any:
-        if is_format_1(form):
-            return with_deep_stack(self.decode_native_result, data)
+        if is_format_1(form) and self._decode_format_1_result:
+            return with_deep_stack(self._decode_format_1_result, data)
         return self.result.decode(data)
 
     def _run_with_keywords(self, target: object, *args: Any) -> object:

@@ -84,7 +84,7 @@ class ObjectMachine(Application):
         self.members: Callable[[], Iterable[int]] = lambda: ()
         """Returns the current members, which only the host knows. An offline backup has none."""
         signatures = sorted((name, c.signature_checksum) for name, c in schema.commands.items())
-        self.version = f"{crc32(encode(signatures)):x}"
+        self.version = f"2.{crc32(encode(signatures)):x}"  # release 0.5 encodes results otherwise
         self._sessions = Sessions()
         self.replies = KeptReplies()
         self._ran_after: dict[str, int] = {}

@@ -35,7 +35,7 @@ NOTE = "raised by the command"
 RAISED = b"\xc1"
 """Precedes an exception. No MessagePack value begins with this byte."""
 NATIVE = b"\xc9\xff"
-"""Precedes a result of ``codec.native``. In MessagePack it would begin an extension of 4 GB."""
+"""Precedes some results of release 0.5. In MessagePack it would begin an extension of 4 GB."""
 NONE = encode(None)
 TEXT_LENGTH = 1000
 """How much of the text of an exception is sent, to verify it and to stand in for it."""
@@ -45,12 +45,7 @@ TOO_LARGE = f"it exceeds {MAX_BYTES:,} bytes"
 def of_value(command: Command, form: int, value: object) -> bytes:
     """Encode a result at once, since the next command may change what it refers to."""
     try:
-        if is_format_1(form):
-            data = with_deep_stack(encode, value)
-        elif native := command.encode_native_result(form, value):
-            data = NATIVE + native
-        else:
-            data = command.result.encode(value)
+        data = with_deep_stack(encode, value) if is_format_1(form) else command.result.encode(value)
         if len(data) > MAX_BYTES:
             raise Refused(TOO_LARGE)
     except Exception as error:
@@ -92,9 +87,7 @@ def unpack(command: Command, form: int, data: bytes) -> Any:
     if data.startswith(RAISED):
         raise _exception_in(form, data[1:])
     try:
-        if data.startswith(NATIVE):
-            return command.decode_native_result(data[len(NATIVE) :])
-        return command.decode_result(form, data)
+        return command.decode_result(form, data.removeprefix(NATIVE))
     except Exception as error:
         raise _unusable(command, error) from None
 

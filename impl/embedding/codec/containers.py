@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import reprlib
 from collections.abc import Iterable, Iterator, Mapping
-from functools import cached_property
 from typing import Any
 
 from msgspec.msgpack import Ext
 
 from impl.embedding.codec.base import ARRAYS, Codec, Key, Packing, Refused, Unreadable
-from impl.embedding.codec.generated import other_keys
+
+UNHASHABLE = frozenset({list, dict})
+"""The plain forms that need ``_hashable`` as the key of a map."""
 
 
 class Array(Codec):
@@ -27,8 +28,6 @@ class Array(Codec):
         if type(value) not in self.classes:
             raise self.wrong_class(value)
         packing.enter(len(value), levels)
-        if self.item.are_plain(value):
-            return value
         pack, plain = self.item.pack, []
         try:
             for item in value:
@@ -40,9 +39,7 @@ class Array(Codec):
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS:
             raise self.unreadable(plain)
-        unpack = self.item.unpack
-        items = plain if self.item.are_plain(plain) else [unpack(item) for item in plain]
-        return self.classes[0](items)
+        return self.classes[0]([self.item.unpack(item) for item in plain])
 
     def children(self) -> Mapping[str, Codec]:
         return {"item": self.item}
@@ -61,28 +58,17 @@ class Dictionary(Codec):
         self.hint, self.name = hint, f"dict[{key.name}, {item.name}]"
         self.key, self.item = key, item
 
-    @cached_property
-    def _other_keys(self) -> Any:
-        return other_keys(self.key.plain_test, self.item.plain_test)
-
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not dict:
             raise self.wrong_class(value)
         packing.enter(len(value), levels)
-        others = self._other_keys(value)
-        if others == []:
-            return value
-        pack = self.item.pack
+        pack_key, pack_item, plain = self.key.pack, self.item.pack, {}
         try:
-            if others is not None:
-                plain = value.copy()
-                for key in others:
-                    plain[key] = pack(value[key], packing, levels - 1)
-            else:
-                plain = {}
-                for key, item in value.items():
-                    name = _hashable(self.key.pack(key, packing, levels - 1))
-                    plain[name] = pack(item, packing, levels - 1)
+            for key, item in value.items():
+                name = pack_key(key, packing, levels - 1)
+                if type(name) in UNHASHABLE:
+                    name = _hashable(name)
+                plain[name] = pack_item(item, packing, levels - 1)
         except Refused as error:
             raise error.inside(f"[{reprlib.repr(key)}]") from None
         return plain
@@ -90,13 +76,10 @@ class Dictionary(Codec):
     def unpack(self, plain: Any) -> Any:
         if type(plain) is not dict:
             raise self.unreadable(plain)
-        keys: Iterable[Any] = plain
-        items: Iterable[Any] = plain.values()
-        if not self.key.are_plain(keys):
-            keys = [self.key.unpack(key.plain if type(key) is Key else key) for key in keys]
-        if not self.item.are_plain(items):
-            items = [self.item.unpack(item) for item in items]
-        return dict(zip(keys, items, strict=True))
+        return {
+            self.key.unpack(key.plain if type(key) is Key else key): self.item.unpack(item)
+            for key, item in plain.items()
+        }
 
     def children(self) -> Mapping[str, Codec]:
         return {"key": self.key, "item": self.item}

@@ -28,7 +28,6 @@ class Scalar(Codec):
         self.hint = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
         self.classes, self.wire = (kind,), (wire or kind,)
-        self.plain_test = f"type(item) is {kind.__name__}"
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
@@ -49,10 +48,6 @@ class Scalar(Codec):
 class Integer(Scalar):
     """An integer of at most 64 bits."""
 
-    def __init__(self) -> None:
-        super().__init__(int)
-        self.plain_test += f" and {MIN_INT} <= item <= {MAX_INT}"
-
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not int:
             raise self.wrong_class(value)
@@ -70,7 +65,6 @@ class Float(Scalar):
         if type(value) is not int:
             raise self.wrong_class(value)
         SCALARS[int].pack(value, packing, levels)
-        packing.is_ordinary = False
         return float(value) if packing.for_checksum else value  # format 1 has restored 0 as 0.0
 
     def unpack(self, plain: Any) -> Any:
@@ -81,10 +75,6 @@ class Float(Scalar):
 
 class Text(Scalar):
     """A string that UTF-8 can encode."""
-
-    def __init__(self) -> None:
-        super().__init__(str)
-        self.plain_test += " and item.isascii()"
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not str:
@@ -107,7 +97,6 @@ class Moment(Scalar):
     def __init__(self, kind: type) -> None:
         super().__init__(kind)
         self.wire = (str, datetime) if kind is datetime else (str,)
-        self.plain_test = Codec.plain_test
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
@@ -118,7 +107,7 @@ class Moment(Scalar):
                 return value
             if type(zone) is timezone and not (_name_of(zone) or value.utcoffset() % MINUTE):
                 return value.isoformat()
-        packing.use_format_2()
+        packing.needs_format_2 = True
         local = value.replace(tzinfo=None).isoformat()
         return "|".join([local, str(value.fold), *_words_of(zone)])
 
@@ -167,9 +156,9 @@ SCALARS: dict[type, Codec] = {
     for codec in (
         Scalar(NoneType),
         Scalar(bool),
-        Integer(),
+        Integer(int),
         Float(float),
-        Text(),
+        Text(str),
         Scalar(bytes),
         Scalar(bytearray, bytes),
         Scalar(Decimal, str),
@@ -200,7 +189,7 @@ class Enumeration(Codec):
         if type(value) is not self.hint:
             raise self.wrong_class(value)
         if self._is_by_name:
-            packing.use_format_2()
+            packing.needs_format_2 = True
         plain = value._name_ if self._is_by_name else value._value_
         if plain not in self.members and not self.is_flag:
             raise Refused(f"{value!r} is not declared in {self.name}; add it")

@@ -15,11 +15,9 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from impl.embedding import format_1
 from impl.embedding.codec.base import Packing, Refused, Unreadable
 from impl.embedding.codec.descriptions import check_readable, describe
 from impl.embedding.codec.hints import codec_of
-from impl.embedding.codec.native import native_encoder
 from impl.embedding.codec.pieces import Splitter
 from impl.embedding.commands import Command, command
 from impl.embedding.result_encoding import NATIVE, of_value, unpack
@@ -51,10 +49,6 @@ def assert_comes_back(hint, value):
     assert picture(codec.decode(data)) == picture(value)
     assert b"".join(Splitter(Packing()).pieces(codec, value)) == data
     check_readable(codec, value, describe(codec_of(hint)))
-    if packing.is_ordinary and (decode := format_1.decoder(hint)):
-        assert picture(decode(data)) == picture(value)
-    if (decode := format_1.decoder(hint)) and (native := native_encoder(codec)(value)):
-        assert picture(decode(native)) == picture(value)
 
 
 @EXAMPLES
@@ -76,7 +70,6 @@ def test_ill_typed_values_come_back_identical_or_are_refused(examples):
         except Refused:
             with pytest.raises(Refused):
                 list(Splitter(Packing()).pieces(codec_of(hint), value))
-            assert native_encoder(codec_of(hint))(value) is None
         else:
             assert_comes_back(hint, value)
 
@@ -299,9 +292,8 @@ class Inherited:
 
 def test_an_attribute_cannot_hide_behind_a_field_that_only_the_class_has():
     value, codec = Inherited(7), codec_of(Inherited)
-    assert format_1.decoder(Inherited)(native_encoder(codec)(value)) == value
+    assert codec.decode(codec.encode(value)) == value
     value.extra = 2
-    assert native_encoder(codec)(value) is None
     with pytest.raises(Refused, match="extra"):
         codec.encode(value)
 
@@ -317,7 +309,7 @@ def test_a_caller_with_an_earlier_result_type_gets_no_data_dropped():
     new = make_dataclass("Item", [("count", int), ("note", str, "")])
     caller, leader = command_that_returns(old), command_that_returns(new)
     _, form, _ = caller.encode((), {})
-    assert of_value(caller, form, old(1)).startswith(NATIVE)
+    assert unpack(caller, form, NATIVE + msgspec.msgpack.encode(old(1))) == old(1)
     assert unpack(caller, form, of_value(caller, form, old(1))) == old(1)
     assert unpack(caller, form, of_value(leader, form, new(1))) == old(1)
     with pytest.raises(CommandRaised, match="note"):
