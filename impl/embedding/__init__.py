@@ -8,9 +8,9 @@ For every embedded member, also that of ``impl.replica``:
 ``forking``                  what a forked child must not inherit
 ``replay_marker``            finding the entry that a member cannot get past
 ``base_state_machine``       the state machine around the user's code, and freezing its state
+``environment``              the stack and the context in which that code runs
 ``checksums``                comparing the copies while they run
-``backups``                  saving a running member
-``offline_backups``          saving a stopped one
+``backups``                  saving a running or a stopped member
 
 For a ``Replica``:
 
@@ -21,9 +21,8 @@ For a replicated dataclass:
 ``replicated``               the API; ``blocking`` is the same without asyncio
 ``commands``                 ``@command``, and calls in the log
 ``schema``                   the checks of the class
-``impure_defaults``          finding a default such as ``datetime.now()``
 ``dataclass_state_machine``  its state machine, with ``object_snapshots``
-``versions``                 admitting calls while members run different code
+``versions``                 comparing the class with stored types, and with the peers' classes
 ``internal_state``           leases, code versions and membership requests
 ``object_leases``            the locks' side of that state
 ``exactly_once_calls``       batching and retrying calls

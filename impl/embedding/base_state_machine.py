@@ -16,9 +16,13 @@ from itertools import islice
 from typing import ClassVar
 from zlib import crc32
 
+from impl.consensus.node.writes import commands_in
 from impl.consensus.storage.files import StorageError
+from impl.embedding.environment import Environment
 from impl.embedding.replay_marker import ReplayMarker, how_to_skip
 from impl.machine import Result
+from spec.log import entry_at, last_index
+from spec.state import Command, Index, Log
 
 CHECK_TIME = 0
 """An entry with this time and no commands asks all members for a checksum.
@@ -42,6 +46,13 @@ def is_local(error: BaseException) -> bool:
 def describe(error: BaseException) -> str:
     """Return the class and the text of an exception."""
     return f"{type(error).__name__}: {error}"
+
+
+def commands_after(log: Log, after: int, last: int | None = None) -> Iterator[bytes]:
+    """Yield the commands in a log's entries after an index, up to ``last`` or to its end."""
+    for index in range(after + 1, 1 + (last_index(log) if last is None else last)):
+        if (entry := entry_at(log, Index(index))) and isinstance(entry.payload, Command):
+            yield from commands_in(entry.payload)[1]
 
 
 @dataclass
@@ -95,6 +106,7 @@ class Application(ABC):
         """Returns the index of the log entry that is being applied."""
         self.skipped: Collection[int] = ()
         """The entries whose commands an operator has ruled out."""
+        self.environment = Environment()
         self.marker: ReplayMarker | None = None
         self.is_isolated = False
         """Whether the chunks of a snapshot are unaffected by commands that run meanwhile."""
@@ -132,6 +144,10 @@ class Application(ABC):
     def next_due(self) -> int | None:
         return None
 
+    def check_log(self, commands: Iterable[bytes]) -> None:
+        """Raise ``StorageError`` at a start, if this code would misread the stored commands."""
+        return None
+
     def suspects(self, after: int) -> str:
         """Name the commands that ran after a log index, as possible causes of a divergence."""
         return ""
@@ -147,12 +163,13 @@ class Application(ABC):
             return []
         index = self.entry_index()
         if index in self.skipped:
-            return self._skip(time_ms, commands, f"log entry {index} is in skip_entries")
+            reason = f"log entry {index} is in skip_entries"
+            return self.environment.run(self._skip, time_ms, commands, reason)
         try:
             if self.marker is None or index > self.marker.last_index:
-                return self._execute(time_ms, commands)
+                return self.environment.run(self._execute, time_ms, commands)
             with self.marker.applying(index):
-                return self._execute(time_ms, commands)
+                return self.environment.run(self._execute, time_ms, commands)
         except BaseException as error:
             if is_local(error):
                 reason = f"entry {index} cannot be applied ({describe(error)})"

@@ -8,21 +8,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import wraps
-from types import GenericAlias, NoneType
+from types import GenericAlias
 from typing import Any, TypeVar, cast, get_type_hints, overload
-from zlib import crc32
 
-from msgspec.msgpack import encode
+from msgspec.msgpack import Decoder, encode
 
 from impl.embedding import format_1
-from impl.embedding.codec.base import (
-    ChecksumPacking,
-    Codec,
-    Packing,
-    Refused,
-    Unreadable,
-    serialize,
-)
+from impl.embedding.codec.base import Codec, Refused, Unreadable
+from impl.embedding.codec.comparison import difference
 from impl.embedding.codec.containers import Row
 from impl.embedding.codec.delegated import decode_with
 from impl.embedding.codec.descriptions import describe
@@ -120,10 +113,7 @@ class Command:
         if missing := [n for n in (*(p.name for p in parameters), "return") if n not in hints]:
             raise TypeError(f"{title} needs a type annotation for {' and '.join(missing)}")
         self.positional = sum(p.kind is not p.KEYWORD_ONLY for p in parameters)
-        self.run = self.function if self.positional == len(parameters) else self._run_with_keywords
-        """Runs the method, given the object and all arguments by position."""
         self.result = codec_for(hints["return"], f"the result of {title}")
-        self.returns_none = hints["return"] is NoneType
         self._decode_format_1_result = format_1.decoder(hints["return"])
         self.parameters = {p.name: hints[p.name] for p in parameters}
         """The type of each parameter, by name."""
@@ -135,10 +125,11 @@ class Command:
         self._least = max(required, default=0)
         codecs = {n: codec_for(hint, f"{n} of {self.title}") for n, hint in self.parameters.items()}
         self.arguments = Row(tuple, tuple, "the list of parameters")
-        self.arguments.define(codecs, self._least)
+        optional = [p for p in self._parameters if p.default is not p.empty]
+        self._defaults = {p.name: _usable_default(p.default, codecs[p.name]) for p in optional}
+        self.arguments.define(codecs, [self._defaults[n] for n in list(codecs)[self._least :]])
         self.description = describe(self.arguments)
         self.versions = [format_1.version(hint) for hint in hints]
-        self.signature_checksum = crc32(encode((self.description, describe(self.result))))
         self._decoders: dict[int, Callable[[bytes], tuple[Any, ...]]] = {}
         for count in range(self._least, len(hints) + 1):
             if decoder := format_1.decoder(GenericAlias(tuple, hints[:count])):
@@ -149,19 +140,11 @@ class Command:
         if named or not self._least <= len(args) <= self.positional:
             args = self._bind(args, named)
         try:
-            return self._encode(args)
-        except RecursionError:
-            return with_deep_stack(self._encode, args)
-
-    def _encode(self, args: tuple[Any, ...]) -> Call:
-        packing, codecs, plain = Packing(), self.arguments.items, []
-        try:
-            for at, value in enumerate(args):
-                plain.append(codecs[at].pack(value, packing, MAX_ARGUMENT_DEPTH))
+            data = self.arguments.encode(args, levels=1 + MAX_ARGUMENT_DEPTH)
         except Refused as error:
-            path = self.arguments.steps[at] + error.short_path
+            path = error.short_path
             raise TypeError(f"argument {path} of {self.title}: {error.reason}") from None
-        if len(data := serialize(plain)) > MAX_BYTES:
+        if len(data) > MAX_BYTES:
             raise TooLarge(f"the arguments of {self.title} exceed {MAX_BYTES:,} bytes")
         return self.name, GENERAL, data
 
@@ -170,8 +153,7 @@ class Command:
         with suppress(Exception):  # of msgspec, or of the user's ``__post_init__``
             data = with_deep_stack(encode, args)
             restored = with_deep_stack(self._decoders[len(args)], data)
-            before, after = (self.arguments.encode(a, ChecksumPacking()) for a in (args, restored))
-            if before == after:
+            if difference(args, restored, format_1.is_equal) is None:
                 return self.name, len(args), data
         raise Unreadable("its release of checked_raft would change an argument")
 
@@ -181,7 +163,8 @@ class Command:
         except TypeError as error:
             raise TypeError(f"{self.title}: {error}") from None
         count = max((n for n, p in enumerate(self._parameters, 1) if p.name in given), default=0)
-        return tuple(given.get(p.name, p.default) for p in self._parameters[:count])
+        values = self._defaults | given
+        return tuple(values[p.name] for p in self._parameters[:count])
 
     def decode(self, form: int, data: bytes) -> tuple[Any, ...]:
         """Return the arguments of a call. Raises ``Unreadable``, or what their classes raise."""
@@ -194,9 +177,21 @@ class Command:
             return with_deep_stack(self._decode_format_1_result, data)
         return self.result.decode(data)
 
-    def _run_with_keywords(self, target: object, *args: Any) -> object:
+    def run(self, target: object, args: tuple[Any, ...]) -> object:
+        if len(args) <= self.positional:
+            return self.function(target, *args)
         named = zip(self._parameters[self.positional :], args[self.positional :], strict=False)
         return self.function(target, *args[: self.positional], **{p.name: v for p, v in named})
+
+
+def _usable_default(default: object, codec: Codec) -> object:
+    """Return what to send for a parameter that a call skips, even for ``tags: list[str] = ()``."""
+    with suppress(Refused):
+        codec.encode(default)
+        return default
+    with suppress(Exception):  # of msgspec, or of the user's ``__post_init__``
+        return Decoder(codec.hint).decode(encode(default))
+    return default
 
 
 def hints_of(owner: object, title: str) -> dict[str, Any]:

@@ -7,33 +7,37 @@ Renewals of leases do no harm if they are repeated, and are commands of their ow
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from dis import opname
 from functools import partial
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, TypeVar, cast
 from zlib import crc32
 
 from msgspec.msgpack import Decoder, encode
 
 from impl.consensus.sessions import Sessions
-from impl.embedding import format_1, object_snapshots, result_encoding
+from impl.embedding import format_1, object_snapshots, result_encoding, versions
 from impl.embedding.base_state_machine import Application, Digest, describe, is_local
-from impl.embedding.codec.base import ChecksumPacking, Unreadable, parse
-from impl.embedding.codec.delegated import check_nothing_dropped
+from impl.embedding.codec import descriptions
+from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command
 from impl.embedding.internal_state import Coordination
 from impl.embedding.kept_replies import KeptReplies
 from impl.embedding.schema import Schema
-from impl.embedding.versions import Announcement, has_format_2
+from impl.embedding.versions import SETTINGS, Announcement
 from impl.errors import Unavailable
 from impl.machine import Failure, Result
+
+T = TypeVar("T")
+R = TypeVar("R")
 
 SPARE_BYTES = 1 << 30
 """A process that can still allocate this much is not short of memory."""
 OPEN_SESSION = encode((0, 0, 0, []))
 REPEATABLE = b"\xc1"
 """Precedes a call without a session. No MessagePack value begins with this byte."""
+ANNOUNCE = ".announce"
 BUILTIN = {f".{name}": c for name, c in Schema(Coordination).commands.items()}
 """The commands of ``Coordination``, under names that no method has."""
 for _name, _command in BUILTIN.items():
@@ -79,12 +83,14 @@ class ObjectMachine(Application):
         self.coordination = Coordination()
         self.time_ms = 0
         self.is_serving = False
+        self.has_stored_types = False
+        """Whether the log or the snapshot describes this version of the class."""
         self.on_change: Callable[[], None] = lambda: None
         self.on_release: Callable[[str], None] = lambda lock: None
         self.members: Callable[[], Iterable[int]] = lambda: ()
         """Returns the current members, which only the host knows. An offline backup has none."""
-        signatures = sorted((name, c.signature_checksum) for name, c in schema.commands.items())
-        self.version = f"2.{crc32(encode(signatures)):x}"  # release 0.5 encodes results otherwise
+        results = {name: descriptions.describe(c.result) for name, c in schema.commands.items()}
+        self.version = f"{crc32(encode((schema.types, results))):x}"
         self._sessions = Sessions()
         self.replies = KeptReplies()
         self._ran_after: dict[str, int] = {}
@@ -98,18 +104,31 @@ class ObjectMachine(Application):
 
     @property
     def has_format_1_member(self) -> bool:
-        return not all(map(has_format_2, self.announcements().values()))
+        return not all(map(versions.types_in, self.announcements().values()))
+
+    def check_log(self, commands: Iterable[bytes]) -> None:
+        sought = encode(ANNOUNCE)
+        for batch in commands:
+            if sought in batch and not batch.startswith(REPEATABLE):
+                for name, _, data in _decode_batch(batch).calls:
+                    if name == ANNOUNCE:
+                        self._check_types(versions.types_in(parse(data)[1]))
+
+    def _check_types(self, types: str) -> None:
+        versions.check_types(self.schema, types)
+        self.has_stored_types |= types == self.schema.types
+
+    def _adopt_settings(self, coordination: Coordination) -> None:
+        announced = coordination.commands.values()
+        self.environment.adopt([each[SETTINGS] for each in announced if SETTINGS in each])
 
     def _skip(self, time_ms: int, commands: Sequence[bytes], reason: str) -> list[Result]:
         return self._execute(time_ms, commands, reason)
 
     def _execute(self, time_ms: int, commands: Sequence[bytes], refusal: str = "") -> list[Result]:
         self.time_ms = max(self.time_ms, time_ms)
-        outer = NOW_MS.set(self.time_ms)
-        try:
-            replies = [self._execute_batch(batch, refusal) for batch in commands]
-        finally:
-            NOW_MS.reset(outer)
+        NOW_MS.set(self.time_ms)  # in the context of this entry
+        replies = [self._execute_batch(batch, refusal) for batch in commands]
         self.on_change()
         return replies
 
@@ -166,6 +185,9 @@ class ObjectMachine(Application):
         reply = ObjectMachine.invoke(self, BUILTIN[name], self.coordination, form, data)
         if name == ".release":
             self.on_release(parse(data)[0])
+        elif name == ANNOUNCE:  # a member that starts empty or behind learns of the types here
+            self._check_types(versions.types_in(parse(data)[1]))
+            self._adopt_settings(self.coordination)
         return reply
 
     def invoke(self, command: Command, target: object, form: int, data: bytes) -> bytes:
@@ -173,8 +195,8 @@ class ObjectMachine(Application):
         try:
             args = command.decode(form, data)
             if form > 0 and self._has_other_types(command, form):  # format 1
-                with_deep_stack(_check_decoded_whole, data, args)
-            value = command.run(target, *args)
+                command.arguments.decode(data)  # unlike msgspec, it refuses to drop a field
+            value = command.run(target, args)
         except Unreadable as error:
             raise LookupError(
                 f"the log has a call of {command.title} from another version ({error.reason}): "
@@ -184,8 +206,6 @@ class ObjectMachine(Application):
             if is_local(error) and not (_is_excessive_request(error) or _is_deliberate(error)):
                 raise
             return result_encoding.of_exception(command.title, form, error)
-        if value is None and command.returns_none:
-            return result_encoding.NONE
         return result_encoding.of_value(command, form, value)
 
     def _has_other_types(self, command: Command, count: int) -> bool:
@@ -203,6 +223,9 @@ class ObjectMachine(Application):
         return ", ".join(sorted(name for name, index in self._ran_after.items() if index >= after))
 
     def measure(self, digest: Digest) -> Iterator[int]:
+        return self._in_environment(self.time_ms, self._measure(digest))
+
+    def _measure(self, digest: Digest) -> Generator[int, None, None]:
         """Add each field by itself, so that versions of the class compare what they share."""
         schema, state = self.schema, self.state
         try:
@@ -210,20 +233,21 @@ class ObjectMachine(Application):
         except TypeError as error:
             digest.problems.append(describe(error))
         for name, layout in schema.layouts.items():
-            pieces = schema.pieces(state, name, ChecksumPacking())
+            pieces = schema.pieces(state, name, Packing(for_checksum=True))
             yield from digest.add(f"field {name}:2.{layout:x}", pieces)
         if self.has_format_1_member:
             earlier = Digest(digest.checksums)
             for name, version in schema.versions.items():
-                pieces = schema.pieces(state, name, ChecksumPacking(), format_1.encode_for_checksum)
+                packing = Packing(for_checksum=True)
+                pieces = schema.pieces(state, name, packing, format_1.encode_for_checksum)
                 yield from earlier.add(f"field {name}:{version:x}", pieces if version else ())
 
     def _chunks(self) -> Iterator[bytes]:
         head = object_snapshots.Head(self.time_ms, self._sessions.pack(), self.coordination)
-        head.replies = self.replies.pack()
-        return object_snapshots.write(
-            self.schema, self.state, head, for_format_1=self.has_format_1_member
-        )
+        head.replies, head.types = self.replies.pack(), self.schema.types
+        is_mixed = self.has_format_1_member
+        chunks = object_snapshots.write(self.schema, self.state, head, for_format_1=is_mixed)
+        return self._in_environment(self.time_ms, chunks)
 
     def _restore(self, chunks: Iterable[bytes]) -> Iterator[None]:
         for _ in self._read_snapshot(chunks):
@@ -231,15 +255,29 @@ class ObjectMachine(Application):
                 yield
 
     def _read_snapshot(self, chunks: Iterable[bytes]) -> Iterator[None]:
-        head, self.state = yield from object_snapshots.read(self.schema, b"".join(chunks))
+        head, fields = with_deep_stack(object_snapshots.split, b"".join(chunks))
+        announced = head.coordination.commands
+        self._check_types(head.types)
+        for member in announced.keys() & self.members():  # later entries may be theirs
+            self._check_types(versions.types_in(announced[member]))
+        self._adopt_settings(head.coordination)
+        steps = object_snapshots.read(self.schema, head, fields)
+        self.state = yield from self._in_environment(head.time_ms, steps)
         self.coordination, self.time_ms = head.coordination, head.time_ms
         self._sessions.unpack(*head.sessions)
         self.replies.unpack(head.replies)
         self.on_change()
 
-
-def _check_decoded_whole(data: bytes, args: tuple[Any, ...]) -> None:
-    check_nothing_dropped(parse(data), parse(encode(args)))
+    def _in_environment(self, time_ms: int, steps: Generator[T, None, R]) -> Generator[T, None, R]:
+        """Give some steps the context of a command, since they may run ``__post_init__``."""
+        context = self.environment.new_context()
+        context.run(NOW_MS.set, time_ms)
+        while True:
+            try:
+                step = context.run(next, steps)
+            except StopIteration as end:
+                return cast(R, end.value)
+            yield step
 
 
 def _is_deliberate(error: BaseException) -> bool:

@@ -47,6 +47,11 @@ def encode_for_checksum(codec: Codec, value: Any, packing: Packing, levels: int)
     return with_deep_stack(lambda: encode(_cached_decoder(codec.hint).decode(encode(value))))
 
 
+def is_equal(sent: object, received: object) -> bool:
+    """Return whether a part of an argument arrives equal. This format has one kind of sequence."""
+    return sent == received or (type(sent), type(received)) == (tuple, list)
+
+
 def pack_attribute(value: object) -> object:
     """Return an argument or an attribute of an exception, or text in its place."""
     try:

@@ -39,7 +39,7 @@ class Coordination:
     """Like ``grants``, in the order of their arrival."""
     last_token: int = 0
     commands: dict[int, dict[str, list[int]]] = field(default_factory=dict)
-    """The commands in each member's code, with the versions of their parameters."""
+    """The last announcement of each member, in the order of the log; see ``versions``."""
     changes: dict[str, tuple[list[str], float]] = field(default_factory=dict)
     """The membership changes that wait for the leader, each with its deadline."""
     outcomes: dict[str, str] = field(default_factory=dict)
@@ -128,6 +128,7 @@ class Coordination:
 
     @command
     def announce(self, member: int, commands: dict[str, list[int]]) -> None:
+        self.commands.pop(member, None)
         self.commands[member] = commands
 
     @command

@@ -24,7 +24,7 @@ from impl.consensus.node.node import Observer
 from impl.consensus.node.requests import Answer, Done, Outcome, outcome_of
 from impl.consensus.storage.files import StorageError, WrongOwner
 from impl.embedding.backups import save_member
-from impl.embedding.base_state_machine import Application
+from impl.embedding.base_state_machine import Application, commands_after
 from impl.embedding.checksums import DivergenceDetector
 from impl.embedding.forking import withhold_from_children
 from impl.embedding.options import parse_indexes, parse_option, with_keyword_names
@@ -154,6 +154,8 @@ class Host:
         self._application.on_frozen = self._read_frozen
         self._application.on_failure = self._on_exception
         try:
+            replayed = commands_after(self.node.server.log, member.storage.snapshot_index)
+            self._application.check_log(replayed)
             await member.start()
             if self._cause is not None:
                 raise self._cause

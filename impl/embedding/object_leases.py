@@ -11,12 +11,10 @@ from typing import cast
 from msgspec.msgpack import encode
 
 from impl.consensus.node.node import Node
-from impl.consensus.node.writes import commands_in
+from impl.embedding.base_state_machine import commands_after
 from impl.embedding.dataclass_state_machine import ObjectMachine, repeatable
 from impl.embedding.exactly_once_calls import Caller
 from impl.locks import LockRequest
-from spec.log import entry_at
-from spec.state import Command, Index
 
 POLL_S = 0.1
 """How often an unanswered renewal is looked for in the log."""
@@ -69,19 +67,11 @@ class ObjectLeases:
                     return done.results[0] == encode(True)
                 if is_committed:  # and its result has had time to arrive
                     return True
-                is_committed = self._is_committed(renewal, searched)
-                searched = self._node.server.commit_index
+                server = self._node.server
+                is_committed = renewal in commands_after(server.log, searched, server.commit_index)
+                searched = server.commit_index
         finally:
             writing.cancel()
-
-    def _is_committed(self, command: bytes, after: int) -> bool:
-        server = self._node.server
-        for index in range(after + 1, server.commit_index + 1):
-            entry = entry_at(server.log, Index(index))
-            payload = entry.payload if entry else None
-            if isinstance(payload, Command) and command in commands_in(payload)[1]:
-                return True
-        return False
 
     async def keep_places(self, requests: Sequence[LockRequest]) -> None:
         await self._learn_versions()

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from contextvars import copy_context
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.msgpack import Decoder, encode
@@ -14,12 +13,9 @@ from impl.embedding.base_state_machine import SLICE_BYTES
 from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import NOW_MS
 from impl.embedding.internal_state import Coordination
 from impl.embedding.kept_replies import BySerial
 from impl.embedding.schema import Schema
-
-T = TypeVar("T")
 
 FORMAT_2 = "(of a later release of checked_raft)"
 """Listed as a changed field, it makes a reader of format 1 stop, and completes its message."""
@@ -36,12 +32,18 @@ class Head(msgspec.Struct):
     nested: list[str] = []
     """Required by readers of format 1."""
     replies: dict[int, BySerial] = {}
+    types: str = ""
+    """The ``Schema.types`` of the writer."""
 
 
-_decode = Decoder(tuple[Head, dict[str, msgspec.Raw]]).decode
+Fields = dict[str, msgspec.Raw]
+split = Decoder(tuple[Head, Fields]).decode
+"""Returns the head of a snapshot, and its fields without decoding them."""
 
 
-def write(schema: Schema, state: object, head: Head, *, for_format_1: bool) -> Iterator[bytes]:
+def write(
+    schema: Schema, state: object, head: Head, *, for_format_1: bool
+) -> Generator[bytes, None, None]:
     """Yield the chunks of a snapshot. Raises ``TypeError`` if it would not restore the state."""
     schema.check_attributes(state)
     head.changed = [name for name in schema.fields if schema.differ(state, schema.initial, name)]
@@ -50,23 +52,16 @@ def write(schema: Schema, state: object, head: Head, *, for_format_1: bool) -> I
     chunk = bytearray(header(list, 2) + encode(head) + header(dict, len(schema.fields)))
     for name in schema.fields:
         chunk += encode(name)
-        packing = Packing()
-        for piece in _at_time(head.time_ms, schema.pieces(state, name, packing)):
+        for piece in schema.pieces(state, name, Packing(for_format_1=for_format_1)):
             chunk += piece
             if len(chunk) >= SLICE_BYTES or piece == PAUSE:
                 yield bytes(chunk)
                 chunk.clear()
-        if for_format_1 and packing.needs_format_2:
-            raise TypeError(
-                f"a member with an earlier release of checked_raft could not read {schema.name}."
-                f"{name}: upgrade all members"
-            )
     yield bytes(chunk)
 
 
-def read(schema: Schema, data: bytes) -> Generator[None, None, tuple[Head, Any]]:
-    """Return the head and the object, in steps. Raises ``LookupError`` rather than lose data."""
-    head, fields = with_deep_stack(_decode, data)
+def read(schema: Schema, head: Head, fields: Fields) -> Generator[None, None, Any]:
+    """Return the object, in steps. Raises ``LookupError`` rather than lose data."""
     for name in head.changed:
         if name not in schema.fields and name != FORMAT_2:
             raise LookupError(
@@ -74,8 +69,8 @@ def read(schema: Schema, data: bytes) -> Generator[None, None, tuple[Head, Any]]
             )
     state = schema.kind()
     for name in filter(fields.__contains__, schema.fields):
-        yield from _at_time(head.time_ms, _read_field(schema, state, name, fields[name]))
-    return head, state
+        yield from _read_field(schema, state, name, fields[name])
+    return state
 
 
 def _read_field(schema: Schema, state: object, name: str, data: msgspec.Raw) -> Iterator[None]:
@@ -87,14 +82,3 @@ def _read_field(schema: Schema, state: object, name: str, data: msgspec.Raw) -> 
             "run that version"
         ) from None
     object.__setattr__(state, name, value)
-
-
-def _at_time(time_ms: int, steps: Iterator[T]) -> Iterator[T]:
-    """Fix ``now()`` for some steps, so that a ``__post_init__`` that passed once passes again."""
-    context = copy_context()
-    context.run(NOW_MS.set, time_ms)
-    while True:
-        try:
-            yield context.run(next, steps)
-        except StopIteration:
-            return

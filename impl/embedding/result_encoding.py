@@ -7,24 +7,19 @@ becomes a ``CommandRaised`` for the caller, and stops no member.
 from __future__ import annotations
 
 import traceback
-from pathlib import Path
+from os.path import basename
 from typing import Any
 from zlib import crc32
 
 from msgspec.msgpack import encode
 
 from impl.embedding import format_1
-from impl.embedding.codec.base import (
-    CodecError,
-    Refused,
-    Unreadable,
-    parse,
-    serialize,
-)
+from impl.embedding.codec.base import CodecError, Refused, parse, serialize
 from impl.embedding.codec.exceptions import (
     loaded_class,
     pack_exception,
     rebuild,
+    text_of,
     unpack_attributes,
 )
 from impl.embedding.codec.recursion import with_deep_stack
@@ -36,9 +31,8 @@ RAISED = b"\xc1"
 """Precedes an exception. No MessagePack value begins with this byte."""
 NATIVE = b"\xc9\xff"
 """Precedes some results of release 0.5. In MessagePack it would begin an extension of 4 GB."""
-NONE = encode(None)
-TEXT_LENGTH = 1000
-"""How much of the text of an exception is sent, to verify it and to stand in for it."""
+TEXTS_BYTES = 64 << 10
+"""The part of a reply that is kept free for the names and the texts of an exception."""
 TOO_LARGE = f"it exceeds {MAX_BYTES:,} bytes"
 
 
@@ -57,15 +51,16 @@ def of_exception(title: str, form: int, error: BaseException) -> bytes:
     """Encode the class of an exception, its attributes, and where the command has raised it."""
     note, kind = f"{NOTE} {title}", type(error)
     for frame, line in list(traceback.walk_tb(error.__traceback__))[-1:]:
-        note += f" ({Path(frame.f_code.co_filename).name}, line {line})"
-    names, text = (kind.__module__, kind.__qualname__), _text_of(error)
+        note += f" ({basename(frame.f_code.co_filename)}, line {line})"
+    names, text = (kind.__module__, kind.__qualname__), text_of(error)
     try:
         if is_format_1(form):
             args = [format_1.pack_attribute(argument) for argument in error.args]
             others = {name: format_1.pack_attribute(value) for name, value in vars(error).items()}
             data = encode((*names, args, others, note))
         else:
-            data = with_deep_stack(lambda: serialize((*names, text, pack_exception(error), note)))
+            attributes = with_deep_stack(pack_exception, error, MAX_BYTES - TEXTS_BYTES)
+            data = with_deep_stack(serialize, (*names, text, attributes, note))
         if len(data) > MAX_BYTES:
             raise Refused(TOO_LARGE)
     except Exception as why:
@@ -82,8 +77,6 @@ def checksum(replies: list[bytes], previous: int) -> int:
 
 def unpack(command: Command, form: int, data: bytes) -> Any:
     """Return the result of a command, or raise its exception."""
-    if data == NONE and command.returns_none:
-        return None
     if data.startswith(RAISED):
         raise _exception_in(form, data[1:])
     try:
@@ -100,24 +93,16 @@ def _exception_in(form: int, data: bytes) -> Exception:
         else:
             attributes = with_deep_stack(unpack_attributes, attributes)
         error = rebuild(loaded_class(module, name, BaseException), attributes)
-        is_same = sorted(_text_of(error)) == sorted(text)  # a set may be printed in another order
-        if not (is_same or is_format_1(form)):
-            raise Unreadable("its text does not follow from its attributes")
+        if not is_format_1(form) and sorted(text_of(error)) != sorted(text):  # sets have no order
+            note += f" with the text {text!r}"
     except Exception as why:
         error = _substitute(name, text, why)
     vars(error)["__notes__"] = [*getattr(error, "__notes__", ()), note]
     return error
 
 
-def _text_of(error: BaseException) -> str:
-    try:
-        return str(error)[:TEXT_LENGTH].encode(errors="replace").decode()
-    except Exception:
-        return ""
-
-
 def _explain(subject: str, why: Exception) -> str:
-    return f"{subject}{'' if isinstance(why, CodecError) else ': '}{_text_of(why)}"
+    return f"{subject}{'' if isinstance(why, CodecError) else ': '}{text_of(why)}"
 
 
 def _substitute(name: str, text: str, why: Exception) -> CommandRaised:

@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 import dataclasses
+import logging
 from collections.abc import Iterator
 from itertools import zip_longest
 from typing import Any
 
+import msgspec
+
 from impl.embedding import format_1
-from impl.embedding.codec.base import ChecksumPacking, Codec, Packing, Refused
-from impl.embedding.codec.descriptions import layout_of
+from impl.embedding.codec.base import Codec, Packing, Refused
+from impl.embedding.codec.containers import FixedKeys
+from impl.embedding.codec.descriptions import Description, describe, layout_of
 from impl.embedding.codec.pieces import Encode, Splitter
 from impl.embedding.commands import MARK, Command, codec_for, hints_of
+
+log = logging.getLogger(__name__)
+
+FIELDS = "."
+"""The key of the fields among the descriptions. No command has this name."""
 
 
 class Schema:
@@ -27,8 +36,24 @@ class Schema:
         self.fields = {name: codec_for(hints[name], f"{self.name}.{name}") for name in names}
         self.layouts = {name: layout_of(codec) for name, codec in self.fields.items()}
         self.versions = {name: format_1.version(hints[name]) for name in names}
+        self._warned: set[str] = set()
         self.commands = self._find_commands()
         self.initial = self._check_initial_state()
+        self.descriptions = {name: command.description for name, command in self.commands.items()}
+        self.descriptions[FIELDS] = self._describe_fields()
+        self.types = msgspec.json.encode(self.descriptions).decode()
+        """The descriptions, as the log and snapshots store them."""
+
+    def _describe_fields(self) -> Description:
+        whole = FixedKeys(self.kind, self.name)
+        whole.children = self.fields
+        whole.defaults = {name: getattr(self.initial, name) for name in self.fields}
+        description = describe(whole)
+        accepted = getattr(self.kind, "ACCEPT_CHANGES", ())
+        if isinstance(accepted, str) or not all(isinstance(name, str) for name in accepted):
+            raise TypeError(f"{self.name}.ACCEPT_CHANGES must be a tuple of names")
+        description[0].accepted = sorted(accepted)
+        return description
 
     def _find_commands(self) -> dict[str, Command]:
         commands = {}
@@ -60,6 +85,12 @@ class Schema:
         for name in self.fields:
             if self.differ(first, second, name):
                 raise TypeError(f"the default of {self.name}.{name} is not deterministic")
+            self.fields[name].encode(getattr(first, name), packing := Packing())
+            if kinds := [k.__name__ for k in packing.converted if issubclass(k, dict | list)]:
+                raise TypeError(
+                    f"the default of {self.name}.{name} cannot be kept: a {kinds[0]} would behave "
+                    "otherwise after a snapshot, so use a plain dict or list"
+                )
         return first
 
     def check_attributes(self, state: object) -> None:
@@ -69,7 +100,7 @@ class Schema:
 
     def differ(self, one: object, other: object, name: str) -> bool:
         """Return whether two objects differ in a field. Raises ``TypeError`` as ``pieces`` does."""
-        encodings = (self.pieces(each, name, ChecksumPacking()) for each in (one, other))
+        encodings = (self.pieces(each, name, Packing(for_checksum=True)) for each in (one, other))
         return any(own != theirs for own, theirs in zip_longest(*encodings))
 
     def pieces(
@@ -81,3 +112,14 @@ class Schema:
         except Exception as error:  # also of a property, or for lack of memory
             why = error if isinstance(error, Refused) else f": {error!r}"
             raise TypeError(f"a snapshot cannot keep {self.name}.{name}{why}") from None
+        if packing.converted and name not in self._warned:
+            self._warned.add(name)
+            log.warning("%s", self.explain_conversion(name, packing))
+
+    def explain_conversion(self, name: str, packing: Packing) -> str:
+        """Return the message about a field whose encoding has converted values."""
+        classes = " and ".join(sorted(kind.__name__ for kind in packing.converted))
+        return (
+            f"{self.name}.{name} has a value of the class {classes}, which a snapshot saves as an "
+            "equal one of the declared type: convert it when it is stored, or change the annotation"
+        )

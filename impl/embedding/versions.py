@@ -1,8 +1,11 @@
-"""Which code the members run, and whether all of them can read a call.
+"""Which code the members run, and whether this code can read what another version writes.
 
-Each member announces its commands through the log when it starts. The announcement has the form of
-format 1, a checksum for each parameter of each command. One more key holds the descriptions of the
-types; members of that format store it without knowing it.
+Each member announces its code through the log before it makes a call, so the log says which types
+its calls were written with. A snapshot has the last announcements, and the types of its writer.
+
+An announcement has the form of format 1, a checksum for each parameter of each command. Its first
+key is the text of ``Schema.types``, and ``SETTINGS`` has those of the process. Earlier releases
+store the keys that they do not know.
 """
 
 from __future__ import annotations
@@ -12,55 +15,76 @@ from functools import lru_cache
 
 import msgspec
 
+from impl.consensus.storage.files import StorageError
 from impl.embedding.codec.base import Unreadable
+from impl.embedding.codec.changes import unsafe_changes
 from impl.embedding.codec.descriptions import Description, check_readable
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Call, Command
+from impl.embedding.environment import Settings
+from impl.embedding.schema import FIELDS, Schema
 from impl.errors import Unavailable
 
 Announcement = dict[str, list[int]]
+SETTINGS = ".settings"
 
 
-def announcement_of(commands: Mapping[str, Command]) -> Announcement:
-    """Return what a member with these commands announces."""
-    described = msgspec.json.encode({name: c.description for name, c in commands.items()})
-    return {described.decode(): [], **{name: c.versions for name, c in commands.items()}}
+def announcement_of(schema: Schema, settings: Settings) -> Announcement:
+    """Return what a member with this class announces."""
+    checksums = {name: command.versions for name, command in schema.commands.items()}
+    return {schema.types: [], **checksums, SETTINGS: settings}
 
 
-def has_format_2(announcement: Announcement) -> bool:
-    """Return whether a member runs a later release of the library than 0.4."""
-    return next(iter(announcement), "").startswith("{")
+def types_in(announcement: Announcement) -> str:
+    """Return the descriptions in an announcement; nothing if it is of release 0.4."""
+    first = next(iter(announcement), "")
+    return first if first.startswith("{") else ""
 
 
 @lru_cache(16)
-def _parse(text: str) -> dict[str, Description]:
-    return msgspec.json.decode(text, type=dict[str, Description])
+def _parse(types: str) -> dict[str, Description]:
+    return msgspec.json.decode(types or "{}", type=dict[str, Description])
 
 
-def _description_in(announcement: Announcement, command: Command) -> Description | None:
-    if not has_format_2(announcement):
-        return None
-    return _parse(next(iter(announcement))).get(command.name)
+def check_types(schema: Schema, types: str) -> None:
+    """Raise ``StorageError`` if a class would give another meaning to data of these types.
+
+    Releases before 0.6 did not describe the fields; their data is taken to be of this class.
+    """
+    if types == schema.types or FIELDS not in (stored := _parse(types)):
+        return
+    own = schema.descriptions
+    accepted = stored[FIELDS][0].accepted + own[FIELDS][0].accepted
+    for name in filter(stored.__contains__, [FIELDS, *schema.commands]):
+        title = schema.name if name == FIELDS else f"{schema.name}.{name}"
+        for subject, text in unsafe_changes(stored[name], own[name], title):
+            if subject not in accepted:
+                raise StorageError(
+                    f"{subject} differs from the stored data: {text}. If the data is meant to be "
+                    f"read that way, add {subject!r} to {schema.name}.ACCEPT_CHANGES"
+                )
 
 
 def is_same_everywhere(command: Command, peers: Mapping[int, Announcement]) -> bool:
     """Return whether all peers have this very version of a command, and so can read any call."""
-    return all(_description_in(each, command) == command.description for each in peers.values())
+    theirs = (_parse(types_in(each)).get(command.name) for each in peers.values())
+    return all(description == command.description for description in theirs)
 
 
 def readable_by_all(command: Command, call: Call, peers: Mapping[int, Announcement]) -> Call:
     """Return a call in a form that every peer reads without loss. Raises ``Unavailable``."""
     args = command.decode(*call[1:])
-    needs_format_1 = not all(map(has_format_2, peers.values()))
+    needs_format_1 = not all(map(types_in, peers.values()))
     for member, announcement in peers.items():
         try:
             if command.name not in announcement:
                 raise Unreadable("it lacks the command")
-            if not needs_format_1 and (theirs := _description_in(announcement, command)):
+            if not needs_format_1:
+                theirs = _parse(types_in(announcement))[command.name]
                 with_deep_stack(check_readable, command.arguments, args, theirs)
             elif announcement[command.name][: len(args)] != command.versions[: len(args)]:
                 raise Unreadable("its parameters differ")
-            elif not has_format_2(announcement):
+            elif not types_in(announcement):
                 call = command.encode_in_format_1(args)
         except Unreadable as error:
             raise Unavailable(

@@ -20,9 +20,17 @@ from impl.embedding.codec.base import Packing
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Command
 from impl.embedding.dataclass_state_machine import ObjectMachine
-from impl.embedding.impure_defaults import IMPURE
 from impl.errors import CommandRaised
 
+IMPURE = frozenset(
+    {
+        *(f"time.{name}{unit}" for name in ("time", "monotonic") for unit in ("", "_ns")),
+        *("time.perf_counter", "time.localtime", "posix.urandom", "posix.getpid", "posix.stat"),
+        *("io.open", "_io.open", "_socket.gethostname"),
+        *("datetime.now", "datetime.utcnow", "datetime.today", "date.today"),
+    }
+)
+"""Built-in functions whose results depend on the process."""
 EXEMPT = "logging", "importlib", "warnings", "zoneinfo"
 """Modules whose use of these does not reach the object."""
 ODD_TIME_ZONE = "ODD-11:17"
@@ -36,14 +44,21 @@ class StrictMachine(ObjectMachine):
     """
 
     report: Callable[[str], None]
+    called_at_ms = 0
+    """The time of the last command of the user's."""
 
-    def image(self, state: object) -> dict[str, bytes]:
-        """Return the encoding of each field. Raises ``TypeError`` if a snapshot would fail."""
+    def image(self, state: object, conversions: list[str] | None = None) -> dict[str, bytes]:
+        """Return the encoding of each field, and add to ``conversions`` what it would not restore.
+
+        Raises ``TypeError`` if a snapshot would fail.
+        """
         self.schema.check_attributes(state)
-        return {
-            name: b"".join(self.schema.pieces(state, name, Packing()))
-            for name in self.schema.fields
-        }
+        image = {}
+        for name in self.schema.fields:
+            image[name] = b"".join(self.schema.pieces(state, name, packing := Packing()))
+            if packing.converted and conversions is not None:
+                conversions.append(self.schema.explain_conversion(name, packing))
+        return image
 
     def _restored(self, image: dict[str, bytes]) -> object:
         state = self.schema.kind()
@@ -52,6 +67,7 @@ class StrictMachine(ObjectMachine):
         return state
 
     def invoke(self, command: Command, target: object, form: int, data: bytes) -> bytes:
+        self.called_at_ms = self.time_ms
         try:
             before = self.image(target)
             args = command.decode(form, data)
@@ -67,11 +83,14 @@ class StrictMachine(ObjectMachine):
                 f"{call} is not deterministic: it calls {calls[0]}(); pass the value as an "
                 "argument, or use checked_raft.now()"
             )
+        conversions: list[str] = []
         try:
-            after, twin_after = self.image(target), self.image(twin)
+            after, twin_after = self.image(target, conversions), self.image(twin)
         except TypeError as error:
             self.report(f"after {call}, {error}")
             return reply
+        for conversion in conversions:
+            self.report(f"after {call}, {conversion}")
         has_raised = reply.startswith(result_encoding.RAISED)
         for loss in with_deep_stack(lambda: list(_aliases(target, self.schema.name, {}))):
             self.report(f"after {call}, a snapshot would lose {loss}")

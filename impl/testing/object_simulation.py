@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
-from impl.embedding.impure_defaults import impure_default
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.embedding.schema import Schema
@@ -86,10 +85,8 @@ class Simulation(Generic[S]):
         strict: bool = True,
         **options: Unpack[Options],
     ) -> None:
-        schema = Schema(kind)
-        if strict and (mistake := impure_default(schema.kind)):
-            raise TypeError(mistake)
-        self._kind, self._size, self._seed, self._is_strict = kind, members, seed, strict
+        self._kind: type[S] = Schema(kind).kind
+        self._size, self._seed, self._is_strict = members, seed, strict
         self._options: dict[str, Any] = {**SETTINGS, **options}
         self._versions: set[type] = {kind}
         self._isolated: set[int] = set()
@@ -172,6 +169,11 @@ class Simulation(Generic[S]):
     def members_with(self, method: Callable[..., object]) -> list[int]:
         """Return the available members whose version of the class has this very command."""
         return [m for m in self.available if method in self._nodes[m].host._commands]
+
+    def _last_call_ms(self) -> int:
+        """Return the time at which the last command has run, in a strict simulation."""
+        machines = [cast(StrictMachine, node.host._object) for node in self._nodes.values()]
+        return max(machine.called_at_ms for machine in machines)
 
     def read(self, query: Callable[[S], R]) -> R:
         """Read at some available member."""

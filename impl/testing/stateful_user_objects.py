@@ -1,61 +1,52 @@
-"""Build a Hypothesis state machine from the commands of a user's object."""
+"""Build a Hypothesis state machine from the commands of a user's object.
+
+Its ``TestCase`` first runs thousands of examples on a plain object, which find the object's own
+bugs. Then a few run on a simulated cluster with faults, and a plain object is their reference.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from copy import deepcopy
-from dataclasses import dataclass, fields
-from datetime import date, datetime, time, timedelta
-from decimal import Decimal
-from functools import cache, cached_property, partial, wraps
-from types import NoneType
+from dataclasses import dataclass
+from functools import cached_property, partial, wraps
 from typing import Any, ClassVar, Generic, TypeVar
-from uuid import UUID
 
-from hypothesis import HealthCheck, Phase, settings
+from hypothesis import HealthCheck, Phase, reject, settings
 from hypothesis import strategies as st
-from hypothesis.errors import FailedHealthCheck
-from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
+from hypothesis.errors import FailedHealthCheck, Unsatisfiable
+from hypothesis.stateful import (
+    RuleBasedStateMachine,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 
-from impl.embedding.codec.base import Codec, Refused
-from impl.embedding.codec.containers import Array, Dictionary, FixedKeys, Row
-from impl.embedding.codec.records import Record
-from impl.embedding.codec.scalars import Choice
-from impl.embedding.codec.unions import Anything, OneOf
+from impl.embedding.codec.base import Refused
+from impl.embedding.codec.comparison import difference
+from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.commands import Command
+from impl.embedding.replicated import Replicated
 from impl.embedding.result_encoding import NOTE
-from impl.embedding.schema import Schema
 from impl.errors import Unavailable
 from impl.testing.object_simulation import Simulation
+from impl.testing.plain_objects import PlainObject, schema_of
+from impl.testing.stateful_arguments import Seen, Strategy, remember, strategy_for
 
 S = TypeVar("S")
-Strategy = st.SearchStrategy[Any]
 Raises = type[Exception] | tuple[type[Exception], ...]
 
-POOLS: dict[type, list[Any]] = {
-    NoneType: [None],
-    bool: [False, True],
-    int: [1, 2, 3, 5, 0, -1],
-    float: [1.0, 0.1, 2.5, 0.0, -1.0],
-    str: ["a", "b", "c"],
-    bytes: [b"a", b"b", b""],
-    bytearray: [bytearray(b"a"), bytearray()],
-    Decimal: [Decimal(text) for text in ("1", "0.10", "2.50", "0", "-1")],
-    UUID: [UUID(int=number) for number in (1, 2, 3)],
-    date: [date(2020, 1, 1), date(2030, 1, 1), date(2030, 1, 2)],
-    time: [time(0), time(9, 30), time(23, 59)],
-    datetime: [datetime(2020, 1, 1), datetime(2030, 1, 1), datetime(2030, 1, 1, 12)],
-    timedelta: [timedelta(seconds=1), timedelta(days=1), timedelta(0), timedelta(seconds=-1)],
-}
-"""Few values, so that commands often refer to the same things."""
-AGES = 0, None, 1, None, 2, None, 4, 9
-"""Which earlier value of its type an argument is, from the latest back; ``None`` for a new one."""
 MEMBERS = 1, 2, 3
-EXAMPLES = 25
-MOST_EXAMPLES = 100
-"""``TestCase`` doubles its examples up to this many while some command has not succeeded."""
+EXAMPLES = 20
+"""How many examples run on a cluster."""
+PLAIN_EXAMPLES = 100
+"""How many examples run on a plain object for each one on a cluster."""
+LOCK = "of the generated test"
+DAY_S = 86400.0
 
 
 @dataclass
@@ -87,6 +78,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
     kind: ClassVar[type]
     _command_names: ClassVar[tuple[str, ...]] = ()
     _coverage: ClassVar[_Coverage] = _Coverage({})
+    _has_cluster: ClassVar[bool] = True
 
     def __init_subclass__(
         cls,
@@ -115,21 +107,42 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
     def __init__(self) -> None:
         super().__init__()
         self._stack = ExitStack()
-        self._crashes_after_ms: int | None = None
+        self._crashes_after_ms: list[int] = []
+        """When the leader crashes in each of the next calls."""
         self._upgraded = 0
         """The members up to this number run the second version."""
-        self._seen: dict[object, list[Any]] = {}
-        """The parts of the arguments and results of successful calls, by their type."""
+        self._seen: Seen = {}
+        self._is_predictable = True
+        """Whether ``_plain`` and ``_holder`` say what the cluster must have."""
+        self._holder: int | None = None
+        """The member that has taken ``LOCK``. Its lease outlasts the example."""
+        self._holding: list[asyncio.Task[None]] = []
 
     @cached_property
-    def simulation(self) -> Simulation[S]:
-        """The cluster, which starts when a rule first needs it."""
+    def _plain(self) -> PlainObject:
+        return PlainObject(self.kind)
+
+    @cached_property
+    def _cluster(self) -> Simulation[S]:
         return self._stack.enter_context(Simulation(self.kind))
+
+    @property
+    def simulation(self) -> Simulation[S]:
+        """The cluster, which starts when a rule first needs it.
+
+        An example that uses it is skipped on the plain object, and has no reference from then on.
+        """
+        if not self._has_cluster:
+            reject()
+        self._is_predictable = False
+        return self._cluster
 
     def teardown(self) -> None:
         """Stop the cluster; after the last example, fail if a command has never succeeded."""
-        self._stack.close()
         coverage, error = self._coverage, sys.exception()
+        with self._stack:
+            if error is None and "_cluster" in vars(self):
+                self._check_after_restarts()
         if error is None:
             coverage.examples += 1
         elif not type(error).__module__.startswith("hypothesis"):
@@ -138,31 +151,88 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         if is_last and coverage.is_checked_in_teardown:
             coverage.check()
 
+    def _check_after_restarts(self) -> None:
+        """Restart each member from a snapshot, and compare its copy with the reference."""
+        cluster, holder = self._cluster, self._holder and str(self._holder)
+        for member in MEMBERS if self._is_predictable else ():
+            self._recover()
+            cluster.run(member, lambda own: own.compact())
+            cluster.crash(member)
+            cluster.start(member)
+            self._compare(f"n{member}", cluster.run(member, lambda own: own.read(lambda s: s)))
+            found = cluster.run(member, lambda own: own.leader(LOCK))
+            if found != holder:
+                raise AssertionError(f"a lock's holder is {holder}, but n{member} has {found}")
+
+    def _compare(self, place: str, state: S) -> None:
+        if (path := difference(state, self._plain.state)) is not None:
+            raise AssertionError(
+                f"{place} differs from a plain object on which each call has run once, in "
+                f"{self.kind.__name__}{path}"
+            )
+
     @property
     def state(self) -> S:
         """A copy of the replicated object that reflects every call made so far."""
-        return self.simulation.read(lambda state: state)
+        if self._has_cluster:
+            return self._cluster.read(lambda state: state)
+        state: S = with_deep_stack(deepcopy, self._plain.state)
+        return state
 
     def _recover(self) -> None:
-        self.simulation.heal()
+        self._cluster.heal()
         for member in MEMBERS:
-            self.simulation.start(member)
+            self._cluster.start(member)
 
+    @precondition(lambda self: self._has_cluster)
     @rule(member=st.sampled_from(MEMBERS), how=st.sampled_from(["crash", "partition"]))
     def inject_fault(self, member: int, how: str) -> None:
         """End the previous fault, and then crash a member or partition it off."""
         self._recover()
-        getattr(self.simulation, how)(member)
+        getattr(self._cluster, how)(member)
 
+    @precondition(lambda self: self._has_cluster)
     @rule(after_ms=st.integers(0, 10))
     def crash_leader_in_next_call(self, after_ms: int) -> None:
         """Have the leader crash this long after the next call has begun."""
-        self._crashes_after_ms = after_ms
+        self._crashes_after_ms = [after_ms]
+
+    @precondition(lambda self: self._has_cluster)
+    @rule()
+    def crash_leaders_in_next_calls(self) -> None:
+        """Have a leader crash in several calls, about when it has replicated but not answered."""
+        self._crashes_after_ms = [3, 4, 2, 5, 3, 4]
+
+    @precondition(lambda self: self._has_cluster and self._is_predictable)
+    @rule(member=st.sampled_from(MEMBERS))
+    def take_lock(self, member: int) -> None:
+        """Ask for a lock that is never released, so that only the first request may enter."""
+        self._recover()
+
+        async def hold(own: Replicated[S], entered: asyncio.Future[bool]) -> None:
+            timeout_s = None if self._holder is None else 1
+            with suppress(TimeoutError):
+                async with own.election(LOCK, str(member), ttl_s=DAY_S, timeout_s=timeout_s):
+                    entered.set_result(True)
+                    await asyncio.Event().wait()
+            entered.set_result(False)
+
+        def enter(own: Replicated[S]) -> asyncio.Future[bool]:
+            entered = asyncio.get_running_loop().create_future()
+            self._holding.append(asyncio.create_task(hold(own, entered)))
+            return entered
+
+        if self._cluster.run(member, enter):
+            if self._holder is not None:
+                raise AssertionError(f"n{member} has entered a lock that n{self._holder} holds")
+            self._holder = member
 
     @rule(seconds=st.sampled_from([0.1, 1, 5]))
     def let_time_pass(self, seconds: float) -> None:
         """Advance the simulated time."""
-        self.simulation.wait(seconds)
+        self._plain.time_ms += int(1000 * seconds)
+        if self._has_cluster:
+            self._cluster.wait(seconds)
 
     def call(self, method: Callable[..., Any], /, *args: Any, **named: Any) -> Any:
         """Call a command, during a crash of the leader if one is due."""
@@ -177,8 +247,28 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         return result
 
     def _call(self, method: Callable[..., Any], args: tuple[Any, ...], named: Any) -> Any:
-        simulation = self.simulation
-        after_ms, self._crashes_after_ms = self._crashes_after_ms, None
+        on_plain = partial(self._plain.call, method, args, named)
+        if not self._has_cluster:
+            self._plain.time_ms += 1
+            return on_plain()
+        outcome = _outcome_of(partial(self._call_in_cluster, method, args, named))
+        if self._is_predictable:
+            self._plain.time_ms = self._cluster._last_call_ms()
+            expected = _outcome_of(on_plain)
+            self._compare("the cluster", self.state)
+            if type(outcome) is not type(expected) or not (
+                isinstance(outcome, Exception) or difference(outcome, expected) is None
+            ):
+                raise AssertionError(f"the cluster gave {outcome!r}, a plain object {expected!r}")
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
+
+    def _call_in_cluster(
+        self, method: Callable[..., Any], args: tuple[Any, ...], named: Any
+    ) -> Any:
+        simulation = self._cluster
+        after_ms = self._crashes_after_ms.pop(0) if self._crashes_after_ms else None
         if after_ms is not None or not simulation.members_with(method):
             self._recover()
         if after_ms is not None:
@@ -190,12 +280,19 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
                 return simulation.result(task)
         return simulation.call(method, *args, **named)
 
-    def _remember(self, codec: Codec, value: Any) -> None:
-        if isinstance(codec, OneOf):
-            codec, _ = codec.choose(value)
-        self._seen.setdefault(codec.hint, []).append(value)
-        for key, part in codec.parts(value):
-            self._remember(codec.children()[key], part)
+
+def _outcome_of(call: Callable[[], object]) -> object:
+    """Return the result of a command or its own exception, and raise any other."""
+    try:
+        return call()
+    except Exception as error:
+        if not _is_of_command(error):
+            raise
+        return error
+
+
+def _is_of_command(error: Exception) -> bool:
+    return any(NOTE in note for note in getattr(error, "__notes__", ()))
 
 
 Machine = ObjectStateMachine[Any]
@@ -220,20 +317,21 @@ def state_machine(
 
 
 def _configure_test_case(machine: type[Machine]) -> None:
-    """Give ``TestCase`` its settings, and make it fail if a command never succeeds."""
+    """Give ``TestCase`` its settings and its two phases; it fails if a command never succeeds."""
     case: Any = machine.TestCase
-    run_once = case.runTest
+    run_on_cluster = case.runTest
 
-    def run_until_covered(self: Any) -> None:
-        coverage = machine._reset_coverage()
+    def run(self: Any) -> None:
+        plain: Any = type(machine.__name__, (machine,), {"_has_cluster": False})
+        coverage = plain._coverage = machine._reset_coverage()
         coverage.is_checked_in_teardown = False
-        run_once(self)
-        while coverage.untested and self.settings.max_examples < MOST_EXAMPLES:
-            self.settings = settings(self.settings, max_examples=2 * self.settings.max_examples)
-            run_once(self)
+        many = settings(self.settings, max_examples=PLAIN_EXAMPLES * self.settings.max_examples)
+        with suppress(Unsatisfiable):  # every example needs the simulation
+            run_state_machine_as_test(plain, settings=many)
+        run_on_cluster(self)
         coverage.check()
 
-    case.runTest = wraps(run_once)(run_until_covered)
+    case.runTest = wraps(run_on_cluster)(run)
     case.settings = settings(
         max_examples=EXAMPLES,
         stateful_step_count=20,
@@ -265,13 +363,18 @@ def _deploy_rule(upgrade: type) -> Any:
     @rule(upgraded=st.sampled_from([*MEMBERS, 0]))
     def deploy_versions(self: Machine, upgraded: int) -> None:
         """Upgrade members, or roll them back, which is possible until all are upgraded."""
+        if not self._has_cluster:
+            self._plain.upgrade(upgrade)
+            self._upgraded = len(MEMBERS)
+            return
+        self._is_predictable = False
         self._recover()
         for member in MEMBERS:
             if (member <= upgraded) != (member <= self._upgraded):
-                self.simulation.stop(member)
-                self.simulation.start(member, upgrade if member <= upgraded else self.kind)
-                self.simulation.run(member, lambda own: own.read(lambda _: None))
-                self.simulation.wait(2)  # for its announcement and a checksum
+                self._cluster.stop(member)
+                self._cluster.start(member, upgrade if member <= upgraded else self.kind)
+                self._cluster.run(member, lambda own: own.read(lambda _: None))
+                self._cluster.wait(2)  # for its announcement and a checksum
         self._upgraded = upgraded
 
     return deploy_versions
@@ -280,7 +383,9 @@ def _deploy_rule(upgrade: type) -> Any:
 def _add_command_rules(
     machine: type[Machine], versions: list[type], given: Mapping[str, Strategy], raises: Raises
 ) -> None:
-    commands = [(n, c) for n, kind in enumerate(versions) for c in Schema(kind).commands.values()]
+    commands = [
+        (n, c) for n, kind in enumerate(versions) for c in schema_of(kind).commands.values()
+    ]
     known = {name for _, c in commands for p in c.parameters for name in (p, f"{c.name}.{p}")}
     if unknown := sorted(given.keys() - known):
         raise ValueError(f"no command of {versions[0].__name__} has the parameter {unknown[0]!r}")
@@ -290,7 +395,7 @@ def _add_command_rules(
         run = _caller_of(getattr(versions[version], command.name), command, raises)
         run.__name__ = f"call_{name}" if hasattr(machine, name) else name
         strategies = [
-            given.get(f"{command.name}.{parameter}", given.get(parameter, _strategy(codec)))
+            given.get(f"{command.name}.{parameter}", given.get(parameter, strategy_for(codec)))
             for parameter, codec in zip(command.parameters, command.arguments.items, strict=True)
         ]
         is_running = _runs_second_version if version else _runs_first_version
@@ -312,7 +417,7 @@ def _caller_of(method: Callable[..., Any], command: Command, raises: Raises) -> 
         try:
             result = self.call(method, *args[:positional], **named)
         except Exception as error:
-            if any(NOTE in note for note in getattr(error, "__notes__", ())):
+            if _is_of_command(error):
                 is_expected = isinstance(error, raises)
             else:  # a call that uses something new is refused while the versions are mixed
                 is_expected = isinstance(error, Unavailable) and 0 < self._upgraded < len(MEMBERS)
@@ -320,59 +425,9 @@ def _caller_of(method: Callable[..., Any], command: Command, raises: Raises) -> 
                 raise
         else:
             for codec, value in zip(command.arguments.items, args, strict=True):
-                self._remember(codec, value)
+                remember(self._seen, codec, value)
             with suppress(Refused):  # it may be of the other version
                 command.result.encode(result)
-                self._remember(command.result, result)
+                remember(self._seen, command.result, result)
 
     return run
-
-
-# --- Arguments ----------------------------------------------------------------------------------
-
-
-@cache
-def _strategy(codec: Codec) -> Strategy:
-    """Return a strategy for small values of a type, and for those that earlier calls have had."""
-    fresh = st.deferred(lambda: _fresh(codec))  # a dataclass may contain itself
-
-    @st.composite
-    def values(draw: st.DrawFn) -> Any:
-        seen = draw(st.runner())._seen.get(codec.hint)
-        age, value = draw(st.sampled_from(AGES)), draw(fresh)
-        return seen[-1 - age % len(seen)] if seen and age is not None else value
-
-    return values()
-
-
-def _fresh(codec: Codec) -> Strategy:
-    inner = {key: _strategy(child) for key, child in codec.children().items()}
-    match codec:
-        case Anything():
-            return st.sampled_from(POOLS[int] + POOLS[str])
-        case OneOf():
-            return st.one_of(*(inner[name] for name in sorted(inner, key="None".__ne__)))
-        case Choice():
-            return st.sampled_from(codec.values)
-        case Array():
-            return st.lists(inner["item"], max_size=3).map(codec.classes[0])
-        case Dictionary():
-            return st.dictionaries(inner["key"], inner["item"], max_size=3)
-        case Row():
-            return st.tuples(*inner.values()).map(getattr(codec.classes[0], "_make", tuple))
-        case FixedKeys():
-            required = {key: inner.pop(key) for key in codec.required}
-            return st.fixed_dictionaries(required, optional=inner)
-        case Record():
-            given = {f.name: inner[f.name] for f in fields(codec.classes[0]) if f.init}
-            built = st.fixed_dictionaries(given).map(partial(_construct, codec.classes[0]))
-            return built.filter(lambda value: value is not None)
-    return st.sampled_from(POOLS[codec.hint]) if codec.hint in POOLS else st.from_type(codec.hint)
-
-
-def _construct(kind: type, values: dict[str, Any]) -> object:
-    """Return an instance of a dataclass, or ``None`` if its own validation rejects the values."""
-    try:
-        return kind(**deepcopy(values))
-    except ValueError:
-        return None

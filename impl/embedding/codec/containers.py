@@ -3,31 +3,41 @@
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec.msgpack import Ext
 
 from impl.embedding.codec.base import ARRAYS, Codec, Key, Packing, Refused, Unreadable
-
-UNHASHABLE = frozenset({list, dict})
-"""The plain forms that need ``_hashable`` as the key of a map."""
+from impl.embedding.codec.scalars import SCALARS
 
 
-class Array(Codec):
+class Container(Codec):
+    """A list, a dict or a tuple, for which a value of a subclass may stand."""
+
+    def cast(self, value: Any) -> Any:
+        if (kind := self.classes[0]) is dict:
+            return dict(value.items())
+        base = list if kind is list else tuple
+        return base(value) if isinstance(value, base) else super().cast(value)
+
+    def checked(self, value: Any, packing: Packing) -> Any:
+        """Return a value as a built-in container, if it fits apart from its items."""
+        return value if type(value) in self.classes else self.convert(value, packing)
+
+
+class Array(Container):
     """Any number of items of one type, as in ``list[T]`` and ``tuple[T, ...]``."""
 
-    wire = ARRAYS
+    wire: tuple[type, ...] = ARRAYS
 
     def __init__(self, hint: Any, kind: type, item: Codec) -> None:
         self.hint, self.kind, self.classes = hint, kind.__name__, (kind,)
         self.name = f"{self.kind}[{item.name}{', ...' if kind is tuple else ''}]"
-        self.item = item
+        self.item, self.children = item, {"item": item}
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        if type(value) not in self.classes:
-            raise self.wrong_class(value)
-        packing.enter(len(value), levels)
+        packing.enter(len(value := self.checked(value, packing)), levels)
         pack, plain = self.item.pack, []
         try:
             for item in value:
@@ -41,14 +51,11 @@ class Array(Codec):
             raise self.unreadable(plain)
         return self.classes[0]([self.item.unpack(item) for item in plain])
 
-    def children(self) -> Mapping[str, Codec]:
-        return {"item": self.item}
-
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
         return (("item", item) for item in value)
 
 
-class Dictionary(Codec):
+class Dictionary(Container):
     """A ``dict[K, V]``."""
 
     kind = "dict"
@@ -56,19 +63,15 @@ class Dictionary(Codec):
 
     def __init__(self, hint: Any, key: Codec, item: Codec) -> None:
         self.hint, self.name = hint, f"dict[{key.name}, {item.name}]"
-        self.key, self.item = key, item
+        self.key, self.item, self.children = key, item, {"key": key, "item": item}
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        if type(value) is not dict:
-            raise self.wrong_class(value)
-        packing.enter(len(value), levels)
-        pack_key, pack_item, plain = self.key.pack, self.item.pack, {}
+        packing.enter(len(value := self.checked(value, packing)), levels)
+        plain = {}
         try:
             for key, item in value.items():
-                name = pack_key(key, packing, levels - 1)
-                if type(name) in UNHASHABLE:
-                    name = _hashable(name)
-                plain[name] = pack_item(item, packing, levels - 1)
+                name = _hashable(self.key.pack(key, packing, levels - 1))
+                plain[name] = self.item.pack(item, packing, levels - 1)
         except Refused as error:
             raise error.inside(f"[{reprlib.repr(key)}]") from None
         return plain
@@ -80,9 +83,6 @@ class Dictionary(Codec):
             self.key.unpack(key.plain if type(key) is Key else key): self.item.unpack(item)
             for key, item in plain.items()
         }
-
-    def children(self) -> Mapping[str, Codec]:
-        return {"key": self.key, "item": self.item}
 
     def parts(self, value: Any) -> Iterator[tuple[str, Any]]:
         for key, item in value.items():
@@ -96,61 +96,56 @@ def _hashable(plain: Any) -> Any:
     return Key(plain) if type(plain) in (dict, Ext) else plain
 
 
-class Row(Codec):
+class Row(Container):
     """Items with a type each: a ``tuple[A, B]``, a named tuple, or the arguments of a call."""
 
     wire = ARRAYS
 
-    def __init__(self, hint: Any, kind: Any, name: str) -> None:
+    def __init__(self, hint: Any, kind: type, name: str) -> None:
         self.hint, self.name, self.classes = hint, name, (kind,)
         self.kind = "row" if kind is tuple else "named row"
-        self._class = kind
 
-    def define(self, items: Mapping[str, Codec], least: int) -> None:
-        """Set the items, by their step in a path. A value has at least the first ``least``."""
+    def define(self, items: Mapping[str, Codec], defaults: Sequence[object] = ()) -> None:
+        """Set the items, by their step in a path, and the defaults of the last ones."""
         self.steps, self.items = list(items), list(items.values())
-        self.required = tuple(map(str, range(least)))
-        self._lengths = frozenset(range(least, len(items) + 1))
+        self.children = {str(at): codec for at, codec in enumerate(self.items)}
+        names = enumerate(step.lstrip(".") for step in items)
+        self.stored_as = {name: f"item {at}" for at, name in names if name.isidentifier()}
+        self.required = tuple(self.children)[: len(items) - len(defaults)]
+        self.defaults = {str(at): each for at, each in enumerate(defaults, len(self.required))}
 
-    def check(self, value: Any) -> None:
-        """Raise ``Refused`` unless a value fits, apart from its items."""
-        if type(value) is not self._class:
-            raise self.wrong_class(value)
-        if len(value) not in self._lengths:
-            raise Refused(f"it has {len(value)} items; give {len(self.items)}")
-        if self._class is not tuple and getattr(value, "__dict__", None):
+    def checked(self, value: Any, packing: Packing) -> Any:
+        if isinstance(value, tuple) and getattr(value, "__dict__", None):
             raise Refused("its attributes would be lost; use a dataclass")
+        value = super().checked(value, packing)
+        least = len(self.required if self.kind == "row" else self.items)
+        if not least <= len(value) <= len(self.items):
+            raise Refused(f"it has {len(value)} items; give {len(self.items)}")
+        return value
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        self.check(value)
-        packing.enter(len(value), levels)
-        codecs, plain = self.items, []
+        packing.enter(len(value := self.checked(value, packing)), levels)
+        plain = []
         try:
             for at, item in enumerate(value):
-                plain.append(codecs[at].pack(item, packing, levels - 1))
+                plain.append(self.items[at].pack(item, packing, levels - 1))
         except Refused as error:
             raise error.inside(self.steps[at]) from None
         return plain
 
     def unpack(self, plain: Any) -> Any:
-        if type(plain) not in ARRAYS or len(plain) not in self._lengths:
+        if type(plain) not in ARRAYS or not len(self.required) <= len(plain) <= len(self.items):
             raise self.unreadable(plain)
-        items = []
-        for at, item in enumerate(plain):
-            items.append(self.items[at].unpack(item))
-        if (kind := self._class) is tuple:
-            return tuple(items)
-        items += [kind._field_defaults[name] for name in kind._fields[len(items) :]]
-        return tuple.__new__(kind, items)
-
-    def children(self) -> Mapping[str, Codec]:
-        return {str(at): codec for at, codec in enumerate(self.items)}
+        items = [self.items[at].unpack(item) for at, item in enumerate(plain)]
+        if self.kind == "named row":
+            items += [self.defaults[str(at)] for at in range(len(items), len(self.items))]
+        return tuple.__new__(self.classes[0], items)
 
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
-        return ((str(at), item) for at, item in enumerate(value))
+        return zip(self.children, value, strict=False)
 
 
-class FixedKeys(Codec):
+class FixedKeys(Container):
     """A ``TypedDict``."""
 
     kind = "typed dict"
@@ -158,18 +153,15 @@ class FixedKeys(Codec):
 
     def __init__(self, hint: Any, name: str) -> None:
         self.hint, self.name = hint, name
-        self.fields: dict[str, Codec] = {}
 
-    def check(self, value: Any) -> None:
-        """Raise ``Refused`` unless a value fits, apart from its items."""
-        if type(value) is not dict:
-            raise self.wrong_class(value)
-        if problem := self._wrong_key(value):
+    def checked(self, value: Any, packing: Packing) -> Any:
+        if problem := self._wrong_key(value := super().checked(value, packing)):
             raise Refused(f"{problem}; change the value or the annotation")
+        return {SCALARS[str].pack(key, packing, 1): item for key, item in value.items()}
 
     def _wrong_key(self, keys: Mapping[Any, object]) -> str:
         for key in keys:
-            if type(key) is not str or key not in self.fields:
+            if key not in self.children:
                 return f"{self.name} has no key {key!r}"
         for key in self.required:
             if key not in keys:
@@ -177,12 +169,10 @@ class FixedKeys(Codec):
         return ""
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        self.check(value)
-        packing.enter(len(value), levels)
-        plain = {}
+        packing.enter(len(plain := self.checked(value, packing)), levels)
         try:
-            for key, item in value.items():
-                plain[key] = self.fields[key].pack(item, packing, levels - 1)
+            for key, item in plain.items():
+                plain[key] = self.children[key].pack(item, packing, levels - 1)
         except Refused as error:
             raise error.inside(f"[{key!r}]") from None
         return plain
@@ -192,10 +182,7 @@ class FixedKeys(Codec):
             raise self.unreadable(plain)
         if problem := self._wrong_key(plain):
             raise Unreadable(problem)
-        return {key: self.fields[key].unpack(item) for key, item in plain.items()}
-
-    def children(self) -> Mapping[str, Codec]:
-        return self.fields
+        return {key: self.children[key].unpack(item) for key, item in plain.items()}
 
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
         return list(value.items())

@@ -12,9 +12,8 @@ from zlib import crc32
 import msgspec
 
 from impl.embedding.codec.base import Codec, Packing, Refused, Unreadable, serialize
+from impl.embedding.codec.comparison import is_identical
 from impl.embedding.codec.records import MARKS, Record, mismatch
-from impl.embedding.codec.recursion import MAX_DEPTH
-from impl.embedding.codec.scalars import Choice, Enumeration
 from impl.embedding.codec.unions import Anything, OneOf
 
 
@@ -28,9 +27,13 @@ class Node(msgspec.Struct, omit_defaults=True):
     children: dict[str, int] = {}
     """Positions in the description."""
     values: list[str] | None = None
-    """The ``repr`` of each plain value of an enum or a literal."""
-    defaults: int = 0
-    """A checksum of the defaults of a dataclass."""
+    stored_as: dict[str, str] = {}
+    constants: dict[str, int] = {}
+    """The children with a constant default, each with its checksum; 0 if that is not known."""
+    bases: list[str] = []
+    tagged: list[str] = []
+    accepted: list[str] = []
+    """For the replicated object, its ``ACCEPT_CHANGES``."""
 
 
 Description = list[Node]
@@ -42,25 +45,46 @@ def describe(root: Codec) -> Description:
     codecs, nodes = [root], []
     for codec in codecs:  # the list grows meanwhile
         node = Node(codec.kind, codec.name, [kind.__name__ for kind in codec.wire], codec.required)
-        for key, child in codec.children().items():
+        for key, child in codec.children.items():
             if child not in codecs:
                 codecs.append(child)
             node.children[key] = codecs.index(child)
-        if isinstance(codec, Enumeration):
-            node.values = sorted(map(repr, codec.members))
-        elif isinstance(codec, Choice):
-            node.values = sorted(repr(_plain(codec, value)) for value in codec.values)
-        elif isinstance(codec, Record):
-            for name, default in codec.defaults.items():
-                with suppress(Refused):
-                    node.defaults = crc32(codec.fields[name].encode(default), node.defaults)
+        node.constants = {key: _checksum_of_default(codec, key) for key in codec.defaults}
+        node.values, node.stored_as = codec.values, dict(codec.stored_as)
+        node.bases, node.tagged = list(codec.bases), list(codec.tagged)
         nodes.append(node)
     return nodes
 
 
+def _checksum_of_default(owner: Codec, key: str) -> int:
+    """Return the checksum of a default. A factory's is left out: it may depend on the caller."""
+    codec, default = owner.children[key], owner.defaults[key]
+    with suppress(Refused):
+        if not (isinstance(owner, Record) and key in owner.factories):
+            codec.encode(default)
+            return crc32(serialize(_outline(codec, default)))
+    return 0
+
+
+def _outline(codec: Codec, value: Any) -> object:
+    """Return a form of a value that stays the same if its type gains a field or an alternative."""
+    if isinstance(codec, OneOf):
+        codec, _ = codec.choose(value)
+    if not codec.children:
+        return codec.encode(value, Packing(for_checksum=True))
+    parts = [
+        (key, _outline(codec.children[key], part))
+        for key, part in codec.parts(value)
+        if not is_identical(part, codec.defaults.get(key, ...))
+    ]
+    return sorted(parts) if isinstance(codec, Record) else parts
+
+
 def layout_of(codec: Codec) -> int:
     """Return a number that two versions of a type share if their checksums can be compared."""
-    return crc32(serialize([(node.kind, node.children) for node in describe(codec)]))
+    shape = [(node.kind, node.children) for node in describe(codec)]
+    has_zones = any(kind in ("datetime", "time", "any") for kind, _ in shape)
+    return crc32(serialize(shape), has_zones)  # the checksums of release 0.5 include zones
 
 
 def check_readable(codec: Codec, value: Any, reader: Description, at: int = 0) -> None:
@@ -79,10 +103,9 @@ def check_readable(codec: Codec, value: Any, reader: Description, at: int = 0) -
         raise Unreadable(f"{node.name} is not a union with {codec.name}")
     if problem := _problem(node, codec, value):
         raise Unreadable(problem)
-    children = codec.children()
     for key, part in codec.parts(value):
         if key in node.children:
-            check_readable(children[key], part, reader, node.children[key])
+            check_readable(codec.children[key], part, reader, node.children[key])
 
 
 def _is_chosen(node: Node, codec: Codec, value: Any, is_tagged: bool) -> bool:
@@ -90,7 +113,7 @@ def _is_chosen(node: Node, codec: Codec, value: Any, is_tagged: bool) -> bool:
     if is_tagged:
         return node.name == codec.name
     if node.kind == codec.kind == Record.kind:
-        return not _problem(node, codec, value)
+        return codec.name not in node.bases and not _problem(node, codec, value)
     wire = (*codec.wire, int) if type(value) is int else codec.wire
     return any(kind.__name__ in node.wire for kind in wire)
 
@@ -100,17 +123,13 @@ def _problem(node: Node, codec: Codec, value: Any) -> str:
     if node.kind != codec.kind:
         return f"{node.name} cannot hold this {codec.name}"
     if isinstance(codec, Record):
-        outline = {**dict.fromkeys(codec.fields), MARKS: codec.marks(value)}
+        outline = {**dict.fromkeys(codec.children), MARKS: codec.marks(value)}
         return mismatch(outline, node.name, node.children, node.required)
     if node.values is not None:
-        plain = _plain(codec, value)
+        plain = codec.pack(value, Packing(), 0)
         is_mix = node.kind == "flag" and not plain & ~reduce(or_, map(int, node.values), 0)
         if repr(plain) not in node.values and not is_mix:
             return f"{node.name} lacks {reprlib.repr(value)}"
     if not set(node.required) <= {key for key, _ in codec.parts(value)} <= node.children.keys():
         return f"{node.name} has other items"
     return ""
-
-
-def _plain(codec: Codec, value: Any) -> Any:
-    return codec.pack(value, Packing(), MAX_DEPTH)

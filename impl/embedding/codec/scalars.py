@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from enum import Enum, Flag
+from functools import cache
 from types import NoneType
 from typing import Any, Literal
 from uuid import UUID
@@ -15,24 +16,40 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from impl.embedding.codec.base import Codec, Packing, Refused, Unreadable
+from impl.embedding.codec.base import Codec, Packing, Refused, Unreadable, serialize
 
 MIN_INT, MAX_INT = -(2**63), 2**64 - 1
 MINUTE, MICROSECOND = timedelta(minutes=1), timedelta(microseconds=1)
+CASTS: dict[type, Callable[[Any], Any]] = {
+    int: int.__int__,
+    float: lambda value: int.__int__(value) if isinstance(value, int) else float.__float__(value),
+    str: str.__str__,
+    bytes: lambda value: bytes(memoryview(value)),
+    bytearray: lambda value: bytearray(memoryview(value)),
+    Decimal: lambda value: Decimal(str(value) if isinstance(value, float) else value),
+    UUID: lambda value: UUID(int=value.int),
+    date: lambda value: date(value.year, value.month, value.day),
+    time: lambda value: datetime.combine(date.min, value).timetz(),
+    datetime: lambda value: datetime.combine(value, datetime.timetz(value)),
+    timedelta: lambda value: timedelta(value.days, value.seconds, value.microseconds),
+}
+"""How a value of another class, such as a subclass, becomes one of exactly this class."""
+_decoder = cache(msgspec.msgpack.Decoder)
 
 
 class Scalar(Codec):
-    """A class whose values msgspec writes exactly, as values of the class ``wire``."""
+    """A class whose values msgspec writes exactly, as values of the classes ``wire``."""
 
-    def __init__(self, kind: type, wire: type | None = None) -> None:
+    def __init__(self, kind: type, wire: tuple[type, ...] | None = None) -> None:
         self.hint = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
-        self.classes, self.wire = (kind,), (wire or kind,)
+        self.classes, self.wire = (kind,), (kind,) if wire is None else wire
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        if type(value) is not self.hint:
-            raise self.wrong_class(value)
-        return value
+        return value if type(value) is self.hint else self.convert(value, packing)
+
+    def cast(self, value: Any) -> Any:
+        return CASTS[self.hint](value)
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) is self.hint:
@@ -40,7 +57,7 @@ class Scalar(Codec):
         if type(plain) not in self.wire:
             raise self.unreadable(plain)
         try:
-            return msgspec.convert(plain, self.hint)
+            return _decoder(self.hint).decode(serialize(plain))
         except msgspec.ValidationError:
             raise self.unreadable(plain) from None
 
@@ -50,7 +67,7 @@ class Integer(Scalar):
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not int:
-            raise self.wrong_class(value)
+            value = self.convert(value, packing)
         if not MIN_INT <= value <= MAX_INT:
             raise Refused("the int has more than 64 bits; use a Decimal")
         return value
@@ -60,11 +77,10 @@ class Float(Scalar):
     """A float, or an int in its place, as type checkers allow."""
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        if type(value) is float:
-            return value
-        if type(value) is not int:
-            raise self.wrong_class(value)
-        SCALARS[int].pack(value, packing, levels)
+        if type(value) not in (float, int):
+            value = self.convert(value, packing)
+        if type(value) is int:
+            SCALARS[int].pack(value, packing, levels)
         return float(value) if packing.for_checksum else value  # format 1 has restored 0 as 0.0
 
     def unpack(self, plain: Any) -> Any:
@@ -78,7 +94,7 @@ class Text(Scalar):
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not str:
-            raise self.wrong_class(value)
+            value = self.convert(value, packing)
         if not value.isascii():
             try:
                 value.encode()
@@ -91,25 +107,30 @@ class Moment(Scalar):
     """A ``datetime`` or a ``time``, with its zone.
 
     A datetime in UTC is a MessagePack timestamp. Other values are in RFC 3339 if that can express
-    them, and are otherwise ``LOCAL|FOLD``, ``LOCAL|FOLD|ZONE`` or ``LOCAL|FOLD|OFFSET|NAME``.
+    them, and are otherwise ``LOCAL|FOLD``, ``LOCAL|FOLD|ZONE`` or ``LOCAL|FOLD|OFFSET|NAME``. A
+    zone of another library is converted to the offset that it has at that moment.
     """
-
-    def __init__(self, kind: type) -> None:
-        super().__init__(kind)
-        self.wire = (str, datetime) if kind is datetime else (str,)
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
-            raise self.wrong_class(value)
-        zone = value.tzinfo
-        if not value.fold:
-            if zone is None or zone is UTC:
+            value = self.convert(value, packing)
+        if not value.fold and (value.tzinfo is None or value.tzinfo is UTC):
+            return value
+        if is_foreign := _words_of(value.tzinfo) is None:
+            packing.converted |= {type(value.tzinfo)}
+        if is_foreign or packing.for_checksum or packing.for_format_1:
+            offset = value.utcoffset()
+            value = value.replace(tzinfo=None if offset is None else timezone(offset), fold=0)
+            if not offset:
                 return value
-            if type(zone) is timezone and not (_name_of(zone) or value.utcoffset() % MINUTE):
-                return value.isoformat()
-        packing.needs_format_2 = True
-        local = value.replace(tzinfo=None).isoformat()
-        return "|".join([local, str(value.fold), *_words_of(zone)])
+        if packing.for_checksum and self.hint is datetime:
+            with suppress(OverflowError):
+                return value.astimezone(UTC)  # as format 1 has restored it
+        words = _words_of(value.tzinfo) or []
+        if words[1:] == [""] and not (value.fold or value.utcoffset() % MINUTE):  # a bare offset
+            return value.isoformat()
+        packing.use_format_2()
+        return "|".join([value.replace(tzinfo=None).isoformat(), str(value.fold), *words])
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) is not str or "|" not in plain:
@@ -118,22 +139,19 @@ class Moment(Scalar):
         return super().unpack(local).replace(fold=int(fold), tzinfo=_zone_of(words))
 
 
-def _name_of(zone: timezone) -> str:
-    """Return ``=`` and the name that a fixed offset was given; nothing if it was given none."""
-    is_named = repr(zone) != repr(timezone(zone.utcoffset(None)))
-    return f"={zone.tzname(None)}" if is_named else ""
-
-
-def _words_of(zone: tzinfo | None) -> list[str]:
+def _words_of(zone: tzinfo | None) -> list[str] | None:
+    """Return the encoding of a zone, if it has one."""
     if zone is None:
         return []
     if type(zone) is timezone:
-        return [str(zone.utcoffset(None) // MICROSECOND), _name_of(zone)]
+        offset = zone.utcoffset(None)
+        is_named = repr(zone) != repr(timezone(offset))
+        return [str(offset // MICROSECOND), f"={zone.tzname(None)}" if is_named else ""]
     if type(zone) is ZoneInfo and zone.key:
         with suppress(Unreadable):
             if repr(_zone_of([zone.key])) == repr(zone):  # it was not read from some other file
                 return [zone.key]
-    raise Refused(f"the time zone {zone!r} has no encoding; use ZoneInfo(key) or datetime.timezone")
+    return None
 
 
 def _zone_of(words: list[str]) -> tzinfo | None:
@@ -151,6 +169,16 @@ def _zone_of(words: list[str]) -> tzinfo | None:
             return None
 
 
+class Unset(Scalar):
+    """``msgspec.UNSET``. It has no plain form of its own, so a union always tags it."""
+
+    def pack(self, value: Any, packing: Packing, levels: int) -> None:
+        super().pack(value, packing, levels)
+
+    def unpack(self, plain: Any) -> Any:
+        return msgspec.UNSET
+
+
 SCALARS: dict[type, Codec] = {
     codec.hint: codec
     for codec in (
@@ -160,13 +188,11 @@ SCALARS: dict[type, Codec] = {
         Float(float),
         Text(str),
         Scalar(bytes),
-        Scalar(bytearray, bytes),
-        Scalar(Decimal, str),
-        Scalar(UUID, str),
-        Scalar(date, str),
-        Scalar(timedelta, str),
-        Moment(datetime),
-        Moment(time),
+        Scalar(bytearray, (bytes,)),
+        *(Scalar(kind, (str,)) for kind in (Decimal, UUID, date, timedelta)),
+        Moment(datetime, (str, datetime)),
+        Moment(time, (str,)),
+        Unset(msgspec.UnsetType, ()),
     )
 }
 
@@ -181,46 +207,63 @@ class Enumeration(Codec):
         self._is_by_name = classes not in ({int}, {str})
         self._scalar = SCALARS[str if self._is_by_name else classes.pop()]
         self.wire = self._scalar.wire
-        self.is_flag = issubclass(kind, Flag)
-        self.kind = "flag" if self.is_flag else "enum by name" if self._is_by_name else "enum"
-        self.members = {m._name_ if self._is_by_name else m._value_: m for m in members}
+        is_flag = issubclass(kind, Flag)
+        self.kind = "flag" if is_flag else "enum by name" if self._is_by_name else "enum"
+        self.members = {self._plain(member): member for member in members}
+        self.stored_as = {name: repr(self._plain(m)) for name, m in kind.__members__.items()}
+        self.values = sorted(map(repr, self.members))
+
+    def _plain(self, member: Enum) -> Any:
+        return member._name_ if self._is_by_name else member._value_
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
-            raise self.wrong_class(value)
+            value = self.convert(value, packing)
         if self._is_by_name:
-            packing.needs_format_2 = True
-        plain = value._name_ if self._is_by_name else value._value_
-        if plain not in self.members and not self.is_flag:
+            packing.use_format_2()
+        if (plain := self._plain(value)) not in self.members and self._undeclared(plain) != value:
             raise Refused(f"{value!r} is not declared in {self.name}; add it")
         return self._scalar.pack(plain, packing, levels)
+
+    def cast(self, value: Any) -> Any:
+        return self.hint(value)
 
     def unpack(self, plain: Any) -> Any:
         if type(plain) in self.wire:
             if plain in self.members:
                 return self.members[plain]
-            with suppress(ValueError):
-                if self.is_flag and getattr(self.hint(plain), "value", None) == plain:
-                    return self.hint(plain)
+            if (member := self._undeclared(plain)) is not None:
+                return member
         raise self.unreadable(plain)
+
+    def _undeclared(self, plain: Any) -> Any:
+        """Return a combination of flags, or a member that ``_missing_`` makes, with this value."""
+        with suppress(ValueError):
+            if getattr(member := self.hint(plain), "value", None) == plain:
+                return member
+        return None
 
 
 class Choice(Codec):
     """The values of a ``Literal`` that have one class."""
 
     def __init__(self, inner: Codec, values: Sequence[Any]) -> None:
-        self._inner, self.values = inner, values
+        self._inner, self.choices = inner, values
         self.hint = Literal[tuple(values)]
         self.name, self.kind = inner.name, inner.kind
         self.classes, self.wire = inner.classes, inner.wire
+        self.values = sorted(repr(inner.pack(value, Packing(), 0)) for value in values)
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         plain = self._inner.pack(value, packing, levels)
-        if value not in self.values:
-            raise Refused(f"{reprlib.repr(value)} is not in the Literal; use one of {self.values}")
+        if value not in self.choices:
+            raise Refused(f"{reprlib.repr(value)} is not in the Literal; use one of {self.choices}")
         return plain
 
+    def cast(self, value: Any) -> Any:
+        return self._inner.cast(value)
+
     def unpack(self, plain: Any) -> Any:
-        if (value := self._inner.unpack(plain)) not in self.values:
+        if (value := self._inner.unpack(plain)) not in self.choices:
             raise Unreadable(f"the Literal lacks {reprlib.repr(value)}")
         return value

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict, defaultdict
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Sequence
 from dataclasses import field, fields, is_dataclass, make_dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
@@ -61,6 +62,7 @@ ILL_TYPED = [
     *(True, 1, 1.0, "red", "\ud800", 2**64, Decimal(1), Colour.red, Level.LOW, date.min, None),
     *((), (1,), [], {}, {"a": 1}, {1}, OrderedDict(), defaultdict(int), bytearray(), object()),
     *(datetime.min, time(tzinfo=OwnZone()), type("Name", (str,), {})("red")),
+    *(Counter("a"), datetime(2026, 1, 1, tzinfo=OwnZone()), type("Items", (list,), {})(), 0.5),
 ]
 DATACLASS_STYLES = [
     (False, None),
@@ -84,7 +86,7 @@ def types(draw, depth=3, is_hashable=False, is_well_typed=True):
 @st.composite
 def _types(draw, depth, is_hashable, is_well_typed):
     shapes = ["leaf", "union", "dataclass", "row", "named", "tuple"]
-    shapes += [] if is_hashable else ["list", "dict", "keys", "any"]
+    shapes += [] if is_hashable else ["list", "sequence", "dict", "keys", "any"]
     shape = draw(st.sampled_from(shapes)) if depth else "leaf"
     if shape == "leaf":
         hint = draw(st.sampled_from([h for h in LEAVES if not (is_hashable and h is bytearray)]))
@@ -95,6 +97,9 @@ def _types(draw, depth, is_hashable, is_well_typed):
     a, first = draw(inner)
     if shape == "list":
         return list[a], st.lists(first, max_size=3)
+    if shape == "sequence":
+        items = st.lists(first, max_size=3)
+        return Sequence[a], items | items.map(tuple)
     if shape == "tuple":
         return tuple[a, ...], st.lists(first, max_size=3).map(tuple)
     if shape == "dict":
@@ -116,6 +121,17 @@ def _types(draw, depth, is_hashable, is_well_typed):
     methods = {"__post_init__": post_init} if post_init else {}
     kind = make_dataclass(name, members, frozen=True, slots=has_slots, namespace=methods)
     return kind, st.builds(kind, first) | st.builds(kind, first, second)
+
+
+def are_equal(one, other):
+    """Return whether two values are equal, where a NaN equals itself."""
+    if is_dataclass(one) and type(one) is type(other):
+        return all(are_equal(getattr(one, f.name), getattr(other, f.name)) for f in fields(one))
+    for kind in dict, list, tuple:
+        if isinstance(one, kind) and isinstance(other, kind) and len(one) == len(other):
+            items = (each.items() if kind is dict else each for each in (one, other))
+            return all(map(are_equal, *items))
+    return repr(one) == repr(other) or one == other
 
 
 def picture(value):

@@ -1,13 +1,15 @@
-"""The law of the codec: a value comes back identical, or is refused."""
+"""The law of the codec: a value comes back equal or is refused; a well-typed one, identical."""
 
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import InitVar, dataclass, field, make_dataclass
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from decimal import Decimal
 from enum import Enum
 from typing import Annotated, Any, Generic, Literal, NamedTuple, NotRequired, TypedDict, TypeVar
 from uuid import UUID, uuid4
+from zoneinfo import ZoneInfo
 
 import attrs
 import msgspec
@@ -22,7 +24,15 @@ from impl.embedding.codec.pieces import Splitter
 from impl.embedding.commands import Command, command
 from impl.embedding.result_encoding import NATIVE, of_value, unpack
 from impl.errors import CommandRaised
-from tests.impl.embedding.generated_types import picture, types
+from tests.impl.embedding.generated_types import (
+    ILL_TYPED,
+    LEAVES,
+    Colour,
+    OwnZone,
+    are_equal,
+    picture,
+    types,
+)
 
 T = TypeVar("T")
 EXAMPLES = pytest.mark.parametrize(
@@ -43,10 +53,20 @@ def for_all(examples):
     return lambda check: options(given(st.data())(check))()
 
 
-def assert_comes_back(hint, value):
+def checksum_of(codec, value):
+    return b"".join(Splitter(Packing(for_checksum=True)).pieces(codec, value))
+
+
+def assert_comes_back(hint, value, *, may_convert=False):
     codec, packing = codec_of(hint), Packing()
-    data = codec.encode(value, packing)
-    assert picture(codec.decode(data)) == picture(value)
+    restored = codec.decode(data := codec.encode(value, packing))
+    if may_convert and packing.converted:
+        assert are_equal(restored, value)
+        assert checksum_of(codec, restored) == checksum_of(codec, value)
+        assert_comes_back(hint, restored)
+        value = restored
+        data = codec.encode(value)
+    assert picture(restored) == picture(value)
     assert b"".join(Splitter(Packing()).pieces(codec, value)) == data
     check_readable(codec, value, describe(codec_of(hint)))
 
@@ -60,7 +80,7 @@ def test_well_typed_values_come_back_identical(examples):
 
 
 @EXAMPLES
-def test_ill_typed_values_come_back_identical_or_are_refused(examples):
+def test_ill_typed_values_come_back_equal_or_are_refused(examples):
     @for_all(examples)
     def _(data):
         hint, values = data.draw(types(is_well_typed=False))
@@ -71,7 +91,30 @@ def test_ill_typed_values_come_back_identical_or_are_refused(examples):
             with pytest.raises(Refused):
                 list(Splitter(Packing()).pieces(codec_of(hint), value))
         else:
-            assert_comes_back(hint, value)
+            assert_comes_back(hint, value, may_convert=True)
+
+
+@pytest.mark.parametrize(
+    "hint", [*LEAVES, Any, dict[str, int], list[Any], tuple[int, ...]], ids=str
+)
+def test_what_format_1_carried_to_an_equal_value_is_accepted(hint):
+    for value in ILL_TYPED:
+        is_carried = False
+        with suppress(Exception):
+            is_carried = msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=hint) == value
+        if is_carried:
+            assert_comes_back(hint, value, may_convert=True)
+            assert_comes_back(hint | None, value, may_convert=True)
+
+
+@pytest.mark.parametrize("hint", [datetime, Any, dict[str, Any]])
+@pytest.mark.parametrize("zone", [OwnZone(), ZoneInfo("Asia/Tokyo")])
+def test_a_datetime_has_the_checksum_of_the_one_that_format_1_has_restored(hint, zone):
+    at, codec = datetime(2026, 1, 1, tzinfo=zone), codec_of(hint)
+    values = [
+        each if hint in (datetime, Any) else {"at": each} for each in (at, at.astimezone(UTC))
+    ]
+    assert checksum_of(codec, values[0]) == checksum_of(codec, values[1])
 
 
 @EXAMPLES
@@ -160,6 +203,42 @@ def nested(depth, wrap=lambda inner: [inner], innermost=list):
     return value
 
 
+@dataclass
+class Page(Box[list[T]], Generic[T]):
+    """Its ``T`` is not that of its base."""
+
+    last: T
+
+
+@dataclass
+class DayPage(Page[date]):
+    """It has two generic ancestors."""
+
+
+class Reply(TypedDict, Generic[T]):
+    """A generic dict."""
+
+    body: T
+
+
+class Replies(Reply[list[T]], Generic[T]):
+    """Its ``T`` is not that of its base."""
+
+    last: T
+
+
+@dataclass
+class Patch:
+    """Format 1 leaves out a field that is unset."""
+
+    count: int | msgspec.UnsetType = msgspec.UNSET
+
+
+def test_an_unset_field_is_read_from_format_1():
+    patches = [Patch(), Patch(1)]
+    assert codec_of(list[Patch]).decode(msgspec.msgpack.encode(patches)) == patches
+
+
 class Hidden:
     """A descriptor that keeps a field in another attribute."""
 
@@ -195,6 +274,12 @@ class Section:
         (list[float | None], [1, 1.0, 2**60 + 1]),
         (list[Ping | Pong | None], [Pong(2), Ping()]),
         (Secret, Secret()),
+        (DayPage, DayPage([[date.min]], date.max)),
+        (Replies[date], {"body": [date.min], "last": date.max}),
+        (list[Patch], [Patch(), Patch(1)]),
+        (list[Sequence[int] | None], [[1], (1,), None]),
+        (list[list[Decimal] | list[int]], [[1], [Decimal(1)]]),
+        (list[list[Colour] | list[str]], [["red"], [Colour.red]]),
         (Oven, Oven(180)),
         (Section, nested(40, lambda inner: Section([inner]), lambda: Section(["text"]))),
         (Any, nested(250)),
@@ -219,7 +304,10 @@ def test_type_aliases_may_be_generic_and_contain_themselves():
         (Box, type("Crate", (Box,), {})([]), ": a Crate would come back as Box"),
         (Box, changed(Box([]), lid=1), ".lid: it would be lost"),
         (Square, changed(Square(2), area=5), ".area: it would be lost"),
-        (Secret, Secret(1), "._key: it would not come back identical"),
+        (Secret, Secret(1), "._key: it would not come back equal"),
+        (list[int], (1,), ": Expected `list\\[int\\]`, got `tuple`"),
+        (Decimal, 0.1, ": Expected `Decimal`, got `float`"),
+        (date, datetime.min, ": a datetime would come back as date"),
         (Ping, Ping(0), ": Expected `int` >= 1"),
         (Any, nested(1200), r"\[0\].*nested too deeply"),
     ],
@@ -242,6 +330,7 @@ def test_a_large_container_among_small_ones_is_split_too(length):
 Old = make_dataclass("Order", [("sku", str)])
 New = make_dataclass("Order", [("sku", str), ("notes", list[str], field(default_factory=list))])
 Keyed = make_dataclass("Order", [("sku", str), ("key", UUID, field(default_factory=uuid4))])
+Rush = make_dataclass("Rush", [], bases=(Old,))
 Twin = make_dataclass("Twin", [("sku", str)])
 Euro, Money = Enum("Currency", ["EUR"]), Enum("Currency", ["EUR", "USD"])
 Few, More = TypedDict("Few", {"a": int}), TypedDict("More", {"a": int, "b": NotRequired[int]})
@@ -260,6 +349,7 @@ One, Two = NamedTuple("One", [("a", int)]), NamedTuple("Two", [("a", int), ("b",
         (Literal["a", "b"], "a", Literal["a"], "a"),
         (str, "b", Literal["a"], None),
         (Old, Old("tea"), Old | Square, Old("tea")),
+        (Old, Old("tea"), Old | Rush, Old("tea")),
         (Old, Old("tea"), Old | Twin, None),
         (Old | Twin, Old("tea"), Old, Old("tea")),
         (Old | Twin, Twin("tea"), Old, None),

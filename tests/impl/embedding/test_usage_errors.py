@@ -10,18 +10,16 @@ from collections import defaultdict, deque
 from dataclasses import dataclass, field, make_dataclass
 from datetime import datetime
 from decimal import Decimal
+from http import HTTPStatus
 from itertools import count
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 import pytest
-from hypothesis import Phase, settings
-from hypothesis.errors import FailedHealthCheck
-from hypothesis.stateful import run_state_machine_as_test
 
-from checked_raft import ConfigError, Replicated, Stopped, command, now
-from checked_raft.testing import ObjectStateMachine, Simulation, state_machine
-from tests.impl.embedding.sample_objects import DoublingShop, Order, OutOfStock, Shop, till_version
+from checked_raft import ConfigError, Replicated, command, now
+from checked_raft.testing import Simulation
+from tests.impl.embedding.sample_objects import Order, OutOfStock, Shop
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
 
@@ -47,6 +45,7 @@ def made(*fields, method=nothing, **more):
         (made(("x", dict, field(default_factory=lambda: defaultdict(int)))), "a defaultdict would"),
         (made(("x", str, field(default_factory=lambda: uuid4().hex))), "not deterministic"),
         (made(("x", int, None)), "cannot keep Made.x: Expected `int`"),
+        (made(ACCEPT_CHANGES="Made.x"), "must be a tuple of names"),
         (made(items=[]), "Made.items belongs to the class"),
         (made(__post_init__=lambda self: setattr(self, "cache", {})), "would lose Made.cache"),
         (made(method=untyped), "annotation for count and return"),
@@ -137,6 +136,10 @@ class Flawed:
         self.values["pair"] = {1, 2}
 
     @command
+    def convert(self) -> None:
+        self.values["status"] = HTTPStatus.OK
+
+    @command
     def alias(self) -> None:
         self.values["a"] = self.values["b"] = []
 
@@ -158,6 +161,7 @@ class Flawed:
         (Flawed.attribute, "would lose Flawed.total"),
         (Flawed.nested, r"cannot keep Flawed.orders\[0\].is_paid"),
         (Flawed.pair, r"Flawed.values\['pair'\]: a set would not come back"),
+        (Flawed.convert, "Flawed.values has a value of the class HTTPStatus"),
         (Flawed.alias, "are one object"),
     ],
 )
@@ -172,104 +176,3 @@ def test_a_read_that_changes_the_object_is_reported():
     with Simulation(Flawed, members=1) as simulation:  # noqa: SIM117
         with pytest.raises(AssertionError, match="a read has changed the object"):
             simulation.read(lambda flawed: flawed.values.setdefault("a", 1))
-
-
-@dataclass
-class Dated(Shop):
-    """Its default is the time at which each process has imported it."""
-
-    at: datetime = datetime.now()  # noqa: RUF009
-
-
-def test_a_default_that_differs_between_processes_is_reported(caplog):
-    with pytest.raises(TypeError, match=r"default datetime.now\(\) in Dated differs"):
-        Simulation(Dated)
-    Replicated(make_dataclass("Heir", [], bases=(Dated,)), **PLACE)
-    assert "default datetime.now() in Dated differs" in caplog.text
-
-
-def run(machine, examples):
-    base = machine.TestCase.settings
-    quick = settings(base, max_examples=examples, derandomize=True, phases=[Phase.generate])
-    run_state_machine_as_test(machine, settings=quick)
-
-
-@dataclass
-class Tree:
-    """Its command takes nested arguments."""
-
-    children: list[Tree] = field(default_factory=list)
-
-    @command
-    def graft(self, tree: Tree, labels: dict, *, weight: float | None = None) -> None:
-        self.children.append(tree)
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_draws_nested_arguments():
-    with pytest.raises(AssertionError, match="returned False"):
-        run(state_machine(Tree, check=lambda tree: not tree.children, raises=()), 20)
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_passes_a_correct_object():
-    run(state_machine(Shop, raises=OutOfStock), 3)
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_finds_a_violated_invariant_and_an_unexpected_exception():
-    with pytest.raises(AssertionError, match="returned False"):
-        run(state_machine(Shop, check=lambda s: min(s.stock.values(), default=0) >= 0), 50)
-    with pytest.raises(OutOfStock):
-        run(state_machine(Shop, raises=()), 50)
-
-
-@dataclass
-class Ledger:
-    """Only a result of ``open`` names an account."""
-
-    accounts: dict[UUID, int] = field(default_factory=dict)
-
-    @command
-    def open(self) -> UUID:
-        self.accounts[account := UUID(int=1000 + len(self.accounts))] = 100
-        return account
-
-    @command
-    def burn(self, account: UUID) -> None:
-        self.accounts[account] -= 1
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_reuses_results_as_arguments():
-    class Machine(
-        ObjectStateMachine[Ledger], kind=Ledger, check=lambda s: 99 not in s.accounts.values()
-    ):
-        pass
-
-    with pytest.raises(AssertionError, match="returned False"):
-        run(Machine, 200)
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_fails_if_a_command_never_succeeds(monkeypatch):
-    def misspelt(self) -> None:
-        self.totl += 1
-
-    for name in "EXAMPLES", "MOST_EXAMPLES":
-        monkeypatch.setattr(f"impl.testing.stateful_user_objects.{name}", 2)
-    machine = state_machine(made(method=misspelt))
-    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
-        run(machine, 2)
-    machine.TestCase.settings = settings(
-        machine.TestCase.settings, max_examples=1, derandomize=True
-    )
-    with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
-        machine.TestCase().runTest()
-
-
-@pytest.mark.slow
-def test_generated_stateful_test_runs_two_versions_together():
-    run(state_machine(till_version(1), upgrade=till_version(2), raises=()), 6)
-    with pytest.raises((AssertionError, Stopped), match="field stock"):
-        run(state_machine(Shop, upgrade=DoublingShop), 200)

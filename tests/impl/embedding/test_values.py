@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta, timezone
 from decimal import ConversionSyntax, Decimal, InvalidOperation
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -79,7 +80,7 @@ class Store:
 
     @command
     def fail(self, name: str) -> None:
-        raise EXCEPTIONS[name]()
+        raise (EXCEPTIONS | UNFIT)[name]()
 
 
 def restart_from_snapshot(cluster, member):
@@ -99,6 +100,25 @@ def test_arguments_results_and_restored_values_are_identical():
             cluster.call(Store.put, {"x": {1}})
         with pytest.raises(TypeError, match="nested too deeply"):
             cluster.call(Store.put, nested(1000))
+
+
+def test_a_converted_value_in_the_state_is_saved_with_one_warning():
+    @dataclass
+    class Board:
+        states: list[str] = field(default_factory=list)
+
+        @command
+        def add(self, state: str) -> bool:
+            self.states += [state, Colour.green]
+            return type(state) is str
+
+    with Simulation(Board, members=1, strict=False) as cluster:
+        for _ in range(2):
+            assert cluster.call(Board.add, Colour.red)
+            cluster.run(1, lambda board: board.compact())
+        assert cluster._nodes[1].logged().count("Board.states has a value of the class Colour") == 1
+        restart_from_snapshot(cluster, 1)
+        assert picture(cluster.read(lambda board: board.states)) == picture(["red", "green"] * 2)
 
 
 def test_an_argument_that_is_no_longer_valid_stops_no_member():
@@ -165,7 +185,9 @@ def test_a_field_that_cannot_be_saved_leaves_the_others_checked():
 def format_1(monkeypatch):
     """Make members announce themselves as release 0.4 does, until ``undo``."""
     monkeypatch.setattr(
-        versions, "announcement_of", lambda commands: {n: c.versions for n, c in commands.items()}
+        versions,
+        "announcement_of",
+        lambda schema, _: {name: command.versions for name, command in schema.commands.items()},
     )
     return monkeypatch
 
@@ -174,30 +196,32 @@ def format_1(monkeypatch):
 class Diary:
     """Format 1 has its types, but not all of their values."""
 
-    at: datetime | None = None
+    entries: list[Any] = field(default_factory=list)
 
     @command
-    def note(self, at: datetime) -> None:
-        self.at = at
+    def note(self, entry: Any) -> None:
+        self.entries.append(entry)
 
 
 def test_an_argument_that_format_1_would_change_waits_for_the_upgrade(format_1):
     local = datetime(2026, 1, 1, tzinfo=timezone(timedelta(hours=1)))
     with Simulation(Diary) as cluster:
-        cluster.call(Diary.note, local.astimezone(UTC))
+        cluster.call(Diary.note, local)
         with pytest.raises(Unavailable, match="would change an argument"):
-            cluster.call(Diary.note, local)
+            cluster.call(Diary.note, Decimal(1))
         format_1.undo()
         deploy(cluster, Diary, 1, 2, 3)
         cluster.call(Diary.note, local)
-        assert cluster.read(lambda diary: diary.at.year) == 2026
+        cluster.call(Diary.note, Decimal(1))
+        entries = cluster.read(lambda diary: diary.entries)
+        assert picture(entries) == picture([local.astimezone(UTC), local, Decimal(1)])
 
 
 def test_a_rollback_drops_no_field_from_an_entry_of_format_1(format_1):
     old, new = till_version(1), till_version(2)
     with Simulation(new, snapshot_entries=100) as cluster:
         cluster.call(new.sell, new.SALE(new.CURRENCY.EUR, "gift"))
-        with pytest.raises(AssertionError, match="data in the field note, which its class lacks"):
+        with pytest.raises(AssertionError, match="data in the field note, which Sale lacks"):
             deploy(cluster, old, 1, 2)
 
 
@@ -236,21 +260,34 @@ EXCEPTIONS = {
     "attribute": lambda: AttributeError("no x", name="x", obj=object()),
     "nested": lambda: RuntimeError(KeyError(Decimal(1))),
     "decimal": lambda: InvalidOperation([ConversionSyntax]),
-    "iteration": lambda: StopIteration(1),
-    "path": lambda: ValueError(Path("x")),
-    "surrogate": lambda: ValueError("\ud800"),
     "group": lambda: ExceptionGroup("both", [KeyError()]),
+}
+UNFIT = {
+    "path": lambda: ValueError(Path("x"), 1),
+    "surrogate": lambda: ValueError("\ud800", 1),
+    "large": lambda: ValueError("x" * (5 << 20), 1),
+    "attribute for its text": lambda: Overdrawn(SimpleNamespace(hex="ab"), Decimal(1)),
+    "iteration": lambda: StopIteration(1),
 }
 
 
-def test_an_exception_arrives_identical_or_as_command_raised():
+def test_an_exception_keeps_its_class_and_has_text_for_what_cannot_be_sent():
+    with Simulation(Store, members=1) as cluster:
+        for name, text in ("path", "x"), ("surrogate", "?"), ("large", "x" * 1000):
+            with pytest.raises(ValueError, match=r"raised by the command Store\.fail") as raised:
+                cluster.call(Store.fail, name)
+            assert raised.value.args == (text, 1)
+        with pytest.raises(Overdrawn) as raised:
+            cluster.call(Store.fail, "attribute for its text")
+        assert "1.00 are missing in ab" in raised.value.__notes__[0]
+
+
+def test_an_exception_arrives_identical_unless_a_coroutine_cannot_raise_it():
     with Simulation(Store, members=1, strict=False) as cluster:
+        with pytest.raises(CommandRaised, match=r"^StopIteration: "):
+            cluster.call(Store.fail, "iteration")
         for name, make in EXCEPTIONS.items():
             expected = make()
-            if name in ("iteration", "path", "surrogate", "group"):
-                with pytest.raises(CommandRaised, match=f"^{type(expected).__name__}: "):
-                    cluster.call(Store.fail, name)
-                continue
             with pytest.raises(type(expected)) as raised:
                 cluster.call(Store.fail, name)
             del raised.value.__notes__
