@@ -1,6 +1,7 @@
-"""One member of a replicated ``Catalogue``, which any release with ``checked_raft`` can run.
+"""One member of a replicated object, which any release with ``checked_raft`` can run.
 
-Usage: ``python -m tests.promises.embedded_member MEMBER DIRECTORY PORT PORT PORT``. It prints
+Usage: ``python -m tests.promises.embedded_member APPLICATION MEMBER DIRECTORY PORT...``. The
+application is ``catalogue``, or the commit of a release for its programs in ``corpus``. It prints
 ``done`` after each line of its input, exits with a traceback if that fails, and stops at the end of
 the input.
 """
@@ -9,42 +10,67 @@ from __future__ import annotations
 
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from checked_raft import Blocking
-from tests.promises.embedded_application import (
-    TIMERS,
-    Catalogue,
-    described,
-    expected_after,
-    run_round,
-)
+from tests.promises import embedded_application
+from tests.promises.corpus import Corpus
+from tests.promises.embedded_application import TIMERS, described, expected_after
 
 PATIENCE_S = 120
 
 
-def verify(member: Blocking[Catalogue], rounds: int) -> None:
-    """Check this copy of the object, and wait until a majority has agreed on its checksum."""
-    assert member.read(described) == described(expected_after(rounds))
+class Catalogue:
+    """The object of ``embedded_application``, with the methods of a ``Corpus``."""
+
+    kind = embedded_application.Catalogue
+    run_round = staticmethod(embedded_application.run_round)
+
+    def check(self, member: Blocking, rounds: int) -> None:
+        assert member.read(described) == described(expected_after(rounds))
+
+
+def wait_for_agreement(member: Blocking) -> None:
+    """Wait until a majority has the checksum of this copy; no peer may have reported another."""
     index, deadline = member.status().applied_index, time.monotonic() + PATIENCE_S
     while (status := member.status()).checked_index < index:
         assert not status.stopped, status
         assert time.monotonic() < deadline, status
         time.sleep(0.05)
+    assert not any("in its field" in problem for problem in status.problems), status
 
 
-def main(number: str, directory: str, *ports: str) -> None:
+def compact_with_waiter(member: Blocking) -> None:
+    """Take a snapshot that has the holder of a lock, and a request that waits for it."""
+
+    def wait() -> None:
+        with member.lock("compact", timeout_s=PATIENCE_S):
+            pass
+
+    with ThreadPoolExecutor() as threads:
+        with member.lock("compact", timeout_s=PATIENCE_S) as lease:
+            waiter = threads.submit(wait)
+            lease.sleep(0.2)
+            member.compact()
+        waiter.result()
+
+
+def main(name: str, number: str, directory: str, *ports: str) -> None:
+    application = Catalogue() if name == "catalogue" else Corpus(name)
     members = {n: f"127.0.0.1:{port}" for n, port in enumerate(ports, 1)}
     place = {"member": int(number), "members": members, "data_dir": directory}
-    with Blocking(Catalogue, **place, **TIMERS, request_timeout=PATIENCE_S) as member:
+    options = {**TIMERS, "request_timeout": PATIENCE_S}
+    with Blocking(application.kind, **place, **options) as member:
         for line in sys.stdin:
             match line.split():
                 case ["round", n]:
                     with member.lock("round", timeout_s=PATIENCE_S):
-                        run_round(member, int(n))
+                        application.run_round(member, int(n))
                 case ["verify", n]:
-                    verify(member, int(n))
+                    application.check(member, int(n))
+                    wait_for_agreement(member)
                 case ["compact"]:
-                    member.compact()
+                    compact_with_waiter(member)
                 case _:
                     raise ValueError(line)
             print("done", flush=True)

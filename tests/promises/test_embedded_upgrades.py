@@ -15,12 +15,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("processes")]
 
 
 class Members(ExitStack):
-    """Three processes of ``embedded_member``."""
+    """Processes of ``embedded_member``."""
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, application: str, directory: Path, size: int = 3) -> None:
         super().__init__()
-        self._directory, self._rounds = directory, 0
-        self._ports = [str(free_port()) for _ in range(3)]
+        self._application, self._directory, self._rounds = application, directory, 0
+        self._ports = [str(free_port()) for _ in range(size)]
         self._running: dict[int, subprocess.Popen[str]] = {}
 
     def stop(self, member: int) -> None:
@@ -29,7 +29,7 @@ class Members(ExitStack):
         assert process.wait(PATIENCE_S) == 0
 
     def start(self, member: int, source: Path) -> None:
-        words = str(member), str(self._directory / str(member)), *self._ports
+        words = self._application, str(member), str(self._directory / str(member)), *self._ports
         program = python_of(source, "tests.promises.embedded_member", *words)
         self._running[member] = self.enter_context(program)
 
@@ -51,11 +51,33 @@ class Members(ExitStack):
             self.ask(member, f"verify {self._rounds}")
 
 
-@pytest.mark.parametrize("release", WITH_LIBRARY)
-def test_members_are_upgraded_and_rolled_back_with_values_of_every_type(release, tmp_path) -> None:
-    if (old := old_source(tmp_path / "old", release)) is None:
+@pytest.fixture(params=WITH_LIBRARY)
+def release(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture
+def old(release: str, tmp_path: Path) -> Path:
+    if (source := old_source(tmp_path / "old", release)) is None:
         pytest.skip(f"needs the history of the repository back to {release}, and git")
-    with Members(tmp_path) as members:
+    return source
+
+
+def test_the_programs_of_a_release_still_work_and_open_its_data(release, old, tmp_path) -> None:
+    """A single member has no peer that could repair what it reads."""
+    with Members(release, tmp_path, size=1) as members:
+        members.start(1, old)
+        for _ in "the release", "this version":
+            members.call_at(1)
+            members.ask(1, "compact")
+            members.call_at(1)
+            members.restart(1, ROOT)
+            members.call_at()
+
+
+@pytest.mark.parametrize("is_corpus", [False, True], ids=["catalogue", "corpus"])
+def test_members_are_upgraded_and_rolled_back(is_corpus, release, old, tmp_path) -> None:
+    with Members(release if is_corpus else "catalogue", tmp_path) as members:
         for member in 1, 2, 3:
             members.start(member, old)
         members.call_at(1)
