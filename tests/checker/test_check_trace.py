@@ -351,3 +351,16 @@ def test_a_run_of_our_own_server_with_power_losses_and_snapshots_has_no_violatio
     assert not result.violations, str(result)
     assert all(result.comparisons.values())
     assert any(line["snapshot"] != [0, 0] for line in lines)
+
+
+@pytest.mark.slow
+def test_the_trace_of_pysyncobj_has_a_violation_at_the_write_that_it_loses(tmp_path):
+    def lost_writes(*seed):
+        command = [sys.executable, "-m", "examples.trace_pysyncobj", tmp_path / "run", *seed]
+        printed = subprocess.check_output(command, cwd=ROOT, text=True, timeout=300)
+        return printed.partition(":")[2].split()
+
+    first, *_ = lost_writes()
+    assert f'"{first}"' in str(check_trace(tmp_path / "run").violations["state_machine_safety"])
+    assert lost_writes("1") == ["nothing"]
+    assert check_trace(tmp_path / "run")
