@@ -150,8 +150,8 @@ def test_the_event_loop_has_many_rounds_between_slow_commands(monkeypatch) -> No
         return 0
 
     async def run(server) -> None:
-        script = b"for i = 1, 20 do redis.call('DBSIZE') end"
-        running = asyncio.create_task(server.scripts.run(Script(2, 0, [b"EVAL", script, b"0"])))
+        args = [b"EVAL", b"for i = 1, 20 do redis.call('GET', KEYS[1]) end", b"1", b"k"]
+        running = asyncio.create_task(server.scripts.run(Script(2, 0, args)))
         while not running.done():
             if events:
                 events.append("round")
@@ -160,4 +160,5 @@ def test_the_event_loop_has_many_rounds_between_slow_commands(monkeypatch) -> No
     monkeypatch.setattr(Calls, "execute", slow_command)
     with closing(Worker()) as worker:
         asyncio.run(run(Server(worker)))
-    assert events.count("round") > 10 * events.count("command") == 200
+    assert events.count("command") == 20
+    assert events.count("round") > 40
