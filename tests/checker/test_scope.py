@@ -120,6 +120,7 @@ DECISIONS = {
         --version --list-mutants workers checkpoints report expand options --help-all shortest
         Model.rank Model.weight Model.kinds Model.name Model.notation Model.name_of Model.show
         Model.kind_of_action Model.kind_of_message Model.description Model.look Model.label
+        Model.why_refused
         Model.changes Model.is_crash Model.parts Witness.name Witness.title Witness.sentence
         Eventually.name Eventually.title Eventually.sentence
     """,
