@@ -414,6 +414,7 @@ def test_a_client_that_gives_no_password_is_disconnected() -> None:
             queued_bytes=0, read=None, write=None, read_pacer=None, write_pacer=None, clock=clock
         )
         idle.prepare_with = lambda preparer: None
+        idle.time = SimpleNamespace(exact_ms=None)
         listener = ClientListener(
             node=cast(Node, idle),
             limits=ClientLimits(introduction_s=5),

@@ -20,11 +20,13 @@ async def interrupt_bench(without_leader):
     events, writes = [], asyncio.Event()
 
     async def serve(reader, writer):
-        parser = hiredis.Reader()
+        parser, is_greeting = hiredis.Reader(), True
         while data := await reader.read(1000):
             parser.feed(data)
             while words := parser.gets():
-                writer.write(await answer(words))
+                is_skipped = is_greeting and words[0] == b"RAFT"  # its reply is not used
+                writer.write(b"$-1\r\n" if is_skipped else await answer(words))
+                is_greeting = False
         writer.close()
 
     async def answer(words):
