@@ -65,7 +65,13 @@ class Attempt:
         )
         with ExitStack() as stack:
             space = self._state_space(stack)
-            self.search = Search(space, checker, self._monitor, by_rank=by_rank)
+            self.search = Search(
+                space,
+                checker,
+                self._monitor,
+                by_rank=by_rank,
+                until_witnessed=request.until_witnessed,
+            )
             saver = (
                 checkpoints.saver(self._model, self.search, self._monitor) if checkpoints else None
             )

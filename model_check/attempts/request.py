@@ -41,6 +41,8 @@ class Request:
     monitor: Monitor
     extensions: Sequence[Extension] = ()
     """What each search gets besides the monitor."""
+    until_witnessed: bool = False
+    """Whether a search may end as soon as it has reached all expected witnesses."""
 
     def goals_of(self, model: AnyModel) -> list[Goal]:
         """Return the goals that are to be checked."""
@@ -66,8 +68,9 @@ class Request:
         if result.result not in ("exhausted", "inconclusive", "dead end"):
             more.append(Omission("behaviour", "the remaining states", ENDED_EARLY))
         more += [Omission("sample", condition) for condition in result.sampled_side_conditions]
+        full = model.without_shortcuts() if result.is_exhausted else None
         return Scope.of(
-            [*properties_to_check(model), *model.goals(), *model.witnesses()],
+            [*properties_to_check(model), *model.goals(), *(full or model).witnesses()],
             {*(t.property.name for t in result.tallies), *(goal.name for goal in result.goals)},
             lambda one: self.excluding_flag(one) or ENDED_EARLY,
             more,

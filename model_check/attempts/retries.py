@@ -1,6 +1,7 @@
 """Repeat a search with reductions until its result is final.
 
 * A model with shortcuts is explored again without them if anything was found.
+* If the shortcuts leave the witnesses to the full model, that is explored until it reaches them.
 * A result never rests on a reduction that the model does not allow: if a side condition fails, the
   model is explored again without that reduction.
 * A counterexample found by rank need not be shortest, so the model is explored again breadth first.
@@ -18,6 +19,7 @@ from model_check.attempts.reduced import Attempt
 from model_check.attempts.request import Request
 from model_check.attempts.unreduced import check_unreduced
 from model_check.attempts.verdict import merge_goals
+from model_check.core.properties import NO_EXCEPTION
 from model_check.core.reductions import NONE, Reductions
 from model_check.model import AnyModel, Eventually
 from model_check.reporting.limits import (
@@ -31,7 +33,7 @@ if TYPE_CHECKING:
 
 AGAIN = "exploring again"
 """The prefix of the progress message that announces another attempt."""
-WITHOUT_HINTS = Reductions(obsolete=False, symmetry=False)
+WITHOUT_HINTS = Reductions(obsolete=False, symmetry=False, rounds=False)
 """The reductions that assume nothing about a model, and keep every tuple of process states."""
 
 
@@ -64,10 +66,25 @@ def check_reduced(plan: Plan, checkpoints: Checkpoints | None) -> Result:
             monitor.announce(f"{AGAIN} {plan.why}")
             result, was_by_rank = _attempt(plan, None)
             found.add(result)
+        if result.is_exhausted:
+            result = _with_witnesses(result, plan)
     except STOP_ERRORS as error:  # outside a search, which reports its own
         ended, reason = ending(error)
         result = replace(result, result=ended, reason=reason)
     return replace(found.final(result), refuted=plan.refuted, seconds=monitor.elapsed())
+
+
+def _with_witnesses(result: Result, plan: Plan) -> Result:
+    """Search the model without shortcuts for its witnesses, if the model with them has none."""
+    full = plan.model.without_shortcuts()
+    if not full or plan.model.witnesses() or not full.witnesses():
+        return result
+    plan.request.monitor.announce(f"{AGAIN} without the model's shortcuts, for the witnesses")
+    request = replace(
+        plan.request, only=[NO_EXCEPTION.name], with_goals=False, workers=1, until_witnessed=True
+    )
+    found = check_reduced(Plan(full, plan.reductions, request), None)
+    return replace(merge_goals(result, found), tallies=result.tallies + found.witnesses)
 
 
 def _next_plan(

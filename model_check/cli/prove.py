@@ -8,6 +8,7 @@ import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from string import ascii_lowercase
 
@@ -23,6 +24,7 @@ from model_check.raft.proof import (
     quorums,
     reads,
     reductions,
+    rounds,
     snapshots,
 )
 from model_check.raft.proof.lemmas import Lemma
@@ -42,7 +44,10 @@ from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
     "quorums": ("quorums of finite sets intersect", quorums.obligations),
-    "reductions": ("dropping and merging messages is sound", reductions.obligations),
+    "reductions": (
+        "dropping and merging messages, and sorting steps by round, are sound",
+        lambda: chain(reductions.obligations(), rounds.obligations()),
+    ),
 }
 """Proofs that are independent of any protocol. They are selected like theories."""
 THEORY_NAMES = (*THEORIES, *GENERIC_PROOFS)

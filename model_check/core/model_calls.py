@@ -62,14 +62,29 @@ def initial_facts_of(model: AnyCoreModel, states: Sequence[Any]) -> list[Any]:
     return facts
 
 
-def rank_of(model: AnyCoreModel, process: int, state: object) -> int:
-    """Return the rank of a process state. Raises ``ModelError`` if it is not a number."""
-    rank = ask(model.rank, process, state)
+def ask_integer(model: AnyCoreModel, name: str, *arguments: object) -> int:
+    """Call the method of this name. Raises ``ModelError`` if its result is not a number."""
+    method = getattr(model, name)
+    found = ask(method, *arguments)
     try:
-        return int(rank)
+        return int(found)
     except (TypeError, ValueError, OverflowError):
-        problem = ModelError(f"rank() of the model must return an integer, not {written(rank)}")
-        raise problem.at(definition_of(model.rank)) from None
+        problem = ModelError(f"{name}() of the model must return an integer, not {written(found)}")
+        raise problem.at(definition_of(method)) from None
+
+
+def first_round_of(model: AnyCoreModel) -> int | None:
+    """Return the highest round of any initial process state; ``None`` if a model has no rounds."""
+    if type(model).round_of_state is CoreModel.round_of_state:
+        return None
+    initial = [
+        pair
+        for states in ask(model.initial_states)
+        for pair in zip(model.processes, states, strict=True)
+    ]
+    if all(ask(model.round_of_state, *pair) is None for pair in initial):
+        return None
+    return max(ask_integer(model, "round_of_state", *pair) for pair in initial)
 
 
 def outcomes_of(

@@ -108,7 +108,8 @@ class Model(CoreModel[State, Message, Action, Fact]):
     def without_shortcuts(self) -> Model[State, Message, Action, Fact] | None:
         """Return the model without its model-specific reductions, or ``None`` if it has none.
 
-        A violation that was found with those reductions is confirmed by a search without them.
+        A violation that was found with those reductions is confirmed by a search without them. If
+        they add behaviours, give this model no witnesses: those of the other are searched for.
         """
         return None
 

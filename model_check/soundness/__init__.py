@@ -3,6 +3,7 @@
 ``side_conditions`` attaches the verification to a search. ``symmetry`` verifies that permuting
 processes changes nothing, on the whole ``orbits`` of all values. ``obsolete_messages`` verifies
 that dropping obsolete messages and past facts loses no behaviour; ``read_set_cache`` lets it skip
-calls that must have the same result. ``purity`` verifies that steps are functions of their
-arguments. docs/internals/reductions.md has the proofs.
+calls that must have the same result. ``rounds`` verifies that every run can be sorted by
+round, and ``purity`` that steps are functions of their arguments.
+docs/internals/reductions.md has the proofs.
 """

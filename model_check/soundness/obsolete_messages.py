@@ -32,7 +32,7 @@ from model_check.core.arrays import Words, unique, view
 from model_check.core.model_calls import outcomes_of
 from model_check.core.properties import NO_EXCEPTION, AnyFact, AnyState, AnyStep, Property, Witness
 from model_check.core.reductions import SideConditionFailure
-from model_check.core.transitions import MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
+from model_check.core.transitions import LATER, MESSAGE_SIZE, NONE, OBSOLETE, STOPPED, Transitions
 from model_check.core.values import Content, Numbering, same
 from model_check.soundness.read_set_cache import ReadSetCache
 
@@ -57,6 +57,7 @@ class RelevanceCheck:
         self.transitions, self._poll, self._sets = transitions, poll, Numbering[frozenset[int]]()
         self._taken = self._all_steps()
         asked = view(transitions.struct.steps.questions).reshape(-1, 3).astype(np.int64)
+        asked = asked[asked[:, 0] != LATER]
         asked[:, 2] //= 2
         is_running = np.array([state is not STOPPED for _, state in transitions.states])
         self._asked = asked[is_running[asked[:, 0]]]
@@ -69,6 +70,8 @@ class RelevanceCheck:
         checked = len(transitions.states) * len(transitions.tokens) * len(self.of_steps)
         self.stride = 1 if checked <= MAX_VERDICTS else 64
         """Steps that the search skips are checked in one out of this many states."""
+        self.kept: Words | None = None
+        """The table [state, message] -> its representative, once ``failures`` has built it."""
         self.pairs = 0
         """The number of (state, message) and (step, message) pairs that were verified."""
         self.hidden: dict[str, SideConditionFailure] = {}
@@ -102,7 +105,7 @@ class RelevanceCheck:
         if not self._all_messages():
             yield from transitions.failures
             return
-        kept = self._kept()
+        kept = self.kept = self._kept()
         column = np.full(len(transitions.tokens), -1, np.int64)
         for p in range(len(transitions.processes)):
             messages = self._messages(p)

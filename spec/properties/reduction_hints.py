@@ -122,9 +122,7 @@ def representative(
         case RequestVote() | PreVote() | AppendEntries() | InstallSnapshot() if (
             message.term < server.current_term
         ):
-            return RequestVote(
-                term=Term(0), candidate_id=source, last_log_index=Index(0), last_log_term=Term(0)
-            )
+            return stale_request(source)
         case RequestVote(term=term) if term == server.current_term and server.voted_for not in (
             None,
             source,
@@ -132,6 +130,21 @@ def representative(
             return replace(message, last_log_index=Index(0), last_log_term=Term(0))
         case _:
             return message
+
+
+def stale_request(source: ServerId) -> RequestVote:
+    """Return a request that is older than every term, so that its receiver only states its own."""
+    return RequestVote(
+        term=Term(-1), candidate_id=source, last_log_index=Index(0), last_log_term=Term(0)
+    )
+
+
+def term_after(message: Message) -> Term:
+    """Return the term that a server of a lower term is in after it has acted on ``message``.
+
+    That is the message's term (§5.1), but ``TimeoutNow`` also starts an election (D3.10).
+    """
+    return Term(message.term + 1) if isinstance(message, TimeoutNow) else message.term
 
 
 def is_past(server: Server, fact: Fact) -> bool:

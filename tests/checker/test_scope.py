@@ -105,6 +105,7 @@ DECISIONS = {
         --reduction reductions Reductions.saturation Reductions.obsolete Reductions.symmetry
         Reductions.domination Model.interchangeable Model.rename_state Model.rename_message
         Model.rename_fact Model.is_obsolete Model.representative Model.is_past
+        Reductions.rounds Model.round_of_state Model.round_of_message Model.expired_form
     """,
     "defines what is checked": """
         --model --set --mutant --all-mutants --refinement --clocks-jump model directories

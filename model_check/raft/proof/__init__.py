@@ -16,8 +16,8 @@ Reading order:
 
 ``snapshots``, ``membership`` and ``reads`` extend 2, 3 and 4 with §7, §6 and §8 of the paper.
 ``refinement_mapping``, ``abstraction`` and ``read_refinement`` are the refinement mapping for
-actions, logs and reads. ``counterexample`` explains a failed obligation. ``reductions`` proves a
-reduction of the checker. ``smt_lib`` exports queries, and gives them to cvc5.
+actions, logs and reads. ``counterexample`` explains a failed obligation. ``reductions`` and
+``rounds`` prove two reductions of the checker. ``smt_lib`` exports queries, and gives them to cvc5.
 
 Actions and lemmas are ordinary Python functions. Called with z3 terms they give the formulas that
 are proved; called with numbers and sets they are predicates on concrete states of ``spec``.

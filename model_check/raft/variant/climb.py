@@ -156,7 +156,9 @@ class Climb:
                 failures[failures.index(worst)] = shorter
 
     def _model(self, rung: Rung) -> VariantModel:
-        return VariantModel(rung.setup, self.rules, early_timeouts=True, bug=self.change)
+        return VariantModel(
+            rung.setup, self.rules, early_timeouts=True, stale_requests=True, bug=self.change
+        )
 
     def _check(self, model: RaftModel, rung: Rung, states: int | None, shorten: str = "") -> Result:
         """Find any failure, or a shortest counterexample to the property named ``shorten``."""

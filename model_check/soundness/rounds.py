@@ -1,0 +1,91 @@
+"""Verify the conditions under which a search may take the steps of a run in the order of rounds.
+
+The round of a step is that of the process state after it. Under these conditions no step depends on
+one of a higher round, so any run can be sorted; docs/internals/reductions.md has the theorem.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+import numpy as np
+
+from model_check.core.arrays import Words, view
+from model_check.core.reductions import SideConditionFailure
+from model_check.core.transitions import ACTIONS, LATER, MESSAGE_SIZE, NONE, STOPPED, Transitions
+
+RISES = "no step lowers the round, or sends a message of a lower one"
+ADOPTS = "a delivery that has an effect leads to the higher round of the state and the message"
+MERGED = "a message and its representative lead to the same round"
+EXPIRES = "in later rounds, a message and its expired form have the same representative"
+
+
+class RoundCheck:
+    """Verifies the steps and the answers of a search as they arrive, and expiry at its end."""
+
+    def __init__(self, transitions: Transitions) -> None:
+        self._transitions = transitions
+        self._steps = self._questions = 0
+        """How many of each have been verified."""
+
+    @property
+    def count(self) -> int:
+        """The number of verified inputs: a message or the actions, in one process state."""
+        return self._steps
+
+    def new_failures(self) -> Iterator[SideConditionFailure]:
+        """Yield the conditions that fail for what the search has evaluated since the last call."""
+        yield from self._verify_steps()
+        yield from self._verify_representatives()
+
+    def _verify_steps(self) -> Iterator[SideConditionFailure]:
+        transitions = self._transitions
+        of_state, of_token = transitions.state_orbits.rounds, transitions.token_orbits.rounds
+        first, self._steps = self._steps, len(transitions.steps)
+        for (state, token), steps in islice(transitions.steps.items(), first, None):
+            message = None if token == ACTIONS else token
+            for after, added, *_ in steps:
+                reached = of_state[after]
+                sent = (of_token[t] for t in added if len(transitions.tokens[t]) == MESSAGE_SIZE)
+                if reached < of_state[state] or min(sent, default=reached) < reached:
+                    yield SideConditionFailure("rounds", RISES, state, message)
+                has_effect = bool(added) or after != state
+                if message and has_effect and reached != max(of_state[state], of_token[message]):
+                    yield SideConditionFailure("rounds", ADOPTS, state, message)
+
+    def _verify_representatives(self) -> Iterator[SideConditionFailure]:
+        questions = self._all_questions()
+        new, self._questions = questions[self._questions :], len(questions)
+        states, tokens, kept = new[(new[:, 0] != LATER) & (new[:, 2] != NONE)].T
+        of_state, of_token = self._rounds()
+        now = of_state[states]
+        differs = np.maximum(now, of_token[tokens]) != np.maximum(now, of_token[kept])
+        for i in np.flatnonzero(differs).tolist():
+            yield SideConditionFailure("rounds", MERGED, int(states[i]), int(tokens[i]))
+
+    def expiry_failures(self, kept: Words) -> Iterator[SideConditionFailure]:
+        """Compare each message that has expired with its expired form, in all later rounds.
+
+        ``kept`` is the table [state, message] -> its representative. It marks ``NONE`` as obsolete.
+        """
+        transitions = self._transitions
+        of_state, of_token = self._rounds()
+        owner = np.array([-1 if state is STOPPED else p for p, state in transitions.states])
+        questions = self._all_questions()
+        for _, token, expired in questions[questions[:, 0] == LATER].tolist():
+            states = np.flatnonzero(owner == transitions.tokens[token][1])
+            is_later = of_state[states] > of_token[token]
+            differs = is_later & (kept[states, token] != kept[states, expired])
+            # An expired form of a higher round would be delivered to a process that is behind.
+            for state in states[differs | (of_token[expired] > of_token[token])][:1].tolist():
+                yield SideConditionFailure("rounds", EXPIRES, state, token)
+
+    def _all_questions(self) -> Words:
+        """Return what the kernel has asked, as rows: a state, a token, and the token to keep."""
+        questions = view(self._transitions.struct.steps.questions).reshape(-1, 3)
+        return np.column_stack([questions[:, :2], questions[:, 2] // 2])
+
+    def _rounds(self) -> tuple[Words, Words]:
+        transitions = self._transitions
+        return np.array(transitions.state_orbits.rounds), np.array(transitions.token_orbits.rounds)
