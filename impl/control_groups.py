@@ -21,6 +21,8 @@ _VERSION_1 = _Names(
     "memory.limit_in_bytes", "memory.usage_in_bytes", ("total_active_file", "total_inactive_file")
 )
 _VERSION_2 = _Names("memory.max", "memory.current", ("active_file", "inactive_file"))
+_UNLIMITED = 1 << 62
+"""Version 1 writes a number above this for no limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +42,8 @@ def memory_limits(proc: Path, mounts: Path) -> Iterator[MemoryLimit]:
     for folder, names in _own_groups(proc, mounts):
         # A container sees only some of the groups, and version 2 writes "max" for no limit.
         with suppress(OSError, ValueError):
-            yield MemoryLimit(int((folder / names.limit).read_bytes()), _used(folder, names))
+            if (total := int((folder / names.limit).read_bytes())) < _UNLIMITED:
+                yield MemoryLimit(total, _used(folder, names))
 
 
 def _own_groups(proc: Path, mounts: Path) -> Iterator[tuple[Path, _Names]]:

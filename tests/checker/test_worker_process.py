@@ -11,6 +11,7 @@ from model_check import AnyState, Goal, Limits, Model, Outcome, Property, check
 from model_check.cli.report import to_json
 from model_check.raft.model import RaftModel
 from model_check.raft.setup import Setup
+from model_check.scale.worker_process import SharedComparisons
 
 MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")
 
@@ -100,3 +101,24 @@ def test_the_worker_checks_the_properties():
 def test_visited_states_are_checked_when_a_limit_is_reached():
     model = Climbers(lambda state: state != 9)
     assert check(model, workers=2, limits=Limits(states=90)).result == "violated"
+
+
+@pytest.mark.parametrize("idle", ["search", "worker"])
+@pytest.mark.parametrize("is_symmetric", [True, False])
+def test_either_process_alone_verifies_the_symmetry_of_all_steps(idle, is_symmetric, monkeypatch):
+    class Twins(Climbers):
+        def interchangeable(self):
+            return [self.processes]
+
+        def actions(self, process, state):
+            is_stuck = not is_symmetric and (process, state) == (1, 15)
+            return [] if is_stuck else super().actions(process, state)
+
+    def unless_idle(self, search):
+        return (os.getpid() == main_pid) != (idle == "search") and compare_some(self, search)
+
+    main_pid, compare_some = os.getpid(), SharedComparisons.compare_some
+    alone = report_of(Twins(), with_goals=False)
+    assert bool(alone["refuted_reductions"]) != is_symmetric
+    monkeypatch.setattr(SharedComparisons, "compare_some", unless_idle)
+    assert report_of(Twins(), with_goals=False, workers=2) == alone
