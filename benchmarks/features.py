@@ -1,30 +1,25 @@
 """Model-check basic Raft, each extension, and the pairs of extensions that interact.
 
-Each row runs the checker in its own process, with every property, goal, fact and side condition,
-and shows its progress. ``--write`` updates the rows that were run in docs/results/features.md and
-keeps the others. ``--only TEXT`` runs only the rows whose command contains the text.
+Each row runs the checker in a process of its own, with one worker, and with every property, goal,
+fact and side condition. ``--only TEXT`` runs only the rows whose command contains the text.
+
+``--write`` records the rows that were run in the checker's ``measured_runs.json``. That file is the
+one source of the tables in docs/results/, and of the checker's advice on bounds.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
-import subprocess
 import sys
-import tempfile
-from collections.abc import Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from benchmarks.checker import replace_between
+from benchmarks.checker import ROOT, replace_between, run_checker
+from model_check.raft.sizes import MEASURED_RUNS
 
-BEGIN = "<!-- begin: python -m benchmarks.features --write -->"
-END = "<!-- end: features -->"
-HEADER = (
-    "| `python -m model_check` ... | states | transitions | depth | s | MiB | ends |\n"
-    "|---|---|---|---|---|---|---|"
-)
-DOCUMENT = Path("docs/results/features.md")
+BEGIN, END = "<!-- begin: generated -->", "<!-- end: generated -->"
 BASIC = (
     "--servers 3 --terms 2",
     "--servers 3 --terms 3",
@@ -35,8 +30,10 @@ BASIC = (
     "--servers 4 --terms 2 --log-length 1",
     "--servers 4 --terms 2",
     "--servers 4 --terms 3 --log-length 1",
+    "--servers 4 --terms 3",
     "--servers 5 --terms 1 --log-length 1",
     "--servers 5 --terms 2 --log-length 1",
+    "--servers 5 --terms 3 --log-length 1",
 )
 ALONE = (
     "--servers 3 --terms 2 --log-length 3 --with membership",
@@ -65,53 +62,85 @@ PAIRS = (
     "--servers 3 --terms 2 --log-length 1 --with leases,transfer",
 )
 ROWS = (*BASIC, *ALONE, *PAIRS)
+GOALS = ("leader_can_be_elected", "leader_can_commit")
+Run = dict[str, Any]
 
 
-def measure(arguments: str, more: Sequence[str]) -> tuple[str, bool]:
-    """Run one row; return its table line, and whether it passed with no refuted reduction."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "out.json"
-        command = [sys.executable, "-m", "model_check", *arguments.split(), *more]
-        done = subprocess.run(
-            [*command, "--json", str(path)], check=False, stdout=subprocess.DEVNULL
-        )
-        found: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
-    line = (
-        f"| `{arguments}` | {found['states']:,} | {found['transitions']:,} | {found['depth']} "
-        f"| {found['seconds']:.0f} | {found['peak_memory_bytes'] / 2**20:,.0f} "
-        f"| {found['result']} |"
+def recorded() -> dict[str, Run]:
+    """Return the recorded runs by their arguments, in the order of ``ROWS``."""
+    runs = json.loads(MEASURED_RUNS.read_text(encoding="utf-8"))
+    return {arguments: runs[arguments] for arguments in ROWS if arguments in runs}
+
+
+def measure(arguments: str) -> Run:
+    """Run one row. End the program unless it passes with all its reductions."""
+    found = run_checker(arguments, workers=1)
+    if found["refuted_reductions"]:
+        sys.exit(f"{arguments}: {found['refuted_reductions']}")
+    goals = found["goals"].items()
+    return {
+        **{name: found[name] for name in ("bounds", "states", "transitions", "depth")},
+        "cpu_seconds": round(found["cpu_seconds"]),
+        "mebibytes": found["peak_memory_bytes"] >> 20,
+        "goals": {
+            name: [goal[figure] for figure in ("judged", "applicable", "shortest", "longest")]
+            for name, goal in goals
+        },
+    }
+
+
+def size_row(arguments: str, run: Run) -> str:
+    figures = (run[name] for name in ("states", "transitions", "depth", "cpu_seconds", "mebibytes"))
+    return f"| `{arguments}` | {' | '.join(f'{n:,}' for n in figures)} | exhausted |"
+
+
+def table_of_sizes(runs: dict[str, Run]) -> Iterator[str]:
+    yield "| `python -m model_check` ... | states | transitions | depth | CPU s | MiB | ends |"
+    yield "|---|---|---|---|---|---|---|"
+    yield from (size_row(*one) for one in runs.items())
+
+
+def table_of_goals(runs: dict[str, Run]) -> Iterator[str]:
+    """Yield the rows of the runs that check both goals."""
+    yield "| `python -m model_check` ... | tuples | must elect | steps | must commit | steps |"
+    yield "|---|---|---|---|---|---|"
+    for arguments, run in runs.items():
+        if run["goals"].keys() == {*GOALS}:
+            goals = [run["goals"][name] for name in GOALS]
+            cells = (f"{asked:,} | {least} to {most}" for _, asked, least, most in goals)
+            yield f"| `{arguments}` | {goals[0][0]:,} | {' | '.join(cells)} |"
+
+
+def tables() -> dict[Path, str]:
+    """Return each page that shows the recorded runs, with its table."""
+    pages = {"features.md": table_of_sizes, "progress.md": table_of_goals}
+    return {ROOT / "docs/results" / n: "\n".join(table(recorded())) for n, table in pages.items()}
+
+
+def record(arguments: str, run: Run) -> None:
+    """Save one run, as a line of the file, and rewrite the tables."""
+    runs = recorded() | {arguments: run}
+    lines = (f" {json.dumps(row)}: {json.dumps(runs[row])}" for row in ROWS if row in runs)
+    MEASURED_RUNS.write_text("{\n" + ",\n".join(lines) + "\n}\n", encoding="utf-8")
+    for page, table in tables().items():
+        replace_between(BEGIN, END, table, page)
+
+
+def main() -> None:
+    """Print the rows, and record them with ``--write``."""
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.features", description=__doc__)
+    parser.add_argument(
+        "--write", action="store_true", help="record the rows, and update the pages"
     )
-    return line, done.returncode == 0 and not found["refuted_reductions"]
-
-
-def known() -> dict[str, str]:
-    """Return the document's current rows, keyed by their arguments."""
-    _, _, rest = DOCUMENT.read_text(encoding="utf-8").partition(BEGIN)
-    lines = [line for line in rest.partition(END)[0].splitlines() if line.startswith("| `--")]
-    return {line.split("`")[1]: line for line in lines}
-
-
-def main() -> int:
-    """Print the rows, and save them with ``--write``; return 1 if any row fails."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.features")
-    parser.add_argument("--write", action="store_true", help="write the rows to the page")
     parser.add_argument("--only", default="", metavar="TEXT", help="only commands with this text")
-    parser.add_argument("--workers", metavar="N", help="processes (default: all cores)")
     options = parser.parse_args()
-    more = ["--workers", options.workers] if options.workers else []
-    rows = known()
-    all_well = True
-    print(HEADER, flush=True)
-    for arguments in (a for a in ROWS if options.only in a):
-        print(f"\n{arguments}", file=sys.stderr)
-        rows[arguments], is_well = measure(arguments, more)
-        all_well &= is_well
-        print(rows[arguments], flush=True)
+    print(*table_of_sizes({}), sep="\n", flush=True)
+    for arguments in (row for row in ROWS if options.only in row):
+        run = measure(arguments)
+        print(size_row(arguments, run), flush=True)
         if options.write:
-            table = [rows[a] for a in ROWS if a in rows]
-            replace_between(BEGIN, END, "\n".join((HEADER, *table)), DOCUMENT)
-    return 0 if all_well else 1
+            record(arguments, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import shlex
 import sys
+from collections.abc import Callable
 from textwrap import fill
 
 from model_check.cli.select_model import model_arguments, mutant_of
@@ -12,6 +13,7 @@ from model_check.raft.model import RaftModel
 from model_check.raft.property_tiers import TIERS
 from model_check.raft.setup import Setup
 from model_check.raft.sizes import BYTES_PER_STATE, MEASURED, estimated_states, feasible_bounds
+from model_check.reporting.limits import Progress
 from model_check.reporting.memory import available_bytes
 from model_check.reporting.result import Result
 from spec.properties.base import Tier
@@ -21,8 +23,9 @@ MEANING = {
     Tier.SUPPORTING: "The guarantees of Raft rest on this invariant; it is not one of them.",
     Tier.PROGRESS: "This property is about progress; it is not a guarantee of safety.",
 }
-MANY_STATES = 8_000_000
-"""A search that is expected to be larger gets a warning, even if it fits into memory."""
+MANY_STATES = 4_000_000
+"""A larger search takes minutes at least, and gets a warning even if it fits into memory."""
+Report = Callable[[Progress], None]
 
 
 def command(*arguments: str) -> str:
@@ -71,18 +74,43 @@ def _same_search(setup: Setup, options: argparse.Namespace) -> list[str]:
     return arguments
 
 
-def warn_of_size(setup: Setup) -> None:
-    """Print a warning if the bounds are probably too large, with some that are not."""
+def warn_of_size(setup: Setup) -> bool:
+    """Print a warning if the bounds are probably too large, and return whether they are."""
     states, available = estimated_states(setup), available_bytes()
-    fitting = available // BYTES_PER_STATE
-    if states <= min(MANY_STATES, fitting):
-        return
+    most_states = min(MANY_STATES, available // BYTES_PER_STATE)
+    if states <= most_states:
+        return False
     rounded = int(float(f"{states:.1g}"))
     warning = (
         f"these bounds may need {rounded:,} states and {rounded * BYTES_PER_STATE / 2**30:,.1f} "
-        f"GiB, or far more (extrapolated); {available / 2**30:,.1f} GiB are available."
+        f"GiB, or far more (an estimate); {available / 2**30:,.1f} GiB are available."
     )
-    print(f"model_check: WARNING: {warning}\n{_smaller_bounds(setup, fitting)}\n", file=sys.stderr)
+    _warn(warning, setup, most_states)
+    return True
+
+
+def with_size_warning(setup: Setup, report: Report) -> Report:
+    """Warn of the size now, or else when the search has outgrown its estimate.
+
+    The estimate knows nothing of extensions. Return ``report``, made to watch for that.
+    """
+    has_warned = warn_of_size(setup)
+
+    def watch(progress: Progress) -> None:
+        nonlocal has_warned
+        if progress.states > MANY_STATES and not has_warned:
+            has_warned = True
+            print(file=sys.stderr)  # below the progress line
+            passed = f"the search has passed {MANY_STATES:,} states, and may not end soon."
+            _warn(passed, setup, MANY_STATES)
+        report(progress)
+
+    return watch
+
+
+def _warn(warning: str, setup: Setup, most_states: int) -> None:
+    smaller = _smaller_bounds(setup, most_states)
+    print(f"model_check: WARNING: {warning}\n{smaller}\n", file=sys.stderr)
 
 
 def _smaller_bounds(setup: Setup, most_states: int) -> str:
@@ -91,5 +119,5 @@ def _smaller_bounds(setup: Setup, most_states: int) -> str:
         f"  {bounds}   about {MEASURED[bounds]:,} states"
         for bounds in feasible_bounds(setup, most_states)
     ]
-    caption = "The nearest feasible bounds, without extensions (more in docs/results/features.md):"
+    caption = "Smaller bounds that end soon, without extensions (more in docs/results/features.md):"
     return "\n".join([caption, *lines]) if lines else ""

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from math import prod
+from pathlib import Path
 from typing import NamedTuple
 
 from model_check.raft.setup import Setup
@@ -23,22 +25,17 @@ class Bounds(NamedTuple):
         return all(own <= theirs for own, theirs in zip(self, other, strict=True))
 
 
+MEASURED_RUNS = Path(__file__).with_name("measured_runs.json")
+"""What ``python -m benchmarks.features --write`` has recorded."""
 MEASURED = {
-    Bounds(3, 2, 2): 39_000,
-    Bounds(3, 3, 2): 290_000,
-    Bounds(3, 4, 1): 120_000,
-    Bounds(3, 4, 2): 1_700_000,
-    Bounds(3, 3, 3): 3_800_000,
-    Bounds(4, 2, 1): 26_000,
-    Bounds(4, 2, 2): 660_000,
-    Bounds(4, 3, 1): 570_000,
-    Bounds(5, 1, 1): 5_100,
-    Bounds(5, 2, 1): 920_000,
+    Bounds(**run["bounds"]): int(run["states"])
+    for flags, run in json.loads(MEASURED_RUNS.read_text(encoding="utf-8")).items()
+    if "--with" not in flags and "--profile" not in flags
 }
-"""The states of Figure 2 with all reductions, rounded from docs/results/features.md."""
-GROWTH = Bounds(servers=15, terms=5, log_length=12)
+"""The states of Figure 2 with all reductions."""
+GROWTH = Bounds(servers=10, terms=3, log_length=10)
 """Just under the least factor by which one more of each multiplies the measured states."""
-BYTES_PER_STATE = 400
+BYTES_PER_STATE = 500
 """The peak memory of the larger measured runs, divided by their states."""
 MOST_STATES = 10**10
 """No estimate is higher: extrapolating further would mean nothing."""

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from impl.consensus.config.memory_budget import available_memory
@@ -11,7 +9,6 @@ from model_check.cli.command_line import main
 from model_check.raft.flags import parse_setup
 from model_check.raft.sizes import MEASURED, estimated_states
 from model_check.reporting import memory
-from tests.support.doc_runner import ROOT
 
 
 def test_large_bounds_get_a_warning_and_stop_before_memory_runs_out(monkeypatch, capsys):
@@ -26,12 +23,18 @@ def test_large_bounds_get_a_warning_and_stop_before_memory_runs_out(monkeypatch,
     assert "WARNING" not in capsys.readouterr().err
 
 
-def test_the_estimates_agree_with_the_documented_runs():
-    page = (ROOT / "docs/results/features.md").read_text(encoding="utf-8")
-    rows = re.findall(r"^\| `(--[^`]+)` \| ([\d,]+) ", page, re.M)
-    states = {parse_setup(flags): int(count.replace(",", "")) for flags, count in rows}
-    for setup in (parse_setup(str(bounds)) for bounds in MEASURED):
-        assert estimated_states(setup) == pytest.approx(states[setup], rel=0.2)
+def test_a_search_that_outgrows_its_estimate_names_smaller_bounds_once(monkeypatch, capsys):
+    monkeypatch.setattr("model_check.cli.advice.MANY_STATES", 20_000)
+    monkeypatch.setattr("model_check.cli.advice.estimated_states", lambda _: 0)
+    assert main(["--servers", "5", "--terms", "2", "--max-states", "40000", "--quiet"]) == 3
+    error = capsys.readouterr().err
+    assert error.count("WARNING: the search has passed 20,000 states") == 1
+    assert "--servers 5 --terms 1 --log-length 1" in error
+
+
+def test_the_estimates_agree_with_the_measured_runs():
+    for bounds, states in MEASURED.items():
+        assert estimated_states(parse_setup(str(bounds))) == pytest.approx(states, rel=0.2)
 
 
 @pytest.mark.parametrize(("limit", "available"), [("max", 8192), ("5000", 1300)])
