@@ -97,7 +97,8 @@ class Seen:
         with_facts, messages, tokens_of = set(), set(), self.tables.tokens
         for states, tokens in stored_states(search.space):
             with_facts.add((states, frozenset(t for t in tokens if len(tokens_of[t]) == 2)))
-            messages |= {(states[tokens_of[t][1]], t) for t in tokens if len(tokens_of[t]) == 3}
+            waiting = {(states[tokens_of[t][1]], t) for t in tokens if len(tokens_of[t]) == 3}
+            messages |= {pair for pair in waiting if not self.has_expired(states, *pair)}
         for states, all_facts in with_facts:
             facts = [f for f in all_facts if not self.is_past(states, f)]
             self.server_tuples.add(self._least(states, ()))
@@ -106,6 +107,13 @@ class Seen:
         kept = {(state, self.tables.kept_for(state, token)) for state, token in messages}
         self.deliveries = {self._least((state,), (token,)) for state, token in kept if token >= 0}
         """Each server state with each message that can be delivered to it and still matters."""
+
+    def has_expired(self, states: list[int], receiver: int, message: int) -> bool:
+        """Return whether the search holds a message back until its receiver has caught up."""
+        if not self.search.is_by_rounds:
+            return False
+        of_state, of_token = self.tables.state_orbits.rounds, self.tables.token_orbits.rounds
+        return max(of_state[receiver], of_token[message]) < max(of_state[s] for s in states)
 
     def is_past(self, states: list[int], fact: int) -> bool:
         """Return whether the fact is past for every process, so it can cause no new violation."""
