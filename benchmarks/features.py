@@ -91,7 +91,8 @@ def measure(arguments: str) -> Run:
 
 def size_row(arguments: str, run: Run) -> str:
     figures = (run[name] for name in ("states", "transitions", "depth", "cpu_seconds", "mebibytes"))
-    return f"| `{arguments}` | {' | '.join(f'{n:,}' for n in figures)} | exhausted |"
+    cells = ("-" if figure is None else f"{figure:,}" for figure in figures)
+    return f"| `{arguments}` | {' | '.join(cells)} | exhausted |"
 
 
 def table_of_sizes(runs: dict[str, Run]) -> Iterator[str]:
