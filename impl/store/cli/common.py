@@ -56,6 +56,8 @@ class ClusterAccess:
     tls_option: str = "--cacert"
     """The option that enables TLS, for use in hints."""
     timeout_s: float = 5.0
+    is_redis: bool = False
+    """Whether the server is the Redis of an import, whose user need not be allowed to PING."""
 
     def failover(self, *addresses: Address, administers: bool = False) -> Failover:
         """Return a ``Failover`` that tries each endpoint, or each given address, once.
@@ -65,7 +67,8 @@ class ClusterAccess:
         """
         credentials = [word for word in (self.user, self.password) if word is not None]
         greeting: list[tuple[bytes | str, ...]] = [("AUTH", *credentials)] if credentials else []
-        greeting.append(("RAFT", "LEADER") if administers else ("PING",))
+        if not (credentials and self.is_redis):
+            greeting.append(("RAFT", "LEADER") if administers else ("PING",))
         hint = "it closed the connection: is this a node's client port"
         if self.tls is None:
             hint += f", and does it require TLS ({self.tls_option})"

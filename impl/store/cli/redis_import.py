@@ -432,6 +432,7 @@ def _read_url(text: str) -> tuple[ClusterAccess, int | None]:
     if None in numbers or len(numbers) > 1:
         raise ConfigError("the URL must name at most one database, by its number")
     return ClusterAccess(
+        is_redis=True,
         endpoints=(address,),
         tls=ssl.create_default_context() if url.scheme == "rediss" else None,
         user=unquote_to_bytes(url.username) if url.username else None,
