@@ -53,8 +53,10 @@ def load(port: int, largest: int) -> Iterator[str]:
     client = connect(port)
 
     def overwrite(key: int) -> None:
-        with suppress(redis.RedisError):  # the node disconnects clients beyond its limit
-            client.set(str(key), bytes(USUAL_BYTES if key else largest))
+        # Beyond its limit the node sends a client an error, and then closes the connection. A pool
+        # would use that connection again, so each write has its own.
+        with connect(port) as writer, suppress(redis.RedisError):
+            writer.set(str(key), bytes(USUAL_BYTES if key else largest))
 
     yield "idle"
     with ExitStack() as stack, ThreadPoolExecutor(WRITERS) as pool:
@@ -76,12 +78,11 @@ def load(port: int, largest: int) -> Iterator[str]:
         yield f"{READERS} clients that do not read their replies"
         list(pool.map(overwrite, [0] * 2 * WRITERS))
         yield f"{WRITERS} writers of the largest value"
-        client.connection_pool.disconnect()
         for _ in range(WRITERS):
             overwrite(0)
         yield "one writer of the largest value"
-        with suppress(redis.OutOfMemoryError):
-            client.eval(SCRIPT, 0, largest)
+        with connect(port) as scripting, suppress(redis.OutOfMemoryError):
+            scripting.eval(SCRIPT, 0, largest)
         yield "a script that would add it 1,000 times"
 
 
