@@ -32,7 +32,7 @@ import uvloop
 
 from impl.consensus.config.settings import Settings, configure
 from impl.consensus.membership.address_book import WithAddresses
-from impl.consensus.node.writes import command_of
+from impl.consensus.node.requests.writes import command_of
 from impl.consensus.storage.storage import SqliteStorage, open_storage
 from impl.store.cli.host_commands import prepare_process
 from impl.store.cli.local_cluster import choose_ports

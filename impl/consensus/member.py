@@ -23,9 +23,9 @@ from impl.consensus.membership.identity_files import IdentityStore
 from impl.consensus.membership.invitation import Invitation
 from impl.consensus.membership.reconciler import Reconciler
 from impl.consensus.membership.routing import Router
-from impl.consensus.node.compaction import CompactionLimits
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.node import Node, Observer, Probes
+from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.storage.journal import PersistentState
 from impl.consensus.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.consensus.storage.writer_threads import DiskThread, SnapshotThread

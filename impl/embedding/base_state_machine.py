@@ -16,7 +16,7 @@ from itertools import islice
 from typing import ClassVar
 from zlib import crc32
 
-from impl.consensus.node.writes import commands_in
+from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.files import StorageError
 from impl.embedding.environment import Environment
 from impl.embedding.replay_marker import ReplayMarker, how_to_skip

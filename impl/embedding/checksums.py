@@ -21,7 +21,7 @@ from pathlib import Path
 import msgspec
 
 from impl.consensus.member import Member
-from impl.consensus.node.writes import command_of
+from impl.consensus.node.requests.writes import command_of
 from impl.consensus.transport.wire import Checksum
 from impl.embedding.base_state_machine import CHECK_TIME, Application, Digest
 from spec.events import ClientRequest

@@ -21,7 +21,7 @@ from impl.consensus.membership.address_book import AddressBook, was_removed
 from impl.consensus.membership.change_commands import Refusal, wait_until
 from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer
-from impl.consensus.node.requests import Answer, Done, Outcome, outcome_of
+from impl.consensus.node.requests.pending import Answer, Done, Outcome, outcome_of
 from impl.consensus.storage.files import StorageError, WrongOwner
 from impl.embedding.backups import save_member
 from impl.embedding.base_state_machine import Application, commands_after

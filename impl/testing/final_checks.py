@@ -9,7 +9,7 @@ from itertools import compress
 from pathlib import Path
 
 from impl.consensus.membership import address_book
-from impl.consensus.node.compaction import CompactionLimits
+from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.storage.files import locked_descriptors
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import WAL_BYTES

@@ -14,7 +14,7 @@ import impl.store.server.server
 from impl.__main__ import main
 from impl.consensus.node.node import Node
 from impl.consensus.node.persistence import Persistence
-from impl.consensus.node.reads import Reads
+from impl.consensus.node.requests.reads import Reads
 from impl.machine import Result
 from impl.store.data.store import KeyValueStore
 from spec.driver.disk import durable_up_to, writes_to_log

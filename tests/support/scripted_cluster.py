@@ -11,9 +11,9 @@ from contextlib import ExitStack
 from unittest.mock import patch
 
 from impl.client.connection import encode
-from impl.consensus.node.compaction import CompactionLimits
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.requests import Done, NotDone
+from impl.consensus.node.requests.pending import Done, NotDone
+from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.store.data.limits import StoreLimits
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.session import Session

@@ -25,7 +25,7 @@ from impl.consensus.backup.snapshot_download import describe
 from impl.consensus.config.address import Address
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses
 from impl.consensus.membership.identity_files import store_identity
-from impl.consensus.node.writes import commands_in
+from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.application_marker import REPLICA, bind_directory, check
 from impl.consensus.storage.files import (
     StorageError,

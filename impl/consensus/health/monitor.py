@@ -15,7 +15,7 @@ from impl.consensus.health import checks
 from impl.consensus.health.monitored import Monitored
 from impl.consensus.health_conditions import Problem
 from impl.consensus.membership.reachability import describe_reachability
-from impl.consensus.node.requests import NotDone, Outcome
+from impl.consensus.node.requests.pending import NotDone, Outcome
 from spec.log import last_index
 from spec.quorum import is_quorum
 from spec.recovery.fencing import Cause

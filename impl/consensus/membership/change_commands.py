@@ -19,7 +19,7 @@ from impl.consensus.config.settings import Settings
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, address_command
 from impl.consensus.membership.reachability import Connected, unreachable
 from impl.consensus.membership.reconciler import Reconciler
-from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown, outcome_of
+from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown, outcome_of
 from impl.consensus.transport.peers import Peers
 from spec.quorum import is_majority
 from spec.recovery.identity import member_numbers, member_of

@@ -13,13 +13,13 @@ from typing import assert_never
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.apply_grace_period import ApplyGracePeriod
-from impl.consensus.node.compaction import Compaction
 from impl.consensus.node.core import RaftCore
-from impl.consensus.node.reads import Reads
-from impl.consensus.node.requests import Done, PendingRead
-from impl.consensus.node.ticks import Ticks
-from impl.consensus.node.writes import Writes, commands_in
+from impl.consensus.node.leadership.apply_grace_period import ApplyGracePeriod
+from impl.consensus.node.requests.pending import Done, PendingRead
+from impl.consensus.node.requests.reads import Reads
+from impl.consensus.node.requests.ticks import Ticks
+from impl.consensus.node.requests.writes import Writes, commands_in
+from impl.consensus.node.snapshots.compaction import Compaction
 from impl.machine import Result, StateMachine, backlog_of, machine_time_ms
 from spec.log import entry_at, last_index
 from spec.state import Command, Configuration, Index, Log, NoOp, Server, Snapshot

@@ -13,7 +13,7 @@ from math import inf
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.flow_control import FlowControl
-from impl.consensus.node.pacing import Pacer
+from impl.consensus.node.requests.pacing import Pacer
 from spec.state import Index
 
 IDLE_S = 0.020

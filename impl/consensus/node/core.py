@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.transport.wire import Impossible
 from spec._util.fast_replace import replace
 from spec.events import Effect, Effects, Event, Restart

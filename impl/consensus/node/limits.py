@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from impl.consensus.node.compaction import CompactionLimits
+from impl.consensus.node.snapshots.compaction import CompactionLimits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

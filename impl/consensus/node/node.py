@@ -19,29 +19,29 @@ from typing import assert_never
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock, Timing
-from impl.consensus.node.apply_grace_period import ApplyGracePeriod
 from impl.consensus.node.applying import Applier
 from impl.consensus.node.commit_notices import CommitNotices
-from impl.consensus.node.compaction import Compaction
 from impl.consensus.node.core import Observer as Observer
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.flow_control import FlowControl
-from impl.consensus.node.forwarding import Forwarding
 from impl.consensus.node.io_interfaces import Disk, Network, SnapshotStore
+from impl.consensus.node.leadership.apply_grace_period import ApplyGracePeriod
+from impl.consensus.node.leadership.succession import Succession
+from impl.consensus.node.leadership.timers import Timers
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.pacing import Pacer
 from impl.consensus.node.persistence import HANGS_S, Persistence
-from impl.consensus.node.preparation import Preparer
-from impl.consensus.node.proposing import Proposer
-from impl.consensus.node.reads import Reads
 from impl.consensus.node.receiving import Receiver
-from impl.consensus.node.requests import Answer, NotDone, PendingRead
-from impl.consensus.node.round_trips import RoundTrips
-from impl.consensus.node.snapshot_receiver import SnapshotFetcher
-from impl.consensus.node.succession import Succession
-from impl.consensus.node.ticks import Ticks
-from impl.consensus.node.timers import Timers
-from impl.consensus.node.writes import Writes
+from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.pacing import Pacer
+from impl.consensus.node.requests.pending import Answer, NotDone, PendingRead
+from impl.consensus.node.requests.preparation import Preparer
+from impl.consensus.node.requests.proposing import Proposer
+from impl.consensus.node.requests.reads import Reads
+from impl.consensus.node.requests.round_trips import RoundTrips
+from impl.consensus.node.requests.ticks import Ticks
+from impl.consensus.node.requests.writes import Writes
+from impl.consensus.node.snapshots.compaction import Compaction
+from impl.consensus.node.snapshots.snapshot_receiver import SnapshotFetcher
 from impl.consensus.transport.wire import NEWEST, VERSION, ForwardApplied, NodeMessage
 from impl.machine import StateMachine
 from spec.events import (

@@ -8,15 +8,15 @@ from typing import assert_never
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.compaction import Compaction
 from impl.consensus.node.core import RaftCore
-from impl.consensus.node.forwarding import Forwarding
 from impl.consensus.node.persistence import Persistence
-from impl.consensus.node.requests import Outcome
-from impl.consensus.node.round_trips import RoundTrips
-from impl.consensus.node.snapshot_receiver import SnapshotFetcher
-from impl.consensus.node.ticks import Ticks
-from impl.consensus.node.writes import Writes
+from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.pending import Outcome
+from impl.consensus.node.requests.round_trips import RoundTrips
+from impl.consensus.node.requests.ticks import Ticks
+from impl.consensus.node.requests.writes import Writes
+from impl.consensus.node.snapshots.compaction import Compaction
+from impl.consensus.node.snapshots.snapshot_receiver import SnapshotFetcher
 from impl.consensus.transport.wire import (
     FetchSnapshot,
     Forward,

@@ -1,6 +1,6 @@
 """Combines the requests that arrive in one iteration of the event loop into one for the node.
 
-Nothing waits here. The node decides when to send them (``impl.consensus.node.pacing``), and learns
+Nothing waits here. The node decides when to send them (``impl.consensus.node.requests.pacing``), and learns
 from here how many clients to expect.
 """
 
@@ -12,8 +12,8 @@ from math import inf
 from typing import Protocol
 
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.pacing import Pacer
-from impl.consensus.node.requests import Answer, Done, NotDone, Outcome, Unknown
+from impl.consensus.node.requests.pacing import Pacer
+from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, Unknown
 from impl.machine import Result
 from impl.store.redis.fair_scheduling import LARGE
 

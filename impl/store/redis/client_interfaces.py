@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pending import NotDone
 from impl.store.redis.auth import Identity
 from impl.store.redis.sentinel import Subscriptions
 from impl.store.redis.tracking import Tracking

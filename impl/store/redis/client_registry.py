@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pending import NotDone
 from impl.machine import Failure
 from impl.store.data.database import integer
 from impl.store.redis.client_interfaces import Connection, SessionView

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import cast
 
 from impl.consensus.config.address import Address
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.transport.connections import tune_socket
 from impl.store.redis.client_memory_limit import UNCOUNTED
 from impl.store.redis.command_actions import Execute, Script

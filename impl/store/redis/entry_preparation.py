@@ -17,7 +17,7 @@ from itertools import repeat
 
 import msgspec
 
-from impl.consensus.node.preparation import Draft
+from impl.consensus.node.requests.preparation import Draft
 from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.database import bounded, result_size
@@ -48,7 +48,7 @@ _decode_header = msgspec.msgpack.Decoder(Header).decode
 
 
 class EntryPreparer:
-    """The store's ``impl.consensus.node.preparation.Preparer``."""
+    """The store's ``impl.consensus.node.requests.preparation.Preparer``."""
 
     def __init__(self, services: ClientServices) -> None:
         self._services = services

@@ -10,7 +10,7 @@ from collections import Counter
 from functools import partial
 
 from impl.consensus.config.address import Address
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pending import NotDone
 from impl.store.redis.connection import ClientConnection
 from impl.store.redis.entry_preparation import EntryPreparer
 from impl.store.redis.services import ClientServices

@@ -12,7 +12,7 @@ from functools import partial
 from itertools import repeat
 from typing import assert_never
 
-from impl.consensus.node.requests import Done, NotDone, Outcome, Unknown
+from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown
 from impl.machine import Result
 from impl.store.data.preconditions import refuse_unix_time
 from impl.store.redis.batching import Requester

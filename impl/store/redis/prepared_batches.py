@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from impl.consensus.node.requests import NotDone, Unknown
+from impl.consensus.node.requests.pending import NotDone, Unknown
 from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.preconditions import refuse_unix_time

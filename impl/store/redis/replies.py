@@ -7,7 +7,7 @@ from typing import assert_never
 
 import msgspec
 
-from impl.consensus.node.requests import NotDone, Unknown
+from impl.consensus.node.requests.pending import NotDone, Unknown
 from impl.machine import Failure
 
 

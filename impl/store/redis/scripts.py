@@ -22,7 +22,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from impl.consensus.node.requests import Answer, Done, NotDone, Outcome, outcome_of
+from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, outcome_of
 from impl.machine import Failure, Result, decode_result
 from impl.store.data.preconditions import bare_command, conditional
 from impl.store.data.store import KeyValueStore

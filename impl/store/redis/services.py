@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from impl.consensus.node.node import Node
-from impl.consensus.node.requests import Answer, NotDone, Outcome
+from impl.consensus.node.requests.pending import Answer, NotDone, Outcome
 from impl.machine import Result
 from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.database import MAX_VALUE_BYTES

@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import cast
 
-from impl.consensus.node.requests import Answer, NotDone, Outcome, Unknown
+from impl.consensus.node.requests.pending import Answer, NotDone, Outcome, Unknown
 from impl.machine import Result
 from impl.store.data.revisions import ALL, MAX_EVENTS
 from impl.store.redis.batching import Requester

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from impl.consensus.node.requests import NotDone, Unknown
+from impl.consensus.node.requests.pending import NotDone, Unknown
 from impl.machine import Result
 from impl.store.redis.command_actions import ReadChanges
 from impl.store.redis.services import ClientServices

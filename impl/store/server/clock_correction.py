@@ -11,7 +11,7 @@ import logging
 from functools import partial
 
 from impl.consensus.node.node import Node
-from impl.consensus.node.requests import Done, outcome_of
+from impl.consensus.node.requests.pending import Done, outcome_of
 from impl.store.data.database import MAX_VALUE_BYTES
 from impl.store.data.preconditions import conditional
 from impl.store.data.store import KeyValueStore

@@ -42,8 +42,8 @@ from impl.consensus.membership.change_commands import (
     wait_until,
 )
 from impl.consensus.membership.reachability import reaches_quorum
-from impl.consensus.node.requests import Done, Outcome, outcome_of
-from impl.consensus.node.writes import commands_in
+from impl.consensus.node.requests.pending import Done, Outcome, outcome_of
+from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.files import StorageError
 from impl.store.redis.replies import encode
 from impl.store.redis.replies import error as error_reply

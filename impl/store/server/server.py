@@ -39,7 +39,7 @@ from impl.consensus.membership.address_book import MemberAddresses, WithAddresse
 from impl.consensus.membership.invitation import show_cluster
 from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer, Probes
-from impl.consensus.node.requests import NotDone, outcome_of
+from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
 from impl.store.data.store import KeyValueStore

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from impl.consensus.membership.address_book import WithAddresses
-from impl.consensus.node.writes import commands_in
+from impl.consensus.node.requests.writes import commands_in
 from impl.machine import restore_at_once
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from impl.consensus.node.requests import Answer, Outcome
+from impl.consensus.node.requests.pending import Answer, Outcome
 from impl.testing.monitors.taps import tap
 from impl.testing.nodes import Node
 

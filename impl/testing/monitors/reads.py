@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from impl.consensus.node.requests import Answer, Done, Outcome
+from impl.consensus.node.requests.pending import Answer, Done, Outcome
 from impl.testing.monitors.taps import tap
 from impl.testing.nodes import Node
 from impl.testing.virtual_time_loop import Loop

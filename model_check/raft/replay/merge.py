@@ -166,7 +166,7 @@ class Cluster:
         """The snapshots that leaders sent to each node, and their terms.
 
         A node that has fetched one installs it as if the last leader had sent it
-        (``impl.consensus.node.snapshot_receiver``).
+        (``impl.consensus.node.snapshots.snapshot_receiver``).
         """
         for member in self.members.values():
             member.server = self._share_entries(member.server)

@@ -13,7 +13,7 @@ from hypothesis.stateful import invariant, run_state_machine_as_test
 
 from checked_raft import Stopped, command
 from checked_raft.testing import ObjectStateMachine, state_machine
-from impl.consensus.node.requests import Done
+from impl.consensus.node.requests.pending import Done
 from impl.embedding import object_snapshots
 from impl.embedding.exactly_once_calls import Caller
 from tests.impl.embedding.sample_objects import DoublingShop, OutOfStock, Shop, till_version

@@ -29,8 +29,8 @@ from impl.consensus.clock.local import LoopClock
 from impl.consensus.config.address import Address
 from impl.consensus.health.status import Status
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses
-from impl.consensus.node.compaction import Compaction, CompactionLimits
-from impl.consensus.node.writes import command_of
+from impl.consensus.node.requests.writes import command_of
+from impl.consensus.node.snapshots.compaction import Compaction, CompactionLimits
 from impl.consensus.storage.files import StorageDamaged, StorageError
 from impl.consensus.storage.snapshots import ChunkWriter
 from impl.consensus.storage.storage import open_storage

@@ -251,7 +251,7 @@ def test_default_maxmemory_follows_the_cgroup_limit(tmp_path, group, files) -> N
 
 
 def test_small_maxmemory_also_limits_the_log_size(run_scenario, monkeypatch) -> None:
-    monkeypatch.setattr("impl.consensus.node.compaction.SMALLEST_LOG", 0)
+    monkeypatch.setattr("impl.consensus.node.snapshots.compaction.SMALLEST_LOG", 0)
 
     async def scenario(operator, node):
         for _ in range(30):

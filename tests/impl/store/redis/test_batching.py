@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 from impl.consensus.node.commit_notices import CommitNotices
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.pacing import FULL_BATCH, Pacer
-from impl.consensus.node.requests import Done, NotDone
+from impl.consensus.node.requests.pacing import FULL_BATCH, Pacer
+from impl.consensus.node.requests.pending import Done, NotDone
 from impl.store.redis.batching import Batcher
 from impl.store.redis.fair_scheduling import LARGE
 from spec.log import last_index

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.pacing import Pacer
-from impl.consensus.node.requests import NotDone
+from impl.consensus.node.requests.pacing import Pacer
+from impl.consensus.node.requests.pending import NotDone
 from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.redis import batching, client_memory_limit, connection, fair_scheduling, pipeline
 from impl.store.redis.change_stream import Watchers

@@ -17,7 +17,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from impl.consensus.node.requests import Answer
+from impl.consensus.node.requests.pending import Answer
 from impl.machine import Result
 from impl.store.data.database import Record
 from impl.store.redis import scripts

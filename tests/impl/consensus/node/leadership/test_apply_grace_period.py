@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.consensus.node import apply_grace_period as grace
 from impl.consensus.node.applying import Applier
+from impl.consensus.node.leadership import apply_grace_period as grace
 from impl.consensus.node.limits import Limits
 from spec.log import last_index
 from spec.state import Server, ServerId

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from impl.consensus.node.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.snapshot_receiver import PAUSE_S, SnapshotFetcher
+from impl.consensus.node.snapshots.compaction import TRANSFER_IDLE_S, Compaction, CompactionLimits
+from impl.consensus.node.snapshots.snapshot_receiver import PAUSE_S, SnapshotFetcher
 from impl.consensus.storage.files import StorageError
 from impl.consensus.storage.snapshots import Reference, SnapshotFileReceiver, SnapshotFiles
 from impl.consensus.transport.wire import FetchSnapshot, SnapshotPiece

@@ -8,11 +8,11 @@ from random import Random
 
 from impl.consensus.clock.local import ElectionTimer, LoopClock, Timing
 from impl.consensus.health_conditions import SILENT
-from impl.consensus.node.apply_grace_period import ApplyGracePeriod
 from impl.consensus.node.applying import Applier
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.flow_control import FlowControl
 from impl.consensus.node.io_interfaces import Network
+from impl.consensus.node.leadership.apply_grace_period import ApplyGracePeriod
 from spec.events import ElectionTimeout, HeartbeatTimeout, RetryTimeout
 
 

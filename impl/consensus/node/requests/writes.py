@@ -20,8 +20,8 @@ import msgspec
 from impl.consensus.clock.local import LoopClock, Timing
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.pacing import Pacer
-from impl.consensus.node.requests import (
+from impl.consensus.node.requests.pacing import Pacer
+from impl.consensus.node.requests.pending import (
     Answer,
     Batch,
     Done,

@@ -8,11 +8,11 @@ from collections.abc import Container
 from dataclasses import dataclass
 
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.commit_stall import CommitStall
-from impl.consensus.node.compaction import Compaction
 from impl.consensus.node.core import RaftCore
 from impl.consensus.node.io_interfaces import Network
+from impl.consensus.node.leadership.commit_stall import CommitStall
 from impl.consensus.node.persistence import Persistence
+from impl.consensus.node.snapshots.compaction import Compaction
 from spec.events import TransferLeadership
 from spec.extensions.transfer import successors
 from spec.membership import peers

@@ -15,7 +15,7 @@ from asyncio import TimerHandle
 from collections.abc import Callable
 
 from impl.consensus.clock.local import LoopClock
-from impl.consensus.node.round_trips import RoundTrips
+from impl.consensus.node.requests.round_trips import RoundTrips
 
 MIN_WAIT_S = 0.001
 """The resolution of the event loop's timers."""

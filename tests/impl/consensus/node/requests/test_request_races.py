@@ -9,7 +9,7 @@ import pytest
 
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.persistence import STUCK_S
-from impl.consensus.node.requests import Done, NotDone, Unknown
+from impl.consensus.node.requests.pending import Done, NotDone, Unknown
 from impl.consensus.transport.wire import Impossible
 from impl.store.data.preconditions import conditional
 from impl.testing.linearizability import NEVER

@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from impl.consensus.node.requests import PendingWrite
-from impl.consensus.node.writes import Writes, commands_in
+from impl.consensus.node.requests.pending import PendingWrite
+from impl.consensus.node.requests.writes import Writes, commands_in
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Log, Server, Term
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.node.core import RaftCore
-from impl.consensus.node.writes import Writes
+from impl.consensus.node.requests.writes import Writes
 from impl.machine import StateMachine
 
 

@@ -8,7 +8,7 @@ from itertools import permutations
 
 import pytest
 
-from impl.consensus.node import timers
+from impl.consensus.node.leadership import timers
 from impl.testing.network import LATENCY_S
 from spec.extensions import check_quorum, pre_vote
 

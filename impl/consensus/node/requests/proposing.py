@@ -9,15 +9,15 @@ from math import inf
 
 from impl.consensus.clock.cluster import ClusterClock
 from impl.consensus.node.applying import Applier
-from impl.consensus.node.compaction import Compaction
 from impl.consensus.node.core import RaftCore
-from impl.consensus.node.forwarding import Forwarding
 from impl.consensus.node.io_interfaces import Network
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.preparation import Draft, Preparation, unapplied_entries
-from impl.consensus.node.reads import Reads
-from impl.consensus.node.requests import PendingWrite
-from impl.consensus.node.writes import Writes, command_of
+from impl.consensus.node.requests.forwarding import Forwarding
+from impl.consensus.node.requests.pending import PendingWrite
+from impl.consensus.node.requests.preparation import Draft, Preparation, unapplied_entries
+from impl.consensus.node.requests.reads import Reads
+from impl.consensus.node.requests.writes import Writes, command_of
+from impl.consensus.node.snapshots.compaction import Compaction
 from impl.consensus.transport.wire import NEWEST, VERSION
 from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
 from spec.events import ClientRequest, ClientRequestAccepted

@@ -11,7 +11,7 @@ from statistics import median
 import pytest
 
 from impl.consensus.node.limits import Limits
-from impl.consensus.node.requests import outcome_of
+from impl.consensus.node.requests.pending import outcome_of
 from impl.testing.linearizability import NEVER
 from spec.log import last_index
 from spec.membership import is_outside

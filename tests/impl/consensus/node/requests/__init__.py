@@ -1,0 +1,1 @@
+"""Tests of ``impl.consensus.node.requests``."""
