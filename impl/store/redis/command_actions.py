@@ -1,10 +1,10 @@
 """Actions: the work that a client's command requires, and how its result becomes a reply.
 
 ``Write`` goes through the log. ``Read`` queries the state machine once this node has confirmed that
-its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.store.redis.scripts``, and
+its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.store.redis.scripts.eval_commands``, and
 ``Admin`` for the node itself.
 
-A connection executes several actions at once; see ``impl.store.redis.pipeline_batches``. It takes
+A connection executes several actions at once; see ``impl.store.redis.execution.pipeline_batches``. It takes
 the ``command`` or ``query`` of an action only when all earlier batches have been answered.
 """
 
@@ -18,9 +18,9 @@ import msgspec
 from impl.machine import Result
 from impl.store.data.operations import FIRST, OPERATIONS
 from impl.store.data.preconditions import conditional, first_version
-from impl.store.redis.change_stream import Xread, found
 from impl.store.redis.commands.data import Operation, unchanged
 from impl.store.redis.replies import NO_ARRAY, OK, encode
+from impl.store.redis.watching.change_stream import Xread, found
 
 pack = msgspec.msgpack.Encoder().encode
 """Encodes an operation for the log."""
@@ -65,7 +65,7 @@ class _Request(_Notes):
 
 
 class Script(_Request):
-    """EVAL or a related command, which ``impl.store.redis.scripts`` runs."""
+    """EVAL or a related command, which ``impl.store.redis.scripts.eval_commands`` runs."""
 
     database: int
     args: list[bytes]

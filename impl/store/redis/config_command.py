@@ -14,7 +14,7 @@ from impl.machine import Failure
 from impl.store.data.glob import matches
 from impl.store.data.store import DATABASES, KeyValueStore
 from impl.store.redis.commands.data import SYNTAX, Refused, shown
-from impl.store.redis.tracking_table import TrackingTable
+from impl.store.redis.watching.tracking_table import TrackingTable
 
 MAX_LENGTH = 1000
 """The longest value that is remembered."""

@@ -13,22 +13,22 @@ from impl.consensus.node.requests.pending import Answer, NotDone, Outcome
 from impl.machine import Result
 from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.database import MAX_VALUE_BYTES
-from impl.store.redis.batching import Batcher
-from impl.store.redis.change_stream import Watchers
-from impl.store.redis.client_interfaces import Connection
-from impl.store.redis.client_memory_limit import ClientMemory
-from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.clients.interfaces import Connection
+from impl.store.redis.clients.leader_announcements import LeaderAnnouncer
+from impl.store.redis.clients.registry import ClientRegistry
+from impl.store.redis.clients.sentinel import Sentinel
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.config_command import RedisConfig
-from impl.store.redis.fair_scheduling import LargeWriteQueue, LoopQueue
-from impl.store.redis.leader_announcements import LeaderAnnouncer
+from impl.store.redis.execution.batching import Batcher
+from impl.store.redis.execution.fair_scheduling import LargeWriteQueue, LoopQueue
+from impl.store.redis.network.client_memory_limit import ClientMemory
 from impl.store.redis.replies import CODES
-from impl.store.redis.script_calls import Host
-from impl.store.redis.script_runner import ScriptRunner, Worker
-from impl.store.redis.scripts import Scripts
-from impl.store.redis.sentinel import Sentinel
+from impl.store.redis.scripts.calls import Host
+from impl.store.redis.scripts.eval_commands import Scripts
+from impl.store.redis.scripts.runner import ScriptRunner, Worker
 from impl.store.redis.session import InfoSections, Session
-from impl.store.redis.tracking_table import TrackingTable
+from impl.store.redis.watching.change_stream import Watchers
+from impl.store.redis.watching.tracking_table import TrackingTable
 
 K = TypeVar("K")
 

@@ -17,8 +17,9 @@ from impl.store.data.dry_run import too_long
 from impl.store.data.operations import FIRST, OPERATIONS, Stores, keys_read
 from impl.store.data.preconditions import conditional
 from impl.store.data.store import DATABASES, KeyValueStore
-from impl.store.redis.auth import Identity
-from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.clients.auth import Identity
+from impl.store.redis.clients.registry import ClientRegistry
+from impl.store.redis.clients.sentinel import Sentinel, Subscriptions
 from impl.store.redis.command_actions import (
     NOT_KNOWN,
     Action,
@@ -49,9 +50,8 @@ from impl.store.redis.commands.data import (
 from impl.store.redis.config_command import RedisConfig
 from impl.store.redis.parser import Parser, ProtocolError, TooLarge
 from impl.store.redis.replies import OK, encode, error
-from impl.store.redis.sentinel import Sentinel, Subscriptions
-from impl.store.redis.tracking import Tracking
 from impl.store.redis.transactions import ABORTED, STEP_COST, Transaction, operation_in_queue
+from impl.store.redis.watching.tracking import Tracking
 
 TOO_MANY = error("ERR", "max number of clients reached")
 _HANG_UP = Local(b"", close=True)

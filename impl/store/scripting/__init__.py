@@ -1,4 +1,4 @@
-"""The worker process that runs Lua scripts. ``impl.store.redis.script_runner`` starts it.
+"""The worker process that runs Lua scripts. ``impl.store.redis.scripts.runner`` starts it.
 
 ``lua`` is its main module. ``lua_code`` compiles scripts, and ``lua_numbers`` converts their
 numbers. ``prediction`` saves round trips. The sandbox and the libraries are written in Lua.

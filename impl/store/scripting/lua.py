@@ -1,6 +1,6 @@
 """Interprets a Lua script, and passes its commands on to the node.
 
-``impl.store.redis.script_runner`` runs this as a separate process, because nothing else can stop a
+``impl.store.redis.scripts.runner`` runs this as a separate process, because nothing else can stop a
 function such as ``string.find``, or survive its crash.
 
 ``sandbox.lua`` sets up a script's environment; ``libraries.lua`` has cjson and the other libraries.
@@ -27,7 +27,15 @@ from impl.machine import Failure, Result, encode_result
 from impl.store.data.database import MAX_RESULT_BYTES, TOO_MUCH
 from impl.store.data.dry_run import LimitExceeded
 from impl.store.redis.replies import Rendered, encode
-from impl.store.redis.script_messages import MAX_LUA_S, Answer, Job, Progress, Start, digest, framed
+from impl.store.redis.scripts.messages import (
+    MAX_LUA_S,
+    Answer,
+    Job,
+    Progress,
+    Start,
+    digest,
+    framed,
+)
 from impl.store.scripting.lua_code import CompileError, compiled
 from impl.store.scripting.lua_numbers import BITS, bytes_of, number_from, text_of
 from impl.store.scripting.prediction import Prediction

@@ -15,7 +15,7 @@ from impl.store.data.dry_run import LimitExceeded
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import COMMANDS, Refused
-from impl.store.redis.script_messages import Answer, Progress, Records, Start
+from impl.store.redis.scripts.messages import Answer, Progress, Records, Start
 
 UNSENT_BYTES, CALL_BYTES = 64 << 10, 500
 """How much of predicted commands is sent at once, and what each counts besides its arguments."""

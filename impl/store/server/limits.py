@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from impl.consensus.config.settings import Settings
 from impl.consensus.member import MemberLimits, limits_of
 from impl.store.data.limits import StoreLimits
-from impl.store.redis.listener import raise_file_limit
+from impl.store.redis.network.listener import raise_file_limit
 from impl.store.redis.services import ClientLimits
 
 

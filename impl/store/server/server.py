@@ -43,12 +43,12 @@ from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
 from impl.store.data.store import KeyValueStore
-from impl.store.redis.auth import VERSION
-from impl.store.redis.change_stream import Watchers
-from impl.store.redis.listener import ClientListener
-from impl.store.redis.script_runner import Worker
-from impl.store.redis.sentinel import Members, Sentinel
+from impl.store.redis.clients.auth import VERSION
+from impl.store.redis.clients.sentinel import Members, Sentinel
+from impl.store.redis.network.listener import ClientListener
+from impl.store.redis.scripts.runner import Worker
 from impl.store.redis.session import InfoSections
+from impl.store.redis.watching.change_stream import Watchers
 from impl.store.server.clock_correction import correct_clock, share_skew
 from impl.store.server.limits import ServerLimits
 from impl.store.server.raft_commands import Administration

@@ -8,7 +8,7 @@ from itertools import islice
 from typing import cast
 
 from impl.client.connection import Connection, encode
-from impl.store.redis.fair_scheduling import LARGE
+from impl.store.redis.execution.fair_scheduling import LARGE
 from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
 from impl.testing.workloads.scripts import ContendedCounter, evaluation
 

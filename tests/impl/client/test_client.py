@@ -23,9 +23,9 @@ from impl.client.connection import Connection as ClientConnection
 from impl.consensus.sessions import EXPIRED
 from impl.machine import Failure
 from impl.store.data import revisions
-from impl.store.redis.change_stream import Watchers
 from impl.store.redis.command_actions import Admin, Local, Read, ReadChanges, Write
 from impl.store.redis.session import TOO_MANY
+from impl.store.redis.watching.change_stream import Watchers
 from tests.support.redis_commands import Connection, Server
 
 T = TypeVar("T")

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from hypothesis.stateful import initialize
 
 from impl.consensus.node.node import Node
-from impl.store.redis.connection import ClientConnection
+from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
 from impl.testing.deployment import Deployment

@@ -12,8 +12,7 @@ from typing import Any, NoReturn, TypeAlias
 
 from impl.machine import Failure
 from impl.store.data.database import KEY_BYTES, integer
-from impl.store.redis.change_stream import parse
-from impl.store.redis.client_interfaces import SessionView
+from impl.store.redis.clients.interfaces import SessionView
 from impl.store.redis.command_actions import Action, Admin, DerivedRead, Local, ReadChanges, Script
 from impl.store.redis.commands import command_info
 from impl.store.redis.commands.data import (
@@ -27,7 +26,8 @@ from impl.store.redis.commands.data import (
 )
 from impl.store.redis.replies import NIL, NO_ARRAY, OK
 from impl.store.redis.session import Session
-from impl.store.redis.tracking import enabled
+from impl.store.redis.watching.change_stream import parse
+from impl.store.redis.watching.tracking import enabled
 
 Handler: TypeAlias = Callable[[Session, list[bytes]], Action]
 """Returns the action of a command; raises ``Refused``."""
@@ -130,7 +130,7 @@ def _kill_clients(session: Session, args: list[bytes]) -> Action:
 
 
 def _track(session: Session, args: list[bytes]) -> Action:
-    """Handle CLIENT TRACKING; see ``impl.store.redis.tracking``."""
+    """Handle CLIENT TRACKING; see ``impl.store.redis.watching.tracking``."""
     given = session.latest.given(args)
     if b"REDIRECT" in given and session.registry.find(number(given[b"REDIRECT"][-1])) is None:
         text = "The client ID you want redirect to does not exist"

@@ -41,9 +41,9 @@ from impl.consensus.transport.wire import (
     PeerMessage,
 )
 from impl.store.data.store import KeyValueStore
-from impl.store.redis.change_stream import Watchers
-from impl.store.redis.listener import OTHER_FILES, ClientListener, raise_file_limit
+from impl.store.redis.network.listener import OTHER_FILES, ClientListener, raise_file_limit
 from impl.store.redis.services import ClientLimits
+from impl.store.redis.watching.change_stream import Watchers
 from impl.testing.disk import Disk
 from impl.testing.network import NetworkLoop
 from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine

@@ -26,7 +26,7 @@ from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.tls import Contexts, Files, Validity, names_member
 from impl.consensus.health.checks import check_certificates
 from impl.store.cli.common import ClusterAccess, tls_context
-from impl.store.redis.tls_layer import TlsLayer
+from impl.store.redis.network.tls_layer import TlsLayer
 from spec.state import ServerId
 
 ONE, TWO = ServerId(1), ServerId(2)

@@ -19,11 +19,11 @@ from impl.machine import Failure
 from impl.store.data import revisions
 from impl.store.redis import parser as resp_parser
 from impl.store.redis import transactions
-from impl.store.redis.client_memory_limit import UNCOUNTED, ClientMemory
-from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.clients.registry import ClientRegistry
 from impl.store.redis.command_actions import Admin, Local, Read, Write
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
+from impl.store.redis.execution.fair_scheduling import MAX_IN_FLIGHT, LargeWriteQueue, LoopQueue
+from impl.store.redis.network.client_memory_limit import UNCOUNTED, ClientMemory
 from impl.store.redis.parser import ExactParser, Parser, ProtocolError
 from impl.store.redis.replies import encode
 from impl.store.redis.session import Session

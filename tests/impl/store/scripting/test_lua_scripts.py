@@ -20,11 +20,11 @@ from hypothesis import strategies as st
 from impl.consensus.node.requests.pending import Answer
 from impl.machine import Result
 from impl.store.data.database import Record
-from impl.store.redis import scripts
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.script_calls import Calls
-from impl.store.redis.script_runner import Worker
-from impl.store.redis.scripts import ATTEMPTS
+from impl.store.redis.scripts import eval_commands as scripts
+from impl.store.redis.scripts.calls import Calls
+from impl.store.redis.scripts.eval_commands import ATTEMPTS
+from impl.store.redis.scripts.runner import Worker
 from impl.testing.nodes import InProcess
 from tests.impl import DATA
 from tests.support.redis_commands import (

@@ -12,8 +12,8 @@ import pytest
 import redis
 
 from impl.store.redis.command_actions import Script
-from impl.store.redis.script_calls import Calls
-from impl.store.redis.script_runner import Worker
+from impl.store.redis.scripts.calls import Calls
+from impl.store.redis.scripts.runner import Worker
 from tests.support.processes import PATIENCE_S, ROOT, SLOW, Nodes
 from tests.support.redis_commands import Server
 

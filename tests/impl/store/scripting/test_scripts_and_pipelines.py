@@ -15,8 +15,8 @@ import pytest
 from impl.client.connection import Connection, encode
 from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.store import KeyValueStore
-from impl.store.redis import entry_preparation
-from impl.store.redis.prepared_batches import PreparedBatch
+from impl.store.redis.scripts import entry_preparation
+from impl.store.redis.scripts.prepared_batches import PreparedBatch
 from impl.testing import network
 from impl.testing.nodes import InProcess
 from spec.log import last_index

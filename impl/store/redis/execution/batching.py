@@ -15,7 +15,7 @@ from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, Unknown
 from impl.machine import Result
-from impl.store.redis.fair_scheduling import LARGE
+from impl.store.redis.execution.fair_scheduling import LARGE
 
 
 class Requester(Protocol):

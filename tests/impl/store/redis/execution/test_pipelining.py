@@ -16,13 +16,14 @@ from impl.consensus.clock.local import LoopClock
 from impl.consensus.node.requests.pacing import Pacer
 from impl.consensus.node.requests.pending import NotDone
 from impl.store.data.batch_header import PREPARED_SINCE
-from impl.store.redis import batching, client_memory_limit, connection, fair_scheduling, pipeline
-from impl.store.redis.change_stream import Watchers
-from impl.store.redis.client_memory_limit import UNCOUNTED
-from impl.store.redis.connection import ClientConnection
-from impl.store.redis.fair_scheduling import LARGE
-from impl.store.redis.listener import ClientListener
+from impl.store.redis.execution import batching, fair_scheduling, pipeline
+from impl.store.redis.execution.fair_scheduling import LARGE
+from impl.store.redis.network import client_memory_limit, connection
+from impl.store.redis.network.client_memory_limit import UNCOUNTED
+from impl.store.redis.network.connection import ClientConnection
+from impl.store.redis.network.listener import ClientListener
 from impl.store.redis.services import ClientLimits
+from impl.store.redis.watching.change_stream import Watchers
 from impl.testing.final_checks import state_of
 from tests.support.redis_commands import CONNECTION_COMMANDS, DATA_COMMANDS, Server, encoded
 

@@ -24,8 +24,8 @@ import msgspec
 from impl.machine import Failure
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.commands.data import shown
-from impl.store.redis.script_calls import Calls, Effects, Host
-from impl.store.redis.script_messages import MAX_LUA_S, Answer, Job, Progress, Start, framed
+from impl.store.redis.scripts.calls import Calls, Effects, Host
+from impl.store.redis.scripts.messages import MAX_LUA_S, Answer, Job, Progress, Start, framed
 
 log = logging.getLogger("impl.redis.scripts")
 
@@ -117,7 +117,7 @@ class Worker:
                 self._spawn()
 
     def _spawn(self) -> None:
-        path = filter(None, (str(Path(__file__).parents[3]), os.environ.get("PYTHONPATH")))
+        path = filter(None, (str(Path(__file__).parents[4]), os.environ.get("PYTHONPATH")))
         ours, theirs = socket.socketpair()
         with ours, theirs:
             # The event loop's subprocess API forks, which is slow if the node uses much memory.

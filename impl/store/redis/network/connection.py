@@ -1,6 +1,6 @@
 """One client on TCP: commands in, replies out in order, with backpressure in both directions.
 
-``impl.store.redis.pipeline`` executes the commands in between.
+``impl.store.redis.execution.pipeline`` executes the commands in between.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from typing import cast
 from impl.consensus.config.address import Address
 from impl.consensus.node.requests.pending import NotDone
 from impl.consensus.transport.connections import tune_socket
-from impl.store.redis.client_memory_limit import UNCOUNTED
 from impl.store.redis.command_actions import Execute, Script
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.fair_scheduling import (
+from impl.store.redis.execution.fair_scheduling import (
     SLICE_BYTES,
     SLICE_S,
     UNAUTHENTICATED_SLICE_BYTES,
 )
-from impl.store.redis.pipeline import Pipeline
+from impl.store.redis.execution.pipeline import Pipeline
+from impl.store.redis.network.client_memory_limit import UNCOUNTED
 from impl.store.redis.replies import code_of, error
 from impl.store.redis.services import ClientServices
 from impl.store.redis.session import TOO_MANY, Session

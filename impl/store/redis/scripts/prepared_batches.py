@@ -1,7 +1,7 @@
 """Submits a batch that the leader must execute in advance, and handles what it has postponed.
 
 That is a batch with scripts, or with reads whose cost only the leader can know. It travels as an
-ordinary write, behind a header. ``impl.store.redis.entry_preparation`` is the leader's side.
+ordinary write, behind a header. ``impl.store.redis.scripts.entry_preparation`` is the leader's side.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from impl.consensus.node.requests.pending import NotDone, Unknown
 from impl.machine import Failure, Result
 from impl.store.data.batch_header import HEADER, POSTPONE, POSTPONED, failing
 from impl.store.data.preconditions import refuse_unix_time
-from impl.store.redis.batching import Requester
 from impl.store.redis.command_actions import Action, LoggedRead, Script, Write, pack
 from impl.store.redis.commands.data import Refused
-from impl.store.redis.pipeline_batches import Backlog, put_back
-from impl.store.redis.script_messages import Job
-from impl.store.redis.scripts import reply_of
+from impl.store.redis.execution.batching import Requester
+from impl.store.redis.execution.pipeline_batches import Backlog, put_back
+from impl.store.redis.scripts.eval_commands import reply_of
+from impl.store.redis.scripts.messages import Job
 from impl.store.redis.services import ClientServices
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 from impl.consensus.node.node import Node
-from impl.store.redis.client_interfaces import Connection
-from impl.store.redis.client_registry import ClientRegistry
+from impl.store.redis.clients.interfaces import Connection
+from impl.store.redis.clients.registry import ClientRegistry
+from impl.store.redis.clients.sentinel import SWITCH, Sentinel
 from impl.store.redis.commands.server import is_master
-from impl.store.redis.sentinel import SWITCH, Sentinel
 
 LEADER_POLL_S = 0.1
 """How often to check for a new leader while clients are subscribed to leader changes."""

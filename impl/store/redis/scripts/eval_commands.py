@@ -1,10 +1,10 @@
 """EVAL and related commands: Lua scripts whose effects are one log entry.
 
-A script runs on a copy of the store (``impl.store.redis.script_runner``), and its changes become
+A script runs on a copy of the store (``impl.store.redis.scripts.runner``), and its changes become
 one command, like a transaction. So no replica runs scripts.
 
 A script that writes runs at the leader, in the order of the log
-(``impl.store.redis.prepared_batches``). One that seems only to read runs at the node that received
+(``impl.store.redis.scripts.prepared_batches``). One that seems only to read runs at the node that received
 it. If it changes something after all, that run is discarded, and the script goes to the leader.
 """
 
@@ -36,11 +36,11 @@ from impl.store.redis.commands.data import (
     unchanged,
     wrong_number,
 )
-from impl.store.redis.fair_scheduling import LARGE
+from impl.store.redis.execution.fair_scheduling import LARGE
 from impl.store.redis.replies import RETRIED, Rendered, encode
-from impl.store.redis.script_calls import Effects
-from impl.store.redis.script_messages import Job, digest
-from impl.store.redis.script_runner import ScriptRunner
+from impl.store.redis.scripts.calls import Effects
+from impl.store.redis.scripts.messages import Job, digest
+from impl.store.redis.scripts.runner import ScriptRunner
 from spec.state import Index
 
 ATTEMPTS = 100

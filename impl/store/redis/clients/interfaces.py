@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Protocol
 
 from impl.consensus.node.requests.pending import NotDone
-from impl.store.redis.auth import Identity
-from impl.store.redis.sentinel import Subscriptions
-from impl.store.redis.tracking import Tracking
+from impl.store.redis.clients.auth import Identity
+from impl.store.redis.clients.sentinel import Subscriptions
+from impl.store.redis.watching.tracking import Tracking
 
 
 class SessionView(Protocol):
@@ -31,7 +31,7 @@ class SessionView(Protocol):
 
 
 class Connection(Protocol):
-    """A connected client; see ``impl.store.redis.connection.ClientConnection``."""
+    """A connected client; see ``impl.store.redis.network.connection.ClientConnection``."""
 
     host: str
     arrived_at: float

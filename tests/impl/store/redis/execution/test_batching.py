@@ -9,8 +9,8 @@ from impl.consensus.node.commit_notices import CommitNotices
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.pacing import FULL_BATCH, Pacer
 from impl.consensus.node.requests.pending import Done, NotDone
-from impl.store.redis.batching import Batcher
-from impl.store.redis.fair_scheduling import LARGE
+from impl.store.redis.execution.batching import Batcher
+from impl.store.redis.execution.fair_scheduling import LARGE
 from spec.log import last_index
 from tests.support.scripted_cluster import ScriptedCluster, command
 

@@ -11,10 +11,10 @@ from functools import partial
 
 from impl.consensus.config.address import Address
 from impl.consensus.node.requests.pending import NotDone
-from impl.store.redis.connection import ClientConnection
-from impl.store.redis.entry_preparation import EntryPreparer
+from impl.store.redis.network.connection import ClientConnection
+from impl.store.redis.network.tls_layer import TlsLayer
+from impl.store.redis.scripts.entry_preparation import EntryPreparer
 from impl.store.redis.services import ClientServices
-from impl.store.redis.tls_layer import TlsLayer
 
 log = logging.getLogger("impl.redis.listener")
 

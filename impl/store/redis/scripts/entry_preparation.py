@@ -24,11 +24,11 @@ from impl.store.data.database import bounded, result_size
 from impl.store.data.preconditions import first_version, too_old
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.command_actions import pack
-from impl.store.redis.fair_scheduling import SLICE_S
-from impl.store.redis.prepared_batches import Header, ScriptRequest
-from impl.store.redis.script_calls import Effects
-from impl.store.redis.script_runner import STOPPED
-from impl.store.redis.scripts import echoed, logged
+from impl.store.redis.execution.fair_scheduling import SLICE_S
+from impl.store.redis.scripts.calls import Effects
+from impl.store.redis.scripts.eval_commands import echoed, logged
+from impl.store.redis.scripts.prepared_batches import Header, ScriptRequest
+from impl.store.redis.scripts.runner import STOPPED
 from impl.store.redis.services import ClientServices
 
 log = logging.getLogger("impl.redis.entry_preparation")

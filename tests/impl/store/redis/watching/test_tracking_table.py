@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.impl.store.redis.test_caches_and_watchers import Peer, invalidation
+from tests.impl.store.redis.watching.test_caches_and_watchers import Peer, invalidation
 
 
 @pytest.mark.parametrize("place", [0, 1], ids=["leader", "follower"])

@@ -1,4 +1,4 @@
-"""The options of CLIENT TRACKING, which ``impl.store.redis.tracker`` follows."""
+"""The options of CLIENT TRACKING, which ``impl.store.redis.watching.tracker`` follows."""
 
 from __future__ import annotations
 

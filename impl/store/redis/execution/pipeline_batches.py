@@ -24,8 +24,8 @@ from impl.store.redis.command_actions import (
     Write,
     pack,
 )
-from impl.store.redis.fair_scheduling import COPIED_PER_COST, MAX_IN_FLIGHT
-from impl.store.redis.scripts import Scripts
+from impl.store.redis.execution.fair_scheduling import COPIED_PER_COST, MAX_IN_FLIGHT
+from impl.store.redis.scripts.eval_commands import Scripts
 
 COPYING = frozenset({Rewrite, Execute})
 """The kinds of writes that can store more than their commands contain."""

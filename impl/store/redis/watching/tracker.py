@@ -1,6 +1,6 @@
 """CLIENT TRACKING: invalidations for clients that cache values.
 
-``impl.store.redis.tracking_table`` decides whom a change concerns. Each client's messages are
+``impl.store.redis.watching.tracking_table`` decides whom a change concerns. Each client's messages are
 encoded and sent in a turn of its own, or before its next reply if that comes first.
 
 **Order.** A value must reach the client before its invalidation does. Reads are evaluated when
@@ -16,14 +16,14 @@ from typing import cast
 from impl.consensus.node.requests.pending import Answer, NotDone, Outcome, Unknown
 from impl.machine import Result
 from impl.store.data.revisions import ALL, MAX_EVENTS
-from impl.store.redis.batching import Requester
-from impl.store.redis.client_interfaces import Connection
+from impl.store.redis.clients.interfaces import Connection
+from impl.store.redis.clients.sentinel import INVALIDATE
 from impl.store.redis.command_actions import REVISION, Action, Script, Write
+from impl.store.redis.execution.batching import Requester
 from impl.store.redis.replies import encode
-from impl.store.redis.sentinel import INVALIDATE
 from impl.store.redis.services import ClientServices
-from impl.store.redis.tracking import Tracking
-from impl.store.redis.tracking_table import Invalidation
+from impl.store.redis.watching.tracking import Tracking
+from impl.store.redis.watching.tracking_table import Invalidation
 
 
 class Tracker:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Sequence
 from impl.consensus.node.requests.pending import NotDone
 from impl.machine import Failure
 from impl.store.data.database import integer
-from impl.store.redis.client_interfaces import Connection, SessionView
+from impl.store.redis.clients.interfaces import Connection, SessionView
 from impl.store.redis.command_actions import Action, Read, Script, Unparsed, Write
 from impl.store.redis.commands.data import SYNTAX, Refused, number, shown
 from impl.store.redis.commands.syntax import Options

@@ -15,8 +15,7 @@ from typing import assert_never
 from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown
 from impl.machine import Result
 from impl.store.data.preconditions import refuse_unix_time
-from impl.store.redis.batching import Requester
-from impl.store.redis.client_interfaces import Connection
+from impl.store.redis.clients.interfaces import Connection
 from impl.store.redis.command_actions import (
     Action,
     Admin,
@@ -28,8 +27,9 @@ from impl.store.redis.command_actions import (
     Unparsed,
     Write,
 )
-from impl.store.redis.fair_scheduling import COMMAND_COST, LARGE
-from impl.store.redis.pipeline_batches import (
+from impl.store.redis.execution.batching import Requester
+from impl.store.redis.execution.fair_scheduling import COMMAND_COST, LARGE
+from impl.store.redis.execution.pipeline_batches import (
     COPYING,
     Backlog,
     extend_logged,
@@ -38,12 +38,12 @@ from impl.store.redis.pipeline_batches import (
     put_back,
     put_back_last_reads,
 )
-from impl.store.redis.prepared_batches import PreparedBatch
 from impl.store.redis.replies import encode, failure_of
+from impl.store.redis.scripts.prepared_batches import PreparedBatch
 from impl.store.redis.services import ClientServices
 from impl.store.redis.session import Session
-from impl.store.redis.tracker import Tracker
-from impl.store.redis.xread_execution import StreamRead
+from impl.store.redis.watching.tracker import Tracker
+from impl.store.redis.watching.xread_execution import StreamRead
 
 
 def _do_nothing() -> None:

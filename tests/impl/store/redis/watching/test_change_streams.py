@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from impl.machine import restore_at_once
 from impl.store.data import revisions
 from impl.store.data.store import KeyValueStore
-from impl.store.redis.change_stream import Watchers, Xread, parse
 from impl.store.redis.command_actions import ReadChanges
+from impl.store.redis.watching.change_stream import Watchers, Xread, parse
 from tests.support.redis_commands import Connection, Server, encoded, parsed
 
 KEYS = st.sampled_from(["a", "a1", "a2", "b", "b1"])

@@ -20,7 +20,7 @@ from impl.store.redis.command_actions import pack
 from impl.store.redis.commands.command_info import find
 from impl.store.redis.commands.data import COMMANDS, Operation, Refused, within
 from impl.store.redis.commands.server import KNOWN
-from impl.store.redis.script_messages import Answer, Job, Records, Start
+from impl.store.redis.scripts.messages import Answer, Job, Records, Start
 from impl.store.redis.session import Session
 
 MAX_CHANGES = 10_000
