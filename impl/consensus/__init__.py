@@ -10,7 +10,7 @@ Reading order:
 6. ``config``      settings, addresses and TLS
 7. ``member``      a node with its disk and its peers, assembled
 8. ``sessions``    the table with which a state machine executes each request once
-9. ``health``      the ``health_conditions`` of a node, readiness, status, metrics and logs
+9. ``health``      the ``health_conditions`` of a node, and its status
 10. ``backup``     saving and restoring a cluster
 
 ``trace_recording`` records a node's events, so that the checker can replay them.

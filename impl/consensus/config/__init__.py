@@ -1,6 +1,6 @@
-"""Configuration. This package imports nothing else from ``impl``.
+"""Configuration.
 
 ``settings`` merges flags, environment and file. ``address`` parses ``host:port``. ``tls`` loads
-certificates, and ``dev_certificates`` generates some for development. ``files`` reads the files
-that settings name. ``mistakes`` warns. ``memory_budget`` divides the memory among the limits.
+certificates. ``files`` reads the files that settings name. ``memory_budget`` divides the memory
+among the limits.
 """

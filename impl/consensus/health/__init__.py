@@ -1,7 +1,5 @@
-"""Observability: health checks, status, metrics and logging.
+"""The health checks of a member, and its status.
 
 ``monitor`` keeps the one list of a node's health conditions, which it collects from ``checks`` and
-``identity_checks``; ``monitored`` is what they read.
-``readiness`` answers ``/readyz`` from that list. ``status`` is the document of RAFT STATUS,
-``metrics`` the HTTP endpoint, and ``logging_setup`` the format of the log.
+``identity_checks``; ``monitored`` is what they read. ``status`` is the state of a member.
 """

@@ -18,17 +18,7 @@ import uvloop
 
 from impl.consensus.background_free import map_large_blocks
 from impl.consensus.config.address import ConfigError
-from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.files import password_defect
-from impl.consensus.config.mistakes import (
-    check_addresses,
-    check_budget,
-    high_defaults,
-    open_access,
-    over_budget,
-    probable_mistakes,
-    slow_heartbeat,
-)
 from impl.consensus.config.settings import (
     ResolvedSettings,
     Settings,
@@ -38,12 +28,22 @@ from impl.consensus.config.settings import (
 )
 from impl.consensus.config.settings import show as shown
 from impl.consensus.config.tls import for_clients, for_members
-from impl.consensus.health.logging_setup import start_logging
 from impl.consensus.storage.files import DirectoryInUse, StorageDamaged, StorageError, WrongOwner
 from impl.store.cli.common import Refused, usage
 from impl.store.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
 from impl.store.cli.local_cluster_page import LocalPage
+from impl.store.config.dev_certificates import make_development_certificates
+from impl.store.config.mistakes import (
+    check_addresses,
+    check_budget,
+    high_defaults,
+    open_access,
+    over_budget,
+    probable_mistakes,
+    slow_heartbeat,
+)
 from impl.store.data.database import MAX_VALUE_BYTES
+from impl.store.monitoring.logging_setup import start_logging
 from impl.store.server.server import serve
 
 GC_THRESHOLDS = (5_000, 5, 1_000_000)

@@ -15,8 +15,8 @@ from threading import Thread
 from typing import Any
 from urllib.parse import unquote
 
-from impl.consensus.health.metrics import PAGE
 from impl.store.cli.local_cluster import HOST, ask_http
+from impl.store.monitoring.metrics import PAGE
 
 Actions = Mapping[str, Callable[[int], None]]
 """The actions on a node, by button name."""

@@ -27,11 +27,8 @@ from impl.consensus.clock.local import LoopClock
 from impl.consensus.config import tls
 from impl.consensus.config.address import Address, ConfigError
 from impl.consensus.config.files import password_defect
-from impl.consensus.config.mistakes import open_access
 from impl.consensus.config.settings import Settings, read_password
 from impl.consensus.health.checks import check_certificates, check_clients, check_memory
-from impl.consensus.health.logging_setup import set_level
-from impl.consensus.health.metrics import Metrics, application, serve_http
 from impl.consensus.health.status import PeerStatus, Status, resident_bytes, version
 from impl.consensus.health_conditions import Problem, printable
 from impl.consensus.member import Member, open_directory
@@ -42,7 +39,10 @@ from impl.consensus.node.node import Observer, Probes
 from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
+from impl.store.config.mistakes import open_access
 from impl.store.data.store import KeyValueStore
+from impl.store.monitoring.logging_setup import set_level
+from impl.store.monitoring.metrics import Metrics, application, serve_http
 from impl.store.redis.clients.auth import VERSION
 from impl.store.redis.clients.sentinel import Members, Sentinel
 from impl.store.redis.network.listener import ClientListener

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from impl.consensus.health.readiness import why_not_ready
+from impl.store.monitoring.readiness import why_not_ready
 from impl.testing import Operator, ServerNode, simulate
 
 

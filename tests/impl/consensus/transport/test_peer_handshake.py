@@ -20,7 +20,6 @@ import msgspec
 import pytest
 
 from impl.consensus.config.address import Address
-from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.tls import Contexts, Files
 from impl.consensus.node.node import Node
 from impl.consensus.transport.endpoint import PeerLimits, Security
@@ -40,6 +39,7 @@ from impl.consensus.transport.wire import (
     Offer,
     PeerMessage,
 )
+from impl.store.config.dev_certificates import make_development_certificates
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.network.listener import OTHER_FILES, ClientListener, raise_file_limit
 from impl.store.redis.services import ClientLimits

@@ -22,10 +22,10 @@ from cryptography.x509.oid import NameOID
 
 from impl.client.failover import Unreachable
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.tls import Contexts, Files, Validity, names_member
 from impl.consensus.health.checks import check_certificates
 from impl.store.cli.common import ClusterAccess, tls_context
+from impl.store.config.dev_certificates import make_development_certificates
 from impl.store.redis.network.tls_layer import TlsLayer
 from spec.state import ServerId
 

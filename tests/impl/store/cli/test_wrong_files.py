@@ -14,7 +14,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from impl.consensus.config.dev_certificates import make_development_certificates
+from impl.store.config.dev_certificates import make_development_certificates
 from tests.impl.store.cli.test_cli_errors import run
 from tests.impl.store.server.test_reloading import renew
 

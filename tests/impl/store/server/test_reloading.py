@@ -12,8 +12,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.tls import Contexts
+from impl.store.config.dev_certificates import make_development_certificates
 from impl.testing import Operator, ServerNode, simulate
 
 PEM = serialization.Encoding.PEM

@@ -13,16 +13,16 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from impl.consensus.config.address import Address
-from impl.consensus.health.metrics import (
+from impl.consensus.health.status import PeerStatus, Status
+from impl.consensus.health_conditions import Problem
+from impl.store.monitoring.metrics import (
     MAX_CONNECTIONS,
     SOON_S,
     Metrics,
     application,
     serve_http,
 )
-from impl.consensus.health.readiness import why_not_ready
-from impl.consensus.health.status import PeerStatus, Status
-from impl.consensus.health_conditions import Problem
+from impl.store.monitoring.readiness import why_not_ready
 from spec.state import Index, ServerId, Term
 
 ANY_PORT = Address("127.0.0.1", 0)

@@ -32,9 +32,9 @@ from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
 from impl.consensus.config.address import Address
-from impl.consensus.health.readiness import why_not_ready
 from impl.consensus.health.status import PeerStatus, Status
 from impl.consensus.health_conditions import printable
+from impl.store.monitoring.readiness import why_not_ready
 from spec.state import ServerId, Term
 
 PAGE = Path(__file__).with_name("page.html")

@@ -1,6 +1,6 @@
 """docs/store/reference.md is generated from the settings, problem kinds and metrics.
 
-Rewrite it by ``pytest tests/impl/consensus/config/test_reference_docs.py --rewrite-figures``.
+Rewrite it by ``pytest tests/impl/store/config/test_reference_docs.py --rewrite-figures``.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ import pytest
 from prometheus_client.core import Metric
 
 from impl.consensus.config.settings import Settings, show
-from impl.consensus.health.metrics import Metrics
 from impl.consensus.health_conditions import KINDS
-from tests.impl.consensus.health.test_metrics import FULL, STATUS, FakeNode
+from impl.store.monitoring.metrics import Metrics
+from tests.impl.store.monitoring.test_metrics import FULL, STATUS, FakeNode
 from tests.support.doc_runner import ROOT, check_generated
 
 SETTINGS = """\

@@ -11,8 +11,8 @@ from contextlib import suppress
 
 import pytest
 
-from impl.consensus.health import logging_setup
-from impl.consensus.health.logging_setup import (
+from impl.store.monitoring import logging_setup
+from impl.store.monitoring.logging_setup import (
     BURST,
     WINDOW_S,
     Formatter,

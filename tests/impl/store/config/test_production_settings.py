@@ -10,8 +10,8 @@ import redis
 from click.testing import CliRunner
 
 from impl.__main__ import main
-from impl.consensus.config.dev_certificates import make_development_certificates
 from impl.consensus.config.memory_budget import Shares
+from impl.store.config.dev_certificates import make_development_certificates
 from tests.support.processes import PATIENCE_S, Nodes
 
 
