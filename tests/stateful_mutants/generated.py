@@ -33,7 +33,7 @@ def changes_of(node: ast.AST) -> Iterator[tuple[ast.AST, ast.AST]]:
 def generated(count: int, seed: int) -> dict[str, Bug]:
     """Return random mutants by their place. Constructors are left out: all of those die at once."""
     places = {}
-    for file in sorted(file for folder in FOLDERS for file in (ROOT / folder).glob("*.py")):
+    for file in sorted(file for folder in FOLDERS for file in (ROOT / folder).rglob("*.py")):
         for function in ast.walk(ast.parse(file.read_bytes())):
             if isinstance(function, ast.FunctionDef) and not function.name.endswith("init__"):
                 for node in ast.walk(function):

@@ -202,7 +202,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     is_down: bool = False
     """Whether the sender has been unready for a while; Sentinel replies then flag it as down."""
     reaches: tuple[int, ...] = ()
-    """The members that the sender can reach; see ``impl.consensus.node.leadership.commit_stall``."""
+    """The members that the sender can reach; see ``node.leadership.commit_stall``."""
     checksums: tuple[Checksum, ...] | None = None
     """The latest checksums of an embedded member."""
 

@@ -1,11 +1,11 @@
 """Actions: the work that a client's command requires, and how its result becomes a reply.
 
 ``Write`` goes through the log. ``Read`` queries the state machine once this node has confirmed that
-its state is recent. ``Local`` needs neither. ``Script`` is for ``impl.store.redis.scripts.eval_commands``, and
-``Admin`` for the node itself.
+its state is recent. ``Local`` needs neither. ``Script`` is for
+``impl.store.redis.scripts.eval_commands``, and ``Admin`` for the node itself.
 
-A connection executes several actions at once; see ``impl.store.redis.execution.pipeline_batches``. It takes
-the ``command`` or ``query`` of an action only when all earlier batches have been answered.
+A connection executes several actions at once; see ``impl.store.redis.execution.pipeline_batches``.
+It takes the ``command`` or ``query`` of an action only when all earlier batches have been answered.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Log compaction: decides when to take a snapshot, and serves its file to peers (§7). No I/O.
 
 The state machine is written to a file one chunk at a time, between the node's turns. A snapshot in
-``spec`` is a small reference to such a file. ``impl.consensus.node.snapshots.snapshot_receiver`` is the
-receiving side.
+``spec`` is a small reference to such a file. ``impl.consensus.node.snapshots.snapshot_receiver`` is
+the receiving side.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Combines the requests that arrive in one iteration of the event loop into one for the node.
 
-Nothing waits here. The node decides when to send them (``impl.consensus.node.requests.pacing``), and learns
-from here how many clients to expect.
+Nothing waits here. The node decides when to send them (``impl.consensus.node.requests.pacing``),
+and learns from here how many clients to expect.
 """
 
 from __future__ import annotations

@@ -4,8 +4,9 @@ A script runs on a copy of the store (``impl.store.redis.scripts.runner``), and 
 one command, like a transaction. So no replica runs scripts.
 
 A script that writes runs at the leader, in the order of the log
-(``impl.store.redis.scripts.prepared_batches``). One that seems only to read runs at the node that received
-it. If it changes something after all, that run is discarded, and the script goes to the leader.
+(``impl.store.redis.scripts.prepared_batches``). One that seems only to read runs at the node that
+received it. If it changes something after all, that run is discarded, and the script goes to the
+leader.
 """
 
 from __future__ import annotations

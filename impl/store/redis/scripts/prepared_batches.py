@@ -1,7 +1,8 @@
 """Submits a batch that the leader must execute in advance, and handles what it has postponed.
 
 That is a batch with scripts, or with reads whose cost only the leader can know. It travels as an
-ordinary write, behind a header. ``impl.store.redis.scripts.entry_preparation`` is the leader's side.
+ordinary write, behind a header. ``impl.store.redis.scripts.entry_preparation`` is the leader's
+side.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """CLIENT TRACKING: invalidations for clients that cache values.
 
-``impl.store.redis.watching.tracking_table`` decides whom a change concerns. Each client's messages are
-encoded and sent in a turn of its own, or before its next reply if that comes first.
+``impl.store.redis.watching.tracking_table`` decides whom a change concerns. Each client's messages
+are encoded and sent in a turn of its own, or before its next reply if that comes first.
 
 **Order.** A value must reach the client before its invalidation does. Reads are evaluated when
 their replies are written, so they keep this order by themselves. The results of writes and scripts
