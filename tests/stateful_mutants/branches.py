@@ -39,7 +39,7 @@ def report(coverage: Coverage) -> bool:
     shares = []
     for package in PACKAGES:
         total = taken = 0
-        for file in sorted(folder_of(package).glob("*.py")):
+        for file in sorted(folder_of(package).rglob("*.py")):
             branches = coverage.branch_stats(str(file))
             total += sum(exits for exits, _ in branches.values())
             taken += sum(used for _, used in branches.values())
