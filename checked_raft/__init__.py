@@ -14,8 +14,8 @@ from impl.consensus.config.address import ConfigError
 from impl.consensus.storage.files import DirectoryInUse, StorageError
 from impl.embedding.backups import backup_directory
 from impl.embedding.blocking import Blocking
-from impl.embedding.commands import command, now
-from impl.embedding.lifecycle import Status
+from impl.embedding.classes.commands import command, now
+from impl.embedding.member.lifecycle import Status
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.errors import (

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Concatenate, Generic, ParamSpec, TypeVar, Unpack
 
-from impl.embedding.lifecycle import Status
+from impl.embedding.member.lifecycle import Status
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
 from impl.errors import OutcomeUnknown

@@ -15,11 +15,11 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from impl.embedding import result_encoding
+from impl.embedding.classes import result_encoding
+from impl.embedding.classes.commands import Command
 from impl.embedding.codec.base import Packing
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import Command
-from impl.embedding.dataclass_state_machine import ObjectMachine
+from impl.embedding.objects.dataclass_state_machine import ObjectMachine
 from impl.errors import CommandRaised
 
 IMPURE = frozenset(

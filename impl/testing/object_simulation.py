@@ -7,9 +7,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack, cast
 
+from impl.embedding.classes.schema import Schema
 from impl.embedding.options import Options
 from impl.embedding.replicated import Replicated
-from impl.embedding.schema import Schema
 from impl.testing.clusters import Cluster
 from impl.testing.misuse_detection import StrictMachine
 from impl.testing.nodes import EmbeddedNode

@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from functools import cache
 from typing import Any
 
-from impl.embedding import result_encoding
-from impl.embedding.commands import NOW_MS
-from impl.embedding.schema import Schema
+from impl.embedding.classes import result_encoding
+from impl.embedding.classes.commands import NOW_MS
+from impl.embedding.classes.schema import Schema
 from impl.machine import restore_at_once
 from impl.testing.misuse_detection import StrictMachine
 from impl.testing.nodes import EPOCH_MS

@@ -26,12 +26,12 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
+from impl.embedding.classes.commands import Command
+from impl.embedding.classes.result_encoding import NOTE
 from impl.embedding.codec.base import Refused
 from impl.embedding.codec.comparison import difference
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import Command
 from impl.embedding.replicated import Replicated
-from impl.embedding.result_encoding import NOTE
 from impl.errors import Unavailable
 from impl.testing.object_simulation import Simulation
 from impl.testing.plain_objects import PlainObject, schema_of

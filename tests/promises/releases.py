@@ -21,7 +21,7 @@ from impl.consensus import trace_recording
 from impl.consensus.backup import saved_snapshots
 from impl.consensus.storage import journal
 from impl.consensus.transport import wire
-from impl.embedding import object_snapshots
+from impl.embedding.objects import object_snapshots
 from impl.store.data import store
 from impl.store.data.operations import OPERATIONS
 from model_check.cli.report import SCHEMA_VERSION

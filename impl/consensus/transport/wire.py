@@ -166,7 +166,7 @@ class TimeUnsupported:
 
 
 class Checksum(msgspec.Struct, frozen=True, array_like=True):
-    """Checksums of the parts of a replica at one log index; see ``impl.embedding.checksums``."""
+    """Checksums of a replica at one log index; see ``impl.embedding.member.checksums``."""
 
     index: int
     parts: dict[str, int]

@@ -14,10 +14,10 @@ from hypothesis.stateful import invariant, run_state_machine_as_test
 from checked_raft import Stopped, command
 from checked_raft.testing import ObjectStateMachine, state_machine
 from impl.consensus.node.requests.pending import Done
-from impl.embedding import object_snapshots
-from impl.embedding.exactly_once_calls import Caller
+from impl.embedding.objects import object_snapshots
+from impl.embedding.objects.exactly_once_calls import Caller
+from tests.impl.embedding.classes.test_usage_errors import made
 from tests.impl.embedding.sample_objects import DoublingShop, OutOfStock, Shop, till_version
-from tests.impl.embedding.test_usage_errors import made
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,7 @@ from impl.consensus.storage.files import DirectoryInUse, exists
 from impl.consensus.storage.journal import read_owner
 from impl.embedding.options import settings_of
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.startup")
 
 POLL_S = 0.1
 

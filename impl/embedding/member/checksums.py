@@ -23,13 +23,13 @@ import msgspec
 from impl.consensus.member import Member
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.transport.wire import Checksum
-from impl.embedding.base_state_machine import CHECK_TIME, Application, Digest
+from impl.embedding.member.base_state_machine import CHECK_TIME, Application, Digest
 from spec.events import ClientRequest
 from spec.log import last_index
 from spec.recovery.identity import numbers_in
 from spec.state import ServerId
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.checksums")
 
 FILE = "checksum"
 INTERVAL_S = 1.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from impl.embedding.commands import command, now
+from impl.embedding.classes.commands import command, now
 from impl.locks import PLACE_S, may_enter
 
 KEPT_OUTCOMES = 16

@@ -10,14 +10,14 @@ from typing import Any
 
 import msgspec
 
-from impl.embedding import format_1
+from impl.embedding.classes.commands import MARK, Command, codec_for, hints_of
+from impl.embedding.codec import format_1
 from impl.embedding.codec.base import Codec, Packing, Refused
 from impl.embedding.codec.containers import FixedKeys
 from impl.embedding.codec.descriptions import Description, describe, layout_of
 from impl.embedding.codec.pieces import Encode, Splitter
-from impl.embedding.commands import MARK, Command, codec_for, hints_of
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.schema")
 
 FIELDS = "."
 """The key of the fields among the descriptions. No command has this name."""

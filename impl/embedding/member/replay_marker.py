@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.replay_marker")
 
 FILE = "applying"
 WIDTH = 20

@@ -13,7 +13,7 @@ from zlib import crc32
 import msgspec
 
 from impl.consensus.storage.application_marker import REPLICA
-from impl.embedding.base_state_machine import Application, Digest, describe, is_local
+from impl.embedding.member.base_state_machine import Application, Digest, describe, is_local
 from impl.machine import (
     Failure,
     Result,
@@ -23,7 +23,7 @@ from impl.machine import (
     machine_time_ms,
 )
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.guarded_machine")
 
 RAISED = "RAISED"
 """The code of the ``Failure`` that represents an exception."""

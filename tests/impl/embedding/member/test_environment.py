@@ -10,7 +10,7 @@ import pytest
 
 from checked_raft import command
 from checked_raft.testing import Simulation
-from impl.embedding.guarded_machine import GuardedMachine
+from impl.embedding.member.guarded_machine import GuardedMachine
 from tests.promises.embedded_application import Journal
 
 USER = ContextVar("USER", default="nobody")

@@ -17,14 +17,14 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
+from impl.embedding.classes.commands import Command, command
+from impl.embedding.classes.result_encoding import NATIVE, of_value, unpack
 from impl.embedding.codec.base import Packing, Refused, Unreadable
 from impl.embedding.codec.descriptions import check_readable, describe
 from impl.embedding.codec.hints import codec_of
 from impl.embedding.codec.pieces import Splitter
-from impl.embedding.commands import Command, command
-from impl.embedding.result_encoding import NATIVE, of_value, unpack
 from impl.errors import CommandRaised
-from tests.impl.embedding.generated_types import (
+from tests.impl.embedding.codec.generated_types import (
     ILL_TYPED,
     LEAVES,
     Colour,

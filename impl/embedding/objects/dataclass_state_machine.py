@@ -16,16 +16,17 @@ from zlib import crc32
 from msgspec.msgpack import Decoder, encode
 
 from impl.consensus.sessions import Sessions
-from impl.embedding import format_1, object_snapshots, result_encoding, versions
-from impl.embedding.base_state_machine import Application, Digest, describe, is_local
-from impl.embedding.codec import descriptions
+from impl.embedding.classes import result_encoding, versions
+from impl.embedding.classes.commands import MAX_BYTES, NOW_MS, Call, Command
+from impl.embedding.classes.schema import Schema
+from impl.embedding.classes.versions import SETTINGS, Announcement
+from impl.embedding.codec import descriptions, format_1
 from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import MAX_BYTES, NOW_MS, Call, Command
-from impl.embedding.internal_state import Coordination
-from impl.embedding.kept_replies import KeptReplies
-from impl.embedding.schema import Schema
-from impl.embedding.versions import SETTINGS, Announcement
+from impl.embedding.member.base_state_machine import Application, Digest, describe, is_local
+from impl.embedding.objects import object_snapshots
+from impl.embedding.objects.internal_state import Coordination
+from impl.embedding.objects.kept_replies import KeptReplies
 from impl.errors import Unavailable
 from impl.machine import Failure, Result
 

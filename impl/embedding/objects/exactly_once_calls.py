@@ -13,10 +13,15 @@ from msgspec.msgpack import encode
 from impl.consensus.node.node import Node
 from impl.consensus.node.requests.pending import Answer, Done, NotDone, Outcome, Unknown
 from impl.consensus.sessions import MAX_OUTSTANDING
-from impl.embedding import result_encoding
-from impl.embedding.commands import MAX_BYTES, Call, is_format_1
-from impl.embedding.dataclass_state_machine import BUILTIN, OPEN_SESSION, Batch, builtin_call
-from impl.embedding.kept_replies import Incomplete, KeptReplies
+from impl.embedding.classes import result_encoding
+from impl.embedding.classes.commands import MAX_BYTES, Call, is_format_1
+from impl.embedding.objects.dataclass_state_machine import (
+    BUILTIN,
+    OPEN_SESSION,
+    Batch,
+    builtin_call,
+)
+from impl.embedding.objects.kept_replies import Incomplete, KeptReplies
 from impl.embedding.options import with_keyword_names
 from impl.errors import ClientError, OutcomeUnknown, Stopped, Unavailable
 from impl.machine import Failure, Result

@@ -19,7 +19,7 @@ from checked_raft import (
     now,
 )
 from checked_raft.testing import Simulation
-from impl.embedding.dataclass_state_machine import Batch
+from impl.embedding.objects.dataclass_state_machine import Batch
 from tests.impl.embedding.sample_objects import (
     DoublingShop,
     NewShop,
@@ -102,7 +102,7 @@ def test_call_times_out_if_every_new_session_is_gone(monkeypatch):
     with Simulation(Shop) as simulation:
         simulation.run(1, add)
         monkeypatch.setattr(
-            "impl.embedding.exactly_once_calls.Batch", lambda _, *rest: Batch(10**9, *rest)
+            "impl.embedding.objects.exactly_once_calls.Batch", lambda _, *rest: Batch(10**9, *rest)
         )
         with pytest.raises(Unavailable, match="session"):
             simulation.run(1, add)
@@ -203,7 +203,7 @@ def test_an_object_beyond_its_limit_accepts_only_commands_that_shrink_it():
 
 
 def test_commands_wait_while_a_large_state_is_read_in_slices(monkeypatch):
-    monkeypatch.setattr("impl.embedding.base_state_machine.SLICE_BYTES", 1)
+    monkeypatch.setattr("impl.embedding.member.base_state_machine.SLICE_BYTES", 1)
     with Simulation(Shop, strict=False) as simulation:
         for number in range(40):
             simulation.call(Shop.add, str(number))
@@ -334,7 +334,7 @@ def test_versions_whose_results_differ_in_size_run_the_same_calls(margins):
 @pytest.mark.parametrize("is_kept", [True, False])
 def test_a_call_whose_entry_arrives_in_a_snapshot_runs_once(is_kept, monkeypatch):
     if not is_kept:
-        monkeypatch.setattr("impl.embedding.kept_replies.MAX_KEPT_BYTES", 0)
+        monkeypatch.setattr("impl.embedding.objects.kept_replies.MAX_KEPT_BYTES", 0)
     with Simulation(Shop, strict=False) as simulation:
         leader = simulation.leader
         caller = leader % 3 + 1

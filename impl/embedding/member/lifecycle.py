@@ -23,20 +23,20 @@ from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer
 from impl.consensus.node.requests.pending import Answer, Done, Outcome, outcome_of
 from impl.consensus.storage.files import StorageError, WrongOwner
-from impl.embedding.backups import save_member
-from impl.embedding.base_state_machine import Application, commands_after
-from impl.embedding.checksums import DivergenceDetector
-from impl.embedding.forking import withhold_from_children
+from impl.embedding.member.base_state_machine import Application, commands_after
+from impl.embedding.member.checksums import DivergenceDetector
+from impl.embedding.member.forking import withhold_from_children
+from impl.embedding.member.live_backup import save_member
+from impl.embedding.member.replay_marker import ReplayMarker
+from impl.embedding.member.startup import Candidates
 from impl.embedding.options import parse_indexes, parse_option, with_keyword_names
-from impl.embedding.replay_marker import ReplayMarker
-from impl.embedding.startup import Candidates
 from impl.errors import ChangeRefused, OutcomeUnknown, Stopped, Unavailable
 from impl.machine import StateMachine
 from spec.log import last_index
 from spec.recovery.identity import numbers_in
 from spec.state import ServerId
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("impl.embedding.lifecycle")
 
 SHUTDOWN_STEP_S = 2.0
 """How long each step of a graceful shutdown may take."""

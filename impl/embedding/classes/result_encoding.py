@@ -13,7 +13,8 @@ from zlib import crc32
 
 from msgspec.msgpack import encode
 
-from impl.embedding import format_1
+from impl.embedding.classes.commands import MAX_BYTES, Command, is_format_1
+from impl.embedding.codec import format_1
 from impl.embedding.codec.base import CodecError, Refused, parse, serialize
 from impl.embedding.codec.exceptions import (
     loaded_class,
@@ -23,7 +24,6 @@ from impl.embedding.codec.exceptions import (
     unpack_attributes,
 )
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import MAX_BYTES, Command, is_format_1
 from impl.errors import CommandRaised
 
 NOTE = "raised by the command"

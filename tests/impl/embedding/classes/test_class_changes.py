@@ -13,9 +13,9 @@ import pytest
 
 from checked_raft import Blocking, StorageError, backup_directory, command, restore
 from checked_raft.testing import Simulation
-from impl.embedding import versions
-from impl.embedding.schema import Schema
-from tests.impl.embedding.test_replicated import deploy, status
+from impl.embedding.classes import versions
+from impl.embedding.classes.schema import Schema
+from tests.impl.embedding.objects.test_replicated import deploy, status
 from tests.support.processes import free_port
 
 

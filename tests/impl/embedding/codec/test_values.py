@@ -15,14 +15,14 @@ import pytest
 
 from checked_raft import CommandRaised, TooLarge, Unavailable, command, now
 from checked_raft.testing import Simulation
-from impl.embedding import versions
+from impl.embedding.classes import versions
 from impl.embedding.codec.base import Packing, Refused
 from impl.embedding.codec.hints import codec_of
 from impl.embedding.codec.pieces import Splitter
-from tests.impl.embedding.generated_types import Colour, picture
+from tests.impl.embedding.codec.generated_types import Colour, picture
+from tests.impl.embedding.codec.test_codec import Square, Taxed, nested
+from tests.impl.embedding.objects.test_replicated import deploy, status
 from tests.impl.embedding.sample_objects import till_version
-from tests.impl.embedding.test_codec import Square, Taxed, nested
-from tests.impl.embedding.test_replicated import deploy, status
 
 pytestmark = pytest.mark.slow
 
@@ -149,7 +149,7 @@ def test_an_absurd_allocation_is_the_result_of_the_call():
 
 
 def test_a_member_that_is_short_of_memory_stops_and_names_the_entry(monkeypatch):
-    monkeypatch.setattr("impl.embedding.dataclass_state_machine.SPARE_BYTES", 10**18)
+    monkeypatch.setattr("impl.embedding.objects.dataclass_state_machine.SPARE_BYTES", 10**18)
     with Simulation(Store, members=1) as cluster:
         cluster.spawn(1, lambda store: store.call(Store.allocate, 10**18))
         with pytest.raises(AssertionError, match=r"MemoryError.*skip_entries=\[\d+\]"):

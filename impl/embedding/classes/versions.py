@@ -16,13 +16,13 @@ from functools import lru_cache
 import msgspec
 
 from impl.consensus.storage.files import StorageError
+from impl.embedding.classes.commands import Call, Command
+from impl.embedding.classes.schema import FIELDS, Schema
 from impl.embedding.codec.base import Unreadable
 from impl.embedding.codec.changes import unsafe_changes
 from impl.embedding.codec.descriptions import Description, check_readable
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.commands import Call, Command
-from impl.embedding.environment import Settings
-from impl.embedding.schema import FIELDS, Schema
+from impl.embedding.member.environment import Settings
 from impl.errors import Unavailable
 
 Announcement = dict[str, list[int]]

@@ -22,8 +22,8 @@ import checked_raft
 from checked_raft import Blocking, LockLost, Replica, Replicated, Stopped, StorageError
 from examples.replicated_counter import Counter
 from impl.__main__ import main as raftctl
+from tests.impl.embedding.codec.test_values import Store
 from tests.impl.embedding.sample_objects import OutOfStock, RandomShop, Shop
-from tests.impl.embedding.test_values import Store
 from tests.support.doc_runner import ROOT, blocks
 from tests.support.processes import PATIENCE_S, eventually, free_port
 

@@ -11,9 +11,9 @@ from typing import cast
 from msgspec.msgpack import encode
 
 from impl.consensus.node.node import Node
-from impl.embedding.base_state_machine import commands_after
-from impl.embedding.dataclass_state_machine import ObjectMachine, repeatable
-from impl.embedding.exactly_once_calls import Caller
+from impl.embedding.member.base_state_machine import commands_after
+from impl.embedding.objects.dataclass_state_machine import ObjectMachine, repeatable
+from impl.embedding.objects.exactly_once_calls import Caller
 from impl.locks import LockRequest
 
 POLL_S = 0.1

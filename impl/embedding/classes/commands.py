@@ -13,7 +13,7 @@ from typing import Any, TypeVar, cast, get_type_hints, overload
 
 from msgspec.msgpack import Decoder, encode
 
-from impl.embedding import format_1
+from impl.embedding.codec import format_1
 from impl.embedding.codec.base import Codec, Refused, Unreadable
 from impl.embedding.codec.comparison import difference
 from impl.embedding.codec.containers import Row

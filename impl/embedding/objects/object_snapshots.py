@@ -9,13 +9,13 @@ import msgspec
 from msgspec.msgpack import Decoder, encode
 
 from impl.consensus.sessions import Packed
-from impl.embedding.base_state_machine import SLICE_BYTES
+from impl.embedding.classes.schema import Schema
 from impl.embedding.codec.base import Packing, Unreadable, parse
 from impl.embedding.codec.pieces import PAUSE, header, unpack_in_steps
 from impl.embedding.codec.recursion import with_deep_stack
-from impl.embedding.internal_state import Coordination
-from impl.embedding.kept_replies import BySerial
-from impl.embedding.schema import Schema
+from impl.embedding.member.base_state_machine import SLICE_BYTES
+from impl.embedding.objects.internal_state import Coordination
+from impl.embedding.objects.kept_replies import BySerial
 
 FORMAT_2 = "(of a later release of checked_raft)"
 """Listed as a changed field, it makes a reader of format 1 stop, and completes its message."""

@@ -18,8 +18,8 @@ from zlib import crc32
 
 from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.files import StorageError
-from impl.embedding.environment import Environment
-from impl.embedding.replay_marker import ReplayMarker, how_to_skip
+from impl.embedding.member.environment import Environment
+from impl.embedding.member.replay_marker import ReplayMarker, how_to_skip
 from impl.machine import Result
 from spec.log import entry_at, last_index
 from spec.state import Command, Index, Log

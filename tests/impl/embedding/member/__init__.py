@@ -1,0 +1,1 @@
+"""Tests of an embedded member, and of ``Replica``."""
