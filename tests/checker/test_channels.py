@@ -36,7 +36,7 @@ from model_check.channels.network import ChannelState
 from model_check.core.values import Numbering
 from model_check.runs.stepper import Stepper
 from model_check.soundness.purity import reject_mutated_values
-from tests.support.checker_imports import UNREDUCED, main, simulate
+from tests.support.checker.imports import UNREDUCED, main, simulate
 from tests.support.doc_runner import ROOT
 
 FIFO = Channel(in_order=True, loses=False, repeats=False)

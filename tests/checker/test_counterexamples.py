@@ -14,9 +14,9 @@ from model_check.raft.mutants import Mutant, Patch, load
 from model_check.raft.setup import Setup
 from model_check.reporting.limits import LimitReached
 from model_check.runs.shrinking import replay_steps
-from tests.support.checker_imports import UNREDUCED, main
-from tests.support.random_models import safety_models
-from tests.support.reference_search import Reference
+from tests.support.checker.imports import UNREDUCED, main
+from tests.support.checker.random_models import safety_models
+from tests.support.checker.reference_search import Reference
 
 SHORTER = "there may be a shorter counterexample"
 EACH_STOP = pytest.mark.parametrize("stop", [KeyboardInterrupt, MemoryError, LimitReached])

@@ -16,7 +16,7 @@ from spec.messages import AppendEntries
 from spec.properties.reduction_hints import after_timeout, possible_before_timeout
 from spec.raft import Options, step
 from spec.state import Follower, Server
-from tests.support.reached_state_summaries import searched
+from tests.support.checker.reached_state_summaries import searched
 
 pytestmark = pytest.mark.slow
 

@@ -26,7 +26,7 @@ from model_check import (
 )
 from tests.checker.models.counters import Counter
 from tests.checker.models.liveness import Busy, Lock, Worker, every
-from tests.support.checker_imports import MODELS, main, simulate
+from tests.support.checker.imports import MODELS, main, simulate
 
 
 def with_goal(model, goal):

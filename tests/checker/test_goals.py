@@ -19,8 +19,8 @@ from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
 from model_check.raft.setup import Membership, Setup
 from model_check.reporting.result import EXIT_DEAD_END
-from tests.support.reached_state_summaries import ALL_REDUCTIONS
-from tests.support.reference_search import Reference
+from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS
+from tests.support.checker.reference_search import Reference
 
 pytestmark = pytest.mark.slow
 

@@ -20,7 +20,7 @@ from model_check.explorer.search_from_scenario import check_after
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
 from model_check.raft.setup import Setup
-from tests.support.checker_imports import UNREDUCED, simulate
+from tests.support.checker.imports import UNREDUCED, simulate
 
 SEARCHES = {
     "reduced": {},

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.checker_imports import MODELS, main
+from tests.support.checker.imports import MODELS, main
 
 LOCK = "examples/lock_server.py"
 LOG = """

@@ -23,8 +23,8 @@ from model_check import (
     Sent,
     check,
 )
-from tests.support.checker_imports import main, simulate
-from tests.support.reference_search import Reference
+from tests.support.checker.imports import main, simulate
+from tests.support.checker.reference_search import Reference
 
 
 def changed(model, *properties, **attributes):

@@ -13,7 +13,7 @@ from model_check.core.errors import CheckerFault
 from model_check.diagrams.page import page_of
 from model_check.reporting.trace import as_json
 from model_check.runs.stepper import Stepper
-from tests.support.checker_imports import simulate
+from tests.support.checker.imports import simulate
 
 
 class TwoCounters(Model):

@@ -22,7 +22,7 @@ from model_check.raft.servers import RULES
 from model_check.raft.setup import ParallelWrite, Setup
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.goals import GOALS
-from tests.support.reached_state_summaries import ALL_REDUCTIONS, PLAIN
+from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, PLAIN
 
 pytestmark = pytest.mark.slow
 

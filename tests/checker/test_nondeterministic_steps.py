@@ -23,8 +23,8 @@ from model_check import (
 from model_check.reporting.trace_step import title_of
 from model_check.runs.stepper import Stepper
 from model_check.scale.checkpoint import Checkpoints
-from tests.support.checker_imports import UNREDUCED, simulate
-from tests.support.reference_search import Reference
+from tests.support.checker.imports import UNREDUCED, simulate
+from tests.support.checker.reference_search import Reference
 
 
 class Dice(Model):

@@ -12,7 +12,7 @@ from model_check.raft.model import RaftModel
 from model_check.raft.setup import ParallelWrite, Setup
 from spec.driver.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
-from tests.support.reached_state_summaries import ALL_REDUCTIONS, Seen, searched
+from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, Seen, searched
 
 pytestmark = pytest.mark.slow
 

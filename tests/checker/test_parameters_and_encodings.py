@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.support.checker_imports import main
+from tests.support.checker.imports import main
 from tests.support.doc_runner import ROOT
 
 BODY = """

@@ -13,7 +13,7 @@ from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES
 from spec.raft import PAPER, step
 from spec.state import Index
-from tests.support.spec_cluster import S1, S2, Cluster
+from tests.support.spec.cluster import S1, S2, Cluster
 
 NON_SERVER = object()
 """The state of a process that is not a server."""

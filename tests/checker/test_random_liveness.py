@@ -13,9 +13,14 @@ import pytest
 from hypothesis import assume, given, settings
 
 from model_check import Channel, Goal, check
-from tests.support.random_models import ChannelModel, LeadsTo, liveness_models, thread_models
-from tests.support.reference_liveness import FairRuns
-from tests.support.reference_search import Reference
+from tests.support.checker.random_models import (
+    ChannelModel,
+    LeadsTo,
+    liveness_models,
+    thread_models,
+)
+from tests.support.checker.reference_liveness import FairRuns
+from tests.support.checker.reference_search import Reference
 
 
 def compare(model):

@@ -10,7 +10,7 @@ from model_check.raft.mutants import find, load
 from model_check.raft.setup import Setup
 from model_check.reporting.limits import Limits
 from model_check.reporting.result import Result
-from tests.support.reached_state_summaries import searched
+from tests.support.checker.reached_state_summaries import searched
 
 pytestmark = pytest.mark.slow
 

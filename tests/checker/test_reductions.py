@@ -22,7 +22,7 @@ from model_check.raft.setup import ClientBounds, Membership, ParallelWrite, Setu
 from spec.messages import Message
 from spec.properties.history_variables import Committed, Fact
 from spec.state import Server
-from tests.support.reached_state_summaries import (
+from tests.support.checker.reached_state_summaries import (
     ALL_REDUCTIONS,
     PLAIN,
     Seen,

@@ -8,7 +8,7 @@ import pytest
 
 from model_check.cli.report import ProgressLine
 from model_check.reporting.limits import Progress
-from tests.support.checker_imports import main
+from tests.support.checker.imports import main
 
 
 def progress_lines(seconds_left):

@@ -15,9 +15,9 @@ from model_check.soundness import rounds
 from spec.events import Receive, Send
 from spec.messages import RequestVote, RequestVoteResponse
 from spec.raft import step
-from tests.support.checker_imports import UNREDUCED, main
-from tests.support.random_rounds import FLAWS, RandomRounds
-from tests.support.reached_state_summaries import searched
+from tests.support.checker.imports import UNREDUCED, main
+from tests.support.checker.random_rounds import FLAWS, RandomRounds
+from tests.support.checker.reached_state_summaries import searched
 
 MOST_STATES = 40_000
 """Protocols that have more without reductions are skipped."""

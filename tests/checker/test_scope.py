@@ -36,7 +36,7 @@ from model_check.raft.replay.run import replay
 from model_check.raft.setup import FEATURES
 from model_check.runs.simulation import simulate
 from tests.impl.consensus.test_trace_validation import record_run
-from tests.support.checker_imports import UNREDUCED, main
+from tests.support.checker.imports import UNREDUCED, main
 
 SMALL = "--servers 2 --terms 1 --log-length 1"
 

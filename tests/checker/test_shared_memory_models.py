@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyState, ModelError, Property, Shared, Threads, check
-from tests.support.reference_search import Reference
+from tests.support.checker.reference_search import Reference
 
 
 class Counter(Threads):

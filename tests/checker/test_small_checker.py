@@ -10,7 +10,7 @@ from examples.lock_server import Fenced, Unfenced
 from examples.primary_backup import Patient, PrimaryBackup
 from examples.two_phase_commit import TwoPhaseCommit
 from model_check import AnyStep, check, small
-from tests.support.checker_imports import UNREDUCED
+from tests.support.checker.imports import UNREDUCED
 
 
 @pytest.mark.parametrize("model", [TwoPhaseCommit, Fenced, Unfenced, Patient, PrimaryBackup])

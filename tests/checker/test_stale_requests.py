@@ -8,7 +8,7 @@ from model_check import AnyState, Limits, Model, Outcome, Property, Witness, che
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import find, load
-from tests.support.reached_state_summaries import searched
+from tests.support.checker.reached_state_summaries import searched
 
 
 class Counter(Model):

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given, settings
 
 from model_check import Model, Outcome, check
-from tests.support.random_models import Crowd, Value, crowds
+from tests.support.checker.random_models import Crowd, Value, crowds
 
 
 def is_found(model, result):

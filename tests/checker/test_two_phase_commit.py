@@ -35,8 +35,8 @@ from model_check.cli.report import summary
 from model_check.cli.simulate import simulation_summary
 from model_check.core.properties import NO_EXCEPTION
 from model_check.reporting.result import EXIT_WITNESS
-from tests.support.checker_imports import simulate
-from tests.support.reached_state_summaries import ALL_REDUCTIONS, PLAIN
+from tests.support.checker.imports import simulate
+from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, PLAIN
 
 
 @pytest.mark.parametrize(("managers", "states"), [(1, 12), (2, 56), (3, 288), (4, 1568), (5, 8832)])

@@ -27,8 +27,8 @@ from model_check.channels.network import Network
 from model_check.core.values import Content, among, numbered, same
 from model_check.scale.checkpoint import Checkpoints
 from spec._util.persistent_sequence import Entries
-from tests.support.checker_imports import simulate
-from tests.support.reached_state_summaries import PLAIN
+from tests.support.checker.imports import simulate
+from tests.support.checker.reached_state_summaries import PLAIN
 
 
 class Commit(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from model_check import AllWhere, AnyState, Model, ModelError, Outcome, Property, Reductions, check
-from tests.support.checker_imports import UNREDUCED
+from tests.support.checker.imports import UNREDUCED
 
 
 class Counters(Model):

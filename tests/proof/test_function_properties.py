@@ -17,8 +17,8 @@ from spec.messages import AppendEntries
 from spec.quorum import agreed_index
 from spec.raft import PAPER, commit_up_to, store_entries, update_term
 from spec.state import Configuration, Entry, Index, Log, NoOp, ServerId, Term
-from tests.support.spec_cluster import S1, follower
-from tests.support.symbolic_execution import as_formula, as_term, is_valid, number, paths
+from tests.support.proof.symbolic_execution import as_formula, as_term, is_valid, number, paths
+from tests.support.spec.cluster import S1, follower
 
 A, B, C = ((number(f"{x}_term"), number(f"{x}_index")) for x in "abc")
 

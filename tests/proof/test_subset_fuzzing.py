@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.random_rules import random_rule
-from tests.support.subset_comparison import compare, returning
+from tests.support.proof.random_rules import random_rule
+from tests.support.proof.subset_comparison import compare, returning
 
 QUICK = [range(first, first + 40) for first in range(0, 200, 40)]
 LONG = [range(first, first + 200) for first in range(200, 4000, 200)]

@@ -8,7 +8,7 @@ from model_check.raft.proof.symbolic.executor import Unsupported
 from model_check.raft.proof.symbolic.subset import syntax
 from model_check.raft.proof.symbolic.subset.names import BUILTINS
 from model_check.raft.proof.symbolic.subset.tables import TABLE_METHODS
-from tests.support.subset_comparison import PARAMETERS, compare, returning
+from tests.support.proof.subset_comparison import PARAMETERS, compare, returning
 
 OPERANDS = (
     *("a", "x", "1", "True", "None", "'text'", "d", "b''"),

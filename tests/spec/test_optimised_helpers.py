@@ -29,7 +29,7 @@ from spec.log import (
 )
 from spec.quorum import agreed_index, is_majority, is_quorum, members
 from spec.state import Configuration, Entry, Index, IndexOf, Log, ServerId, Snapshot, Term
-from tests.support.spec_cluster import entries
+from tests.support.spec.cluster import entries
 
 SERVER_IDS = st.integers(1, 6).map(ServerId)
 INDICES = st.integers(0, 5).map(Index)

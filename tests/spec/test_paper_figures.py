@@ -10,8 +10,8 @@ import pytest
 from spec.driver.disk import ServerOnDisk
 from spec.properties.base import SpecProperty
 from spec.properties.catalog import PROPERTIES, WITNESSES
-from tests.support.figure_transcripts import BadCommand, played, run_command
-from tests.support.spec_cluster import KINDS, Cluster
+from tests.support.spec.cluster import KINDS, Cluster
+from tests.support.spec.figure_transcripts import BadCommand, played, run_command
 
 FIGURES = sorted((Path(__file__).parent / "figures").glob("*.txt"))
 

@@ -24,7 +24,7 @@ from spec.events import (
     Send,
 )
 from spec.state import Candidate, Configuration, Entry, Log, NoOp
-from tests.support.partial_partitions import can_elect, graphs, links_of
+from tests.support.spec.partial_partitions import can_elect, graphs, links_of
 
 OPTIONS = replace(raft.SERVER, streaming=False, parallel_write=False)
 TIMEOUT_MS = 150, 300

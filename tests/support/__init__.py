@@ -1,1 +1,5 @@
-"""Helpers that several tests share: clusters, processes, reference models and oracles."""
+"""Helpers that several tests share.
+
+``checker``, ``proof`` and ``spec`` serve the tests of those names. ``doc_runner`` runs the commands
+of a page. The other files start, drive and inspect nodes of the store.
+"""

@@ -35,7 +35,7 @@ from spec.log import last_index
 from spec.messages import AppendEntries, AppendEntriesMismatch, InstallSnapshot, StaleTerm
 from spec.raft import SERVER, step
 from tests.impl import DATA
-from tests.support.spec_cluster import S1, S2, S3, Cluster
+from tests.support.spec.cluster import S1, S2, S3, Cluster
 
 
 def lose_a_leader(cluster, commands=3):

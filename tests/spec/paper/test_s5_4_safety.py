@@ -7,7 +7,7 @@ import pytest
 from spec.events import PersistTermAndVote, Send
 from spec.messages import AppendEntries, RequestVote, RequestVoteResponse
 from spec.state import Index, Term
-from tests.support.spec_cluster import (
+from tests.support.spec.cluster import (
     S1,
     S2,
     S3,

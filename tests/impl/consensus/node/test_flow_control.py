@@ -7,7 +7,7 @@ from types import SimpleNamespace
 from impl.consensus.node.flow_control import FlowControl
 from impl.consensus.node.limits import Limits
 from spec.raft import SERVER
-from tests.support.spec_cluster import S1, S2, S3, Cluster, leader_role
+from tests.support.spec.cluster import S1, S2, S3, Cluster, leader_role
 
 
 def test_lost_entries_are_resent_when_the_driver_checks_for_losses() -> None:

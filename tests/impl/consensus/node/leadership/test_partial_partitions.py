@@ -8,7 +8,7 @@ from itertools import permutations
 import pytest
 
 from spec.state import Candidate
-from tests.support.partial_partitions import can_elect, graphs, links_of
+from tests.support.spec.partial_partitions import can_elect, graphs, links_of
 
 TIMERS = {
     "election_timeout_min": "150ms",

@@ -16,7 +16,7 @@ from impl.testing.linearizability import NEVER
 from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse, TimeoutNow
 from tests.support.scripted_cluster import TINY_LIMITS, ScriptedCluster, command
-from tests.support.spec_cluster import append_entries
+from tests.support.spec.cluster import append_entries
 
 
 def begin(**options):

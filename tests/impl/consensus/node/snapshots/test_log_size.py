@@ -32,7 +32,7 @@ from spec.state import (
     Term,
 )
 from tests.support.scripted_cluster import ScriptedCluster
-from tests.support.spec_cluster import S1, S2, S3, follower
+from tests.support.spec.cluster import S1, S2, S3, follower
 
 FIRST = Configuration(old=frozenset({S1}))
 KB = 1 << 10

@@ -9,7 +9,7 @@ from __future__ import annotations
 import random
 import re
 
-from tests.support.subset_comparison import PARAMETERS
+from tests.support.proof.subset_comparison import PARAMETERS
 
 VARIABLES = {
     "number": ["a", "b", "0", "1", "2", "f.missed"],

@@ -13,7 +13,7 @@ from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS
 from tests.checker.test_mutants import KILLED_ALONE
-from tests.support.spec_definitions import attributes_in, code_of, needed_by
+from tests.support.spec.definitions import attributes_in, code_of, needed_by
 
 TOPICS = {
     "elections": "Terms and elections",

@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import combinations
 
 from model_check import AllMessages, Sent, StepGroup, Threads
-from tests.support.reference_search import deliveries, keeps
+from tests.support.checker.reference_search import deliveries, keeps
 
 PREMISES = {"enabled strongly", "put on lossy", "delivered on repeating"}
 """The premises of strong fairness: if one occurs infinitely often, another event must too."""

@@ -8,6 +8,6 @@ from model_check.runs.simulation import simulate
 
 __all__ = ["MODELS", "UNREDUCED", "main", "simulate"]
 
-MODELS = Path(__file__).parents[1] / "checker" / "models"
+MODELS = Path(__file__).parents[2] / "checker" / "models"
 """Model files for the command line."""
 UNREDUCED = Reductions(saturation=False, obsolete=False, symmetry=False, domination=False)

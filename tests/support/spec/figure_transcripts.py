@@ -59,7 +59,7 @@ from spec.state import (
     Server,
     ServerId,
 )
-from tests.support.spec_cluster import Cluster, client_request
+from tests.support.spec.cluster import Cluster, client_request
 
 PROFILES = {"paper": PAPER, "server": SERVER}
 TIMERS: dict[str, Event] = {

@@ -1,0 +1,1 @@
+"""Random models, and the naive searches with which tests compare the checker."""
