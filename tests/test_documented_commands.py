@@ -51,15 +51,17 @@ SMALLER_MEASUREMENTS = {
 }
 """Commands that exit with 1 if so short a run falls short of their goal, with what they print."""
 WITH_SMALLER_CONSTANTS = {
-    "prove --code --mutants": {"model_check.cli.prove_code.every": lambda: [find("B01")]},
+    "prove --code --mutants": {"model_check.cli.prove.code.every": lambda: [find("B01")]},
     "prove --mutants": {
-        "model_check.cli.prove.PARTS": [replace(STATIC, axioms=(), layers=[STATIC.layers[0][:1]])],
-        "model_check.cli.prove.guards": lambda theory: list(guards(theory))[:1],
+        "model_check.cli.prove.command.PARTS": [
+            replace(STATIC, axioms=(), layers=[STATIC.layers[0][:1]])
+        ],
+        "model_check.cli.prove.command.guards": lambda theory: list(guards(theory))[:1],
     },
     "prove --states": {
-        "model_check.cli.evaluate_lemmas.EXHAUSTED": ["--servers 2 --terms 1 --log-length 1"],
-        "model_check.cli.evaluate_lemmas.WALKS": 1,
-        "model_check.cli.evaluate_lemmas.WALK_LENGTH": 20,
+        "model_check.cli.prove.evaluate_lemmas.EXHAUSTED": ["--servers 2 --terms 1 --log-length 1"],
+        "model_check.cli.prove.evaluate_lemmas.WALKS": 1,
+        "model_check.cli.prove.evaluate_lemmas.WALK_LENGTH": 20,
     },
 }
 """Commands of the checker that have no flag for their size."""

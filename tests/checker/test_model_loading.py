@@ -12,7 +12,7 @@ import pytest
 from model_check import rerun
 from model_check.cli.command_line import main
 from model_check.cli.explore import explorer_of, flags
-from model_check.cli.model_imports import is_edited
+from model_check.cli.loading.model_imports import is_edited
 from model_check.explorer.page_data import ReloadingExplorer
 
 ROOT = Path(__file__).parent.parent.parent

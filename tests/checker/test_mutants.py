@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from model_check import Reductions, check
-from model_check.cli.mutants import run
+from model_check.cli.raft.mutants import run
 from model_check.explorer.scenarios import BadScenario
 from model_check.explorer.search_from_scenario import check_after
 from model_check.raft.flags import parse_setup

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from model_check import check
 from model_check.cli.command_line import main
-from model_check.cli.mutants import run, with_harm
+from model_check.cli.raft.mutants import run, with_harm
 from model_check.raft.flags import parse_setup
 from model_check.raft.model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, every, find, load

@@ -44,7 +44,7 @@ from model_check.raft.variant import ladder
 ladder.BASIC, ladder.EXTENSIONS, ladder.LARGE = ladder.BASIC[:4], (), ()
 """
 ONE_REQUIRED_RUNG = """
-from model_check.cli import variant
+from model_check.cli.raft import variant
 whole = variant.ladder
 variant.ladder = lambda *given: [
     rung for rung in whole(*given) if (rung.purpose, rung.need.name) == ({!r}, "REQUIRED")
@@ -202,7 +202,7 @@ def variant(monkeypatch, capsys, tmp_path):
     """Return a function that runs ``--variant`` on a short ladder."""
 
     def run(flags="", rungs=(TINY,)):
-        monkeypatch.setattr("model_check.cli.variant.ladder", lambda *_: list(rungs))
+        monkeypatch.setattr("model_check.cli.raft.variant.ladder", lambda *_: list(rungs))
         file = tmp_path / "out.json"
         code = main(["--variant", "--workers", "1", "--json", str(file), *shlex.split(flags)])
         return code, capsys.readouterr().out, json.loads(file.read_text(encoding="utf-8"))

@@ -12,7 +12,7 @@ import pytest
 
 from model_check.cli.command_line import main
 from model_check.cli.explore import begin_run, explorer_of, flags
-from model_check.cli.model_imports import is_edited
+from model_check.cli.loading.model_imports import is_edited
 from model_check.cli.select_model import model_arguments
 from model_check.core.errors import ModelError
 from model_check.explorer.page_data import Explorer, ReloadingExplorer

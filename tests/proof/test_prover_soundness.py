@@ -9,7 +9,7 @@ from itertools import islice, product
 import pytest
 import z3
 
-from model_check.cli import prove_code
+from model_check.cli.prove import code as prove_code
 from model_check.raft.proof.symbolic import prove_refinement
 from model_check.raft.proof.symbolic.covered_events import ALL
 from model_check.raft.proof.symbolic.events import EVENTS

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from impl.consensus import sessions
 from model_check.cli.command_line import main
-from model_check.cli.prove_sessions import verdict_of
+from model_check.cli.prove.sessions import verdict_of
 from model_check.raft.proof.prover import with_z3
 from model_check.raft.proof.sessions.at_most_once import explore
 

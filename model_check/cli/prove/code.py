@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import fill
 
-from model_check.cli.advice import command
+from model_check.cli.raft.advice import command
 from model_check.raft.flags import UsageError
 from model_check.raft.mutants import every, find
 from model_check.raft.proof.prover import solver_version

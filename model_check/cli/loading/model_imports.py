@@ -16,14 +16,14 @@ from pathlib import Path
 from types import CodeType, ModuleType
 from typing import Any, NoReturn
 
-from model_check.cli.import_path import prefer_python
-from model_check.cli.model_parameters import default_in, parse_value
+from model_check.cli.loading.import_path import prefer_python
+from model_check.cli.loading.model_parameters import default_in, parse_value
 from model_check.core.errors import LIBRARIES
 
 NAME = "foreign_model"
 """The last component of the module name of a file that is loaded by its path."""
 PROJECT_PATHS = tuple(
-    f"{Path(__file__).parents[2] / name}{os.sep}" for name in ("model_check", "spec")
+    f"{Path(__file__).parents[3] / name}{os.sep}" for name in ("model_check", "spec")
 )
 """The path prefixes of this project's own files."""
 LOADED: dict[str, ModuleType | None] = {}

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from textwrap import fill
 
-from model_check.cli.advice import command
+from model_check.cli.raft.advice import command
 from model_check.cli.report import SCHEMA_VERSION, counterexample, scope_json
 from model_check.model import Omission
 from model_check.raft.flags import LOST_DISK, parse

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from model_check.cli import variant_report
-from model_check.cli.advice import warn_of_size
 from model_check.cli.check_flags import flags, limits_of
+from model_check.cli.raft import variant_report
+from model_check.cli.raft.advice import warn_of_size
 from model_check.cli.report import ProgressLine
 from model_check.cli.result_files import save_json, save_trace
 from model_check.cli.select_model import model_arguments, mutant_of, rules_of

@@ -13,7 +13,7 @@ from pathlib import Path
 from string import ascii_lowercase
 
 from model_check.cli.common_flags import require_writable, seconds
-from model_check.cli.evaluate_lemmas import run_states
+from model_check.cli.prove.evaluate_lemmas import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
 from model_check.raft.flags import Parser, UsageError, integer, repeatable, switch
@@ -176,7 +176,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def prove_code(options: argparse.Namespace) -> int:
-    from model_check.cli import prove_code as code
+    from model_check.cli.prove import code
     from model_check.raft.proof.symbolic.prove_refinement import Subject
 
     for flag in ("theory", "list", "states", "details"):
@@ -202,11 +202,11 @@ def prove_beyond_safety(options: argparse.Namespace) -> int:
     """Run ``--timing`` or ``--sessions``."""
     excluded = ["code", "theory", "list", "states", "details", "mutants", "profile"]
     if options.timing:
-        from model_check.cli.prove_timing import run as run_proof
+        from model_check.cli.prove.timing import run as run_proof
 
         chosen, excluded = "--timing", [*excluded, "sessions"]
     else:
-        from model_check.cli.prove_sessions import run as run_proof
+        from model_check.cli.prove.sessions import run as run_proof
 
         chosen, excluded = "--sessions", [*excluded, "only", "mutant"]
     for flag in excluded:

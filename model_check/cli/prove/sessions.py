@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import time
 
-from model_check.cli.theorem_report import Report, Verdict
+from model_check.cli.prove.theorem_report import Report, Verdict
 from model_check.raft.proof.prover import Solver
 from model_check.raft.proof.sessions.at_most_once import LIMITS, NAME, STATEMENT, Explored, explore
 

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from types import ModuleType
 from typing import Any
 
-from model_check.cli.model_imports import read
-from model_check.cli.model_parameters import parse_value, split_settings
+from model_check.cli.loading.model_imports import read
+from model_check.cli.loading.model_parameters import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.validation import validate_model
 from model_check.model import AnyModel, Model
