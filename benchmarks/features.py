@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.checker import ROOT, replace_between, run_checker
-from model_check.raft.sizes import MEASURED_RUNS
+from model_check.raft.bounds.sizes import MEASURED_RUNS
 
 BEGIN, END = "<!-- begin: generated -->", "<!-- end: generated -->"
 BASIC = (

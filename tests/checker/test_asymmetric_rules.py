@@ -8,9 +8,9 @@ from itertools import cycle, permutations
 import pytest
 
 from model_check import check
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
-from model_check.raft.servers import Rules
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import Rules
 from spec.events import Receive
 from spec.messages import RequestVoteResponse
 from spec.raft import step

@@ -19,9 +19,9 @@ from impl.testing import Operator, simulate
 from model_check import ModelError, check_trace
 from model_check.cli.command_line import main
 from model_check.explorer.search_from_scenario import check_after
-from model_check.raft.model import RaftModel
+from model_check.raft.model.properties import server_in
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import every, load
-from model_check.raft.properties import server_in
 from spec import invariants
 from spec.log import base_index, base_term, compact, last_index, splice, term_at
 from spec.properties.base import Step

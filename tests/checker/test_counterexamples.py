@@ -9,9 +9,9 @@ from hypothesis import given, settings
 
 from model_check import AnyFact, AnyState, AnyStep, Goal, Limits, Model, Outcome, Property, check
 from model_check.cli.report import summary, to_json
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
-from model_check.raft.setup import Setup
 from model_check.reporting.limits import LimitReached
 from model_check.runs.shrinking import replay_steps
 from tests.support.checker.imports import UNREDUCED, main

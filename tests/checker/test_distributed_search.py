@@ -16,9 +16,9 @@ from examples.two_phase_commit import TwoPhaseCommit
 from model_check.checker import check
 from model_check.cli.report import to_json
 from model_check.core.reductions import Reductions
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.raft.setup import Setup
 from model_check.reporting.limits import Limits
 from model_check.reporting.result import Result
 from model_check.scale.checkpoint import Checkpoints

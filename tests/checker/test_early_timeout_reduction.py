@@ -7,10 +7,10 @@ import itertools
 import pytest
 
 from model_check import check
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Membership, Setup
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import RULES, Rules
 from model_check.raft.mutants import find, load
-from model_check.raft.servers import RULES, Rules
-from model_check.raft.setup import Membership, Setup
 from spec.events import Effects, Event, Receive
 from spec.messages import AppendEntries
 from spec.properties.reduction_hints import after_timeout, possible_before_timeout

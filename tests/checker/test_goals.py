@@ -15,9 +15,9 @@ from examples.two_phase_commit import Manager, State, TwoPhaseCommit
 from model_check import Goal, Limits, Model, Outcome, Reductions, Result, check
 from model_check.cli.command_line import main
 from model_check.core.reductions import NONE
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Membership, Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.raft.setup import Membership, Setup
 from model_check.reporting.result import EXIT_DEAD_END
 from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS
 from tests.support.checker.reference_search import Reference

@@ -6,8 +6,8 @@ import pytest
 
 from impl.testing.properties import KINDS, cases
 from model_check import check
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
 from model_check.raft.replay.history_properties import History
 from spec._util.fast_replace import replace

@@ -17,9 +17,9 @@ from model_check import (
     small,
 )
 from model_check.explorer.search_from_scenario import check_after
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, load
-from model_check.raft.setup import Setup
 from tests.support.checker.imports import UNREDUCED, simulate
 
 SEARCHES = {

@@ -6,8 +6,8 @@ import pytest
 
 from impl.consensus.config.memory_budget import available_memory
 from model_check.cli.command_line import main
-from model_check.raft.flags import parse_setup
-from model_check.raft.sizes import MEASURED, estimated_states
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.bounds.sizes import MEASURED, estimated_states
 from model_check.reporting import memory
 
 

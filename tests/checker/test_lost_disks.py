@@ -12,7 +12,7 @@ from model_check import Reductions, check
 from model_check.cli import check as check_command
 from model_check.cli.command_line import main
 from model_check.cli.raft.mutants import run
-from model_check.raft import flags
+from model_check.raft.bounds import flags
 from model_check.raft.lost_disk.driver import Driver, Rules
 from model_check.raft.lost_disk.model import LostDiskModel
 from model_check.raft.lost_disk.scenarios import SCENARIOS, Machine

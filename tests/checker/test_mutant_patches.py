@@ -17,8 +17,10 @@ import spec.raft
 from model_check.cli.command_line import main
 from model_check.core.properties import NO_EXCEPTION
 from model_check.raft import mutants
-from model_check.raft.flags import UsageError
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import UsageError
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import RULES
 from model_check.raft.mutants import (
     BadMutant,
     Mutant,
@@ -28,8 +30,6 @@ from model_check.raft.mutants import (
     load,
     patched,
 )
-from model_check.raft.servers import RULES
-from model_check.raft.setup import Setup
 from model_check.small import explore
 from spec.events import (
     ElectionTimeout,

@@ -10,16 +10,16 @@ from model_check import Reductions, check
 from model_check.cli.raft.mutants import run
 from model_check.explorer.scenarios import BadScenario
 from model_check.explorer.search_from_scenario import check_after
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.bounds.setup import ParallelWrite, Setup
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import RULES
 from model_check.raft.mutants import (
     Mutant,
     every,
     find,
     load,
 )
-from model_check.raft.servers import RULES
-from model_check.raft.setup import ParallelWrite, Setup
 from spec.properties.catalog import PROPERTIES, WITNESSES
 from spec.properties.goals import GOALS
 from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, PLAIN

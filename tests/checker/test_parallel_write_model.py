@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from model_check.core.search import Search
-from model_check.raft.model import RaftModel
-from model_check.raft.setup import ParallelWrite, Setup
+from model_check.raft.bounds.setup import ParallelWrite, Setup
+from model_check.raft.model.raft_model import RaftModel
 from spec.driver.disk import ServerOnDisk, recovered
 from spec.state import Index, Leader, Server
 from tests.support.checker.reached_state_summaries import ALL_REDUCTIONS, Seen, searched

@@ -7,7 +7,7 @@ from inspect import signature
 import pytest
 
 from model_check.model import AllWhere, AnyState, AnyStep
-from model_check.raft.properties import predicate_of, quantifiers
+from model_check.raft.model.properties import predicate_of, quantifiers
 from spec.events import ElectionTimeout
 from spec.properties.base import SpecProperty, Step
 from spec.properties.catalog import PROPERTIES

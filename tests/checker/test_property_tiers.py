@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from model_check import check
 from model_check.cli.command_line import main
 from model_check.cli.raft.mutants import run, with_harm
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.property_tiers import TIERS, with_tiers_expanded
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import Mutant, Patch, every, find, load
-from model_check.raft.property_tiers import TIERS, with_tiers_expanded
 
 SMALL = ["--terms", "2", "--log-length", "1", "--workers", "1"]
 FIGURE_3 = (

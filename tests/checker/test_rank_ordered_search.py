@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from model_check.checker import check
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.raft.setup import Setup
 from model_check.reporting.limits import Limits
 from model_check.reporting.result import Result
 from tests.support.checker.reached_state_summaries import searched

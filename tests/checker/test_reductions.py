@@ -15,10 +15,10 @@ from model_check.core.state_space import StateSpace
 from model_check.core.steps import Steps
 from model_check.core.transitions import Transitions
 from model_check.model import Model, Property
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
-from model_check.raft.servers import Action
-from model_check.raft.setup import ClientBounds, Membership, ParallelWrite, Setup, Snapshots
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.bounds.setup import ClientBounds, Membership, ParallelWrite, Setup, Snapshots
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import Action
 from spec.messages import Message
 from spec.properties.history_variables import Committed, Fact
 from spec.state import Server

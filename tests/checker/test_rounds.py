@@ -8,9 +8,9 @@ from itertools import count, cycle, islice
 import pytest
 
 from model_check import Channel, Limits, ModelError, Reductions, check
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
-from model_check.raft.servers import Rules
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import Rules
 from model_check.soundness import rounds
 from spec.events import Receive, Send
 from spec.messages import RequestVote, RequestVoteResponse

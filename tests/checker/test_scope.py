@@ -29,11 +29,11 @@ from model_check import (
 )
 from model_check.cli.report import summary
 from model_check.explorer.search_from_scenario import check_after
-from model_check.raft.flags import parse_setup
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.bounds.setup import FEATURES
 from model_check.raft.lost_disk.scenarios import SCENARIOS
-from model_check.raft.model import RaftModel
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.replay.run import replay
-from model_check.raft.setup import FEATURES
 from model_check.runs.simulation import simulate
 from tests.impl.consensus.test_trace_validation import record_run
 from tests.support.checker.imports import UNREDUCED, main
@@ -368,7 +368,7 @@ def test_a_sampled_side_condition_is_in_the_verdict_and_the_json(run, monkeypatc
 @pytest.mark.slow
 def test_the_verdict_on_all_lost_disk_scenarios_has_the_omissions_of_each(run, monkeypatch):
     two = {name: SCENARIOS[name] for name in ("stale-snapshot", "grow")}
-    monkeypatch.setattr("model_check.raft.flags.SCENARIOS", two)
+    monkeypatch.setattr("model_check.raft.bounds.flags.SCENARIOS", two)
     lines, scope = run("--with lost-disk")
     assert "(in 1 of 2 scenarios: a stale copy can violate those of Figure 3)" in lines[-1]
     assert "every behaviour" in lines[-1]

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from model_check.cli.command_line import main
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.raft.setup import Setup
 from model_check.runs.simulation import simulate
 
 pytestmark = pytest.mark.slow

@@ -14,9 +14,9 @@ from examples.two_phase_commit import TwoPhaseCommit
 from model_check import Limits, Reductions, check
 from model_check.cli.report import summary, to_json
 from model_check.core.transitions import Transitions
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
-from model_check.raft.setup import Setup
 from model_check.scale.checkpoint import Checkpoints
 
 pytestmark = pytest.mark.slow

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from model_check import AnyState, Limits, Model, Outcome, Property, Witness, check
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import find, load
 from tests.support.checker.reached_state_summaries import searched
 
@@ -71,7 +71,7 @@ def test_five_servers_reach_their_witnesses_without_stale_requests():
 
 @pytest.mark.slow
 def test_stale_requests_only_add_to_the_servers_that_are_reached(monkeypatch):
-    monkeypatch.setattr("model_check.raft.model.FEWEST_SERVERS", 3)
+    monkeypatch.setattr("model_check.raft.model.raft_model.FEWEST_SERVERS", 3)
 
     def reached(model):
         search = searched(model, by_rank=True, only=["log_matching"])

@@ -21,13 +21,13 @@ from model_check import rerun
 from model_check.checker import check
 from model_check.cli.command_line import main
 from model_check.explorer.scenarios import parse, play
-from model_check.raft.flags import as_text
-from model_check.raft.flags import parse as parse_flags
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import as_text
+from model_check.raft.bounds.flags import parse as parse_flags
+from model_check.raft.bounds.setup import FEATURES
+from model_check.raft.model.property_tiers import TIERS
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import RULES
 from model_check.raft.mutants import every, find, load
-from model_check.raft.property_tiers import TIERS
-from model_check.raft.servers import RULES
-from model_check.raft.setup import FEATURES
 from model_check.raft.variant.climb import Climb
 from model_check.raft.variant.ladder import BASIC, Need, Rung, bounds, ladder
 from model_check.runs.stepper import Stepper

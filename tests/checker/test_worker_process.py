@@ -9,8 +9,8 @@ import pytest
 
 from model_check import AnyState, Goal, Limits, Model, Outcome, Property, check
 from model_check.cli.report import to_json
-from model_check.raft.model import RaftModel
-from model_check.raft.setup import Setup
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.scale.worker_process import SharedComparisons
 
 MEASURED = ("seconds", "seconds_spent", "peak_memory_bytes", "bytes_per_state")

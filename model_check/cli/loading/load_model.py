@@ -13,7 +13,7 @@ from model_check.cli.loading.model_parameters import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.validation import validate_model
 from model_check.model import AnyModel, Model
-from model_check.raft.flags import RAFT_FLAGS, UsageError
+from model_check.raft.bounds.flags import RAFT_FLAGS, UsageError
 
 
 def user_model(options: argparse.Namespace) -> AnyModel:

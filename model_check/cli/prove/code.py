@@ -12,7 +12,9 @@ from pathlib import Path
 from textwrap import fill
 
 from model_check.cli.raft.advice import command
-from model_check.raft.flags import UsageError
+from model_check.raft.bounds.flags import UsageError
+from model_check.raft.bounds.setup import PROFILES
+from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.mutants import every, find
 from model_check.raft.proof.prover import solver_version
 from model_check.raft.proof.symbolic.covered_events import (
@@ -31,8 +33,6 @@ from model_check.raft.proof.symbolic.prove_refinement import (
 )
 from model_check.raft.proof.symbolic.schema import declared
 from model_check.raft.proof.symbolic.scope import FIXED, LIMITS
-from model_check.raft.property_tiers import TIERS
-from model_check.raft.setup import PROFILES
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from spec.options import Options
 from spec.properties.base import Tier

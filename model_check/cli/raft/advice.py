@@ -9,10 +9,15 @@ from collections.abc import Callable
 from textwrap import fill
 
 from model_check.cli.select_model import model_arguments, mutant_of
-from model_check.raft.model import RaftModel
-from model_check.raft.property_tiers import TIERS
-from model_check.raft.setup import Setup
-from model_check.raft.sizes import BYTES_PER_STATE, MEASURED, estimated_states, feasible_bounds
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.bounds.sizes import (
+    BYTES_PER_STATE,
+    MEASURED,
+    estimated_states,
+    feasible_bounds,
+)
+from model_check.raft.model.property_tiers import TIERS
+from model_check.raft.model.raft_model import RaftModel
 from model_check.reporting.limits import Progress
 from model_check.reporting.memory import available_bytes
 from model_check.reporting.result import Result

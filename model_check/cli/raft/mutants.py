@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 
 from model_check.explorer.search_from_scenario import check_after
 from model_check.model import AnyModel
+from model_check.raft.bounds.setup import Setup
 from model_check.raft.lost_disk.model import LostDiskModel
-from model_check.raft.model import RaftModel
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.mutants import Mutant, every, load, load_lost_disk
-from model_check.raft.setup import Setup
 from model_check.reporting.result import EXIT_MUTANTS, EXIT_OK, EXIT_STOPPED
 
 HEADER = (

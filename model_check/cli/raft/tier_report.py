@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from model_check.core.invariants import Tally
-from model_check.raft.model import RaftModel
-from model_check.raft.property_tiers import TIERS, is_switched_off
+from model_check.raft.model.property_tiers import TIERS, is_switched_off
+from model_check.raft.model.raft_model import RaftModel
 from model_check.reporting.result import Result
 from spec.invariants import FIGURE_3
 from spec.properties.base import Tier

@@ -9,10 +9,10 @@ from textwrap import fill
 from model_check.cli.raft.advice import command
 from model_check.cli.report import SCHEMA_VERSION, counterexample, scope_json
 from model_check.model import Omission
-from model_check.raft.flags import LOST_DISK, parse
-from model_check.raft.model import LOST_WRITES, RaftModel
-from model_check.raft.quorum_sizes import unusual_quorums
-from model_check.raft.setup import FEATURES
+from model_check.raft.bounds.flags import LOST_DISK, parse
+from model_check.raft.bounds.quorum_sizes import unusual_quorums
+from model_check.raft.bounds.setup import FEATURES
+from model_check.raft.model.raft_model import LOST_WRITES, RaftModel
 from model_check.raft.variant.answer import Answer, Failure, Kind, Searched
 from model_check.raft.variant.ladder import Need, Rung
 from model_check.reporting.scope import Scope
@@ -22,7 +22,7 @@ from spec.properties.catalog import PROPERTIES
 WIDTH = 100
 UNBOUNDED = (
     "These rules raise a term or lengthen a log in a step that the model does not bound, so a "
-    "search need not end. Bound that step in model_check/raft/servers.py, and run this again."
+    "search need not end. Bound that step in model_check/raft/model/servers.py, and run this again."
 )
 WITHOUT_REDUCTION = {
     "symmetry": "These rules tell servers apart, so the searches are larger than for Raft.",

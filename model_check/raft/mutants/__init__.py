@@ -35,12 +35,12 @@ import msgspec
 
 from model_check.core.errors import ModelError
 from model_check.core.properties import NO_EXCEPTION
-from model_check.raft.flags import UsageError, parse, parse_setup, scenarios_of
+from model_check.raft.bounds.flags import UsageError, parse, parse_setup, scenarios_of
+from model_check.raft.bounds.setup import Setup
 from model_check.raft.lost_disk import driver
 from model_check.raft.lost_disk.scenarios import Scenario
+from model_check.raft.model.servers import Rules
 from model_check.raft.patched_rules import IneffectivePatch, execute_copies, without_package
-from model_check.raft.servers import Rules
-from model_check.raft.setup import Setup
 from spec.invariants import FIGURE_3
 from spec.properties.goals import GOALS
 

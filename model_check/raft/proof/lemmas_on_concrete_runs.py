@@ -17,7 +17,8 @@ from dataclasses import dataclass, field, replace
 from operator import itemgetter
 from typing import Any, TypeAlias
 
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.proof import abstraction
 from model_check.raft.proof.abstraction import Abstraction, NotRefined, Value
 from model_check.raft.proof.lemmas import Lemma
@@ -32,7 +33,6 @@ from model_check.raft.proof.refinement import (
     same_server,
 )
 from model_check.raft.proof.theory import Theory, theory_about, variables, vocabulary
-from model_check.raft.setup import Setup
 from spec.events import Event, ReadRequest
 from spec.log import base_index
 from spec.messages import Message

@@ -8,12 +8,12 @@ from functools import cache, wraps
 from inspect import signature
 from typing import Any, get_type_hints
 
+from model_check.raft.bounds.setup import Setup
 from model_check.raft.proof import actions, lemmas, membership, reads, snapshots
 from model_check.raft.proof.actions import Action, Effect
 from model_check.raft.proof.lemmas import Lemma
 from model_check.raft.proof.logic import Sort
 from model_check.raft.proof.state import State
-from model_check.raft.setup import Setup
 
 
 @dataclass(frozen=True, kw_only=True)

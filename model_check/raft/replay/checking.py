@@ -12,7 +12,7 @@ from typing import Any
 
 from model_check.core.errors import FAULTS
 from model_check.model import AnyState, AnyStep, Property
-from model_check.raft.properties import make_step
+from model_check.raft.model.properties import make_step
 from model_check.raft.replay.history_properties import History, check_each
 from model_check.raft.replay.log_suffixes import LogViews
 from model_check.raft.replay.merge import ReplayedStep, merge_steps

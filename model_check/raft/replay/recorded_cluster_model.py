@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from model_check.model import Omission, Outcome, Property
-from model_check.raft.properties import properties
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.properties import properties
+from model_check.raft.model.value_formatting import Notation
 from model_check.raft.replay.record_files import name_of
-from model_check.raft.setup import Setup
-from model_check.raft.value_formatting import Notation
 from model_check.reporting.scope import NEEDS_A_SEARCH
 from model_check.reporting.trace_step import TraceStep
 from spec.driver.disk import durable_up_to

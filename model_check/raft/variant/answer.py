@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from model_check.model import Goal, Property
-from model_check.raft.property_tiers import TIERS
+from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.variant.ladder import Need, Rung
 from model_check.reporting.result import (
     EXIT_DEAD_END,

@@ -15,9 +15,9 @@ from model_check.core.reductions import Reductions
 from model_check.explorer.scenarios import BadScenario
 from model_check.explorer.search_from_scenario import ScenarioViolates, check_after
 from model_check.model import Goal, Property, Witness
-from model_check.raft.model import RaftModel
-from model_check.raft.quorum_sizes import disjoint_quorums
-from model_check.raft.servers import Rules
+from model_check.raft.bounds.quorum_sizes import disjoint_quorums
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import Rules
 from model_check.raft.variant.answer import Answer, Failure, Kind, Searched
 from model_check.raft.variant.ladder import Need, Rung
 from model_check.reporting.limits import Limits, Progress

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
-from model_check.raft.flags import parse, parse_setup
+from model_check.raft.bounds.flags import parse, parse_setup
+from model_check.raft.bounds.setup import Setup
 from model_check.raft.mutants import Mutant
-from model_check.raft.setup import Setup
 from model_check.raft.variant.scenarios import (
     LATE_CONFIRMATION,
     LEADER_RETURNS,

@@ -17,8 +17,8 @@ from model_check.core.search_loop import Stopwatch
 from model_check.core.state_space import StateSpace
 from model_check.core.steps import Steps
 from model_check.core.transitions import Transitions
-from model_check.raft.model import RaftModel
-from model_check.raft.setup import Setup
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.scale.kernel import lib as scale
 
 PLAIN = Reductions(saturation=False, obsolete=False, symmetry=False, domination=False)

@@ -18,8 +18,8 @@ from typing import Any
 
 import z3
 
-from model_check.raft.flags import parse_setup
-from model_check.raft.model import RaftModel
+from model_check.raft.bounds.flags import parse_setup
+from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.proof.abstraction import Abstraction, NotRefined
 from model_check.raft.proof.counterexample import expand_quantifiers
 from model_check.raft.proof.logic import member, subterms

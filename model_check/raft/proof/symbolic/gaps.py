@@ -7,13 +7,13 @@ import inspect
 from collections.abc import Iterator, Mapping
 from types import FunctionType, ModuleType
 
+from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import Mutant, modules
 from model_check.raft.proof.symbolic.contracts import PARAMETERS
 from model_check.raft.proof.symbolic.module_syntax import syntax_gaps
 from model_check.raft.proof.symbolic.schema import type_gaps
 from model_check.raft.proof.symbolic.scope import NOT_EXECUTED, excluded_by
 from model_check.raft.proof.symbolic.sources import digest, rule_modules
-from model_check.raft.setup import PROFILES
 from spec._util.fast_replace import replace
 from spec.state import IndexOf
 

@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 
 import z3
 
+from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import find, modules
 from model_check.raft.proof import read_refinement, refinement_mapping
 from model_check.raft.proof.prover import triggered
@@ -53,7 +54,6 @@ from model_check.raft.proof.symbolic.server import (
 )
 from model_check.raft.proof.symbolic.unsupported import explain, is_unsupported
 from model_check.raft.proof.symbolic.values import ME, Num, Set, z
-from model_check.raft.setup import PROFILES
 from spec.events import DurableUpTo
 from spec.properties import (
     base,

@@ -8,8 +8,7 @@ from typing import Any, NoReturn
 
 from model_check.core.errors import ModelError
 from model_check.diagnostics.suggestions import suggestion
-from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
-from model_check.raft.setup import (
+from model_check.raft.bounds.setup import (
     ALL_FEATURES,
     FEATURES,
     PROFILES,
@@ -20,6 +19,7 @@ from model_check.raft.setup import (
     Setup,
     Snapshots,
 )
+from model_check.raft.lost_disk.scenarios import SCENARIOS, Scenario
 from spec.state import ServerId
 
 LOST_DISK = "lost-disk"

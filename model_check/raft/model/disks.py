@@ -19,8 +19,8 @@ from types import ModuleType
 from typing import Any
 
 from model_check.model import Outcome
-from model_check.raft.servers import Action, Part, Servers
-from model_check.raft.setup import ParallelWrite
+from model_check.raft.bounds.setup import ParallelWrite
+from model_check.raft.model.servers import Action, Part, Servers
 from spec.driver.disk import Crash, Disk, ServerOnDisk, WriteCompletes, image_of, recovered
 from spec.events import DurableUpTo, Effects, Event, Restart, Send
 from spec.properties.history_variables import facts

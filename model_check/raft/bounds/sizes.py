@@ -7,7 +7,7 @@ from math import prod
 from pathlib import Path
 from typing import NamedTuple
 
-from model_check.raft.setup import Setup
+from model_check.raft.bounds.setup import Setup
 
 
 class Bounds(NamedTuple):

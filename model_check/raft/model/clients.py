@@ -14,8 +14,8 @@ from typing import cast
 
 import spec.driver.clients
 from model_check.model import Outcome
-from model_check.raft.servers import Part, Responses, Rules, Servers
-from model_check.raft.setup import ClientBounds, Setup
+from model_check.raft.bounds.setup import ClientBounds, Setup
+from model_check.raft.model.servers import Part, Responses, Rules, Servers
 from spec.driver.clients import (
     Acknowledged,
     Answered,

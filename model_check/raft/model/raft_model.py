@@ -11,18 +11,18 @@ from dataclasses import replace
 from typing import Any, get_args
 
 from model_check.model import AnyState, Goal, Omission, Outcome, Property, Witness
-from model_check.raft import properties as raft_properties
-from model_check.raft.clients import ClientAction, Clients, ServersOfClients
-from model_check.raft.disks import ServersOnDisks, normalised
-from model_check.raft.early_timeout_reduction import with_pre_timeout_checks
-from model_check.raft.leases import ServersWithClocks, TimeHasPassed
-from model_check.raft.properties import server_in
-from model_check.raft.property_tiers import TIERS
-from model_check.raft.servers import RULES, Part, Rules, Servers
-from model_check.raft.setup import ClientBounds, Setup
-from model_check.raft.stale_requests import FEWEST_SERVERS, SendStaleRequests, requests_from
-from model_check.raft.symmetry import rename
-from model_check.raft.value_formatting import Notation, State
+from model_check.raft.bounds.setup import ClientBounds, Setup
+from model_check.raft.model import properties as raft_properties
+from model_check.raft.model.clients import ClientAction, Clients, ServersOfClients
+from model_check.raft.model.disks import ServersOnDisks, normalised
+from model_check.raft.model.early_timeout_reduction import with_pre_timeout_checks
+from model_check.raft.model.leases import ServersWithClocks, TimeHasPassed
+from model_check.raft.model.properties import server_in
+from model_check.raft.model.property_tiers import TIERS
+from model_check.raft.model.servers import RULES, Part, Rules, Servers
+from model_check.raft.model.stale_requests import FEWEST_SERVERS, SendStaleRequests, requests_from
+from model_check.raft.model.symmetry import rename
+from model_check.raft.model.value_formatting import Notation, State
 from spec.driver.clients import Client, ClientMessage
 from spec.driver.disk import DiskEvent, ServerOnDisk
 from spec.events import Event

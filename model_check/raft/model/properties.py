@@ -24,8 +24,8 @@ from model_check.model import (
     Quantifier,
     Witness,
 )
-from model_check.raft.servers import Action, Servers
-from model_check.raft.setup import Setup
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.servers import Action, Servers
 from spec._util.fast_replace import maker
 from spec.driver.clients import Client, ClientFact
 from spec.driver.disk import ServerOnDisk, WriteCompletes, recovered

@@ -8,8 +8,8 @@ from typing import Any
 
 from model_check.core.values import show
 from model_check.model import Look, Model, Outcome
-from model_check.raft import diagram_style
-from model_check.raft.properties import server_in
+from model_check.raft.model import diagram_style
+from model_check.raft.model.properties import server_in
 from spec.driver.disk import Crash
 from spec.driver.sessions import ClientCommand
 from spec.events import Receive, Restart, Send

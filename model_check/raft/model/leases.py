@@ -14,8 +14,8 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, cast
 
 from model_check.model import Outcome
-from model_check.raft.servers import Action, Part, Servers
-from model_check.raft.setup import Leases
+from model_check.raft.bounds.setup import Leases
+from model_check.raft.model.servers import Action, Part, Servers
 from spec.events import Effects, ElectionTimeout, Event, HeardFromLeader, LeaseTimeout, Receive
 from spec.messages import AppendEntries
 from spec.state import Leader, Reads, Round, Server, Term

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from model_check.core.values import show
-from model_check.raft.quorum_sizes import unusual_quorums
+from model_check.raft.bounds.quorum_sizes import unusual_quorums
 from spec.properties.base import SpecProperty
 from spec.raft import PAPER, SERVER, Options
 from spec.state import ServerId

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from model_check.raft.setup import Setup
+from model_check.raft.bounds.setup import Setup
 from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS

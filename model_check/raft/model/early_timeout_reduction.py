@@ -20,7 +20,7 @@ from itertools import pairwise
 from typing import Any
 
 from model_check.model import AnyStep, Property
-from model_check.raft.servers import Servers
+from model_check.raft.model.servers import Servers
 from spec._util.fast_replace import replace
 from spec.events import Effects, Event, Send
 from spec.messages import PreVoteResponse

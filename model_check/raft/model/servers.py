@@ -15,7 +15,7 @@ import spec.driver.clients
 import spec.driver.disk
 import spec.raft
 from model_check.model import Outcome
-from model_check.raft.setup import Membership, Setup, Snapshots
+from model_check.raft.bounds.setup import Membership, Setup, Snapshots
 from spec._util.fast_replace import maker, replace
 from spec.driver.disk import Crash, DiskEvent, WriteCompletes, durable_up_to, writes_to_log
 from spec.events import (
