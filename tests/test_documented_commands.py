@@ -18,8 +18,8 @@ import pytest
 
 from model_check.cli.command_line import main
 from model_check.raft.mutants import find
+from model_check.raft.proof.protocol.theory import STATIC
 from model_check.raft.proof.prover import guards
-from model_check.raft.proof.theory import STATIC
 from tests.support.doc_runner import ROOT, commands
 
 pytestmark = pytest.mark.slow

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import z3
 
-from model_check.raft.proof import actions
+from model_check.raft.proof.protocol import actions
+from model_check.raft.proof.protocol.theory import STATIC
 from model_check.raft.proof.prover import symbolic_state
-from model_check.raft.proof.theory import STATIC
 from spec.log import first_conflict, is_up_to_date
 from spec.messages import AppendEntries
 from spec.quorum import agreed_index

@@ -11,7 +11,7 @@ import z3
 
 from model_check.cli.command_line import main
 from model_check.raft.mutants import Mutant, Patch, find
-from model_check.raft.proof import actions
+from model_check.raft.proof.protocol import actions
 from model_check.raft.proof.symbolic import prove_refinement
 from model_check.raft.proof.symbolic.concretize import evaluating_in, values
 from model_check.raft.proof.symbolic.covered_events import events_touched_by, must_be_refused

@@ -17,17 +17,16 @@ from model_check.cli.prove.evaluate_lemmas import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
 from model_check.raft.bounds.flags import Parser, UsageError, integer, repeatable, switch
-from model_check.raft.proof import (
-    counterexample,
-    lemmas,
-    membership,
-    quorums,
-    reads,
-    reductions,
-    rounds,
-    snapshots,
+from model_check.raft.proof import counterexample, quorums, reductions, rounds
+from model_check.raft.proof.protocol import lemmas, membership, reads, snapshots
+from model_check.raft.proof.protocol.lemmas import Lemma
+from model_check.raft.proof.protocol.theory import (
+    PARTS,
+    THEORIES,
+    Theory,
+    without_guard,
+    without_lemma,
 )
-from model_check.raft.proof.lemmas import Lemma
 from model_check.raft.proof.prover import (
     Answer,
     Obligation,
@@ -39,7 +38,6 @@ from model_check.raft.proof.prover import (
     with_cvc5,
     with_z3,
 )
-from model_check.raft.proof.theory import PARTS, THEORIES, Theory, without_guard, without_lemma
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 
 GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {

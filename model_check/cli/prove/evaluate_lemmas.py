@@ -6,8 +6,8 @@ import time
 
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.bounds.setup import Setup
-from model_check.raft.proof.abstraction import NotRefined
-from model_check.raft.proof.lemmas_on_concrete_runs import Counts, LemmaBroken, Runs
+from model_check.raft.proof.refinement.abstraction import NotRefined
+from model_check.raft.proof.refinement.lemmas_on_concrete_runs import Counts, LemmaBroken, Runs
 from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
 
 EXHAUSTED = (

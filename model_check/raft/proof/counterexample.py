@@ -16,6 +16,7 @@ from typing import Any
 import z3
 
 from model_check.raft.proof.logic import subterms
+from model_check.raft.proof.protocol.theory import Theory, variables
 from model_check.raft.proof.prover import (
     MENTIONED,
     Obligation,
@@ -23,7 +24,6 @@ from model_check.raft.proof.prover import (
     resource_limit,
     symbolic_state,
 )
-from model_check.raft.proof.theory import Theory, variables
 
 SIZES = {"Server": 3, "ServerSet": 3, "Value": 2, "Configuration": 1, "Request": 1, "Read": 1}
 NUMBERS = [z3.IntVal(i) for i in range(4)]

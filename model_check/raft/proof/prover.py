@@ -20,11 +20,11 @@ from typing import Any, Literal, TypeAlias
 
 import z3
 
-from model_check.raft.proof.actions import Action, Effect
-from model_check.raft.proof.lemmas import Lemma, Triggers, quorums_meet
 from model_check.raft.proof.logic import Formula, Sort, all_of, any_of, occurs, subterms
+from model_check.raft.proof.protocol.actions import Action, Effect
+from model_check.raft.proof.protocol.lemmas import Lemma, Triggers, quorums_meet
+from model_check.raft.proof.protocol.theory import Theory, variables, vocabulary
 from model_check.raft.proof.smt_lib import ask_cvc5, script
-from model_check.raft.proof.theory import Theory, variables, vocabulary
 
 Status: TypeAlias = Literal["proved", "refuted", "unknown"]
 Named: TypeAlias = tuple[str, Any]

@@ -20,12 +20,12 @@ import z3
 
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.raft_model import RaftModel
-from model_check.raft.proof.abstraction import Abstraction, NotRefined
 from model_check.raft.proof.counterexample import expand_quantifiers
 from model_check.raft.proof.logic import member, subterms
+from model_check.raft.proof.protocol.reads import WholeState
 from model_check.raft.proof.prover import resource_limit
-from model_check.raft.proof.reads import WholeState
-from model_check.raft.proof.refinement import check_step
+from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined
+from model_check.raft.proof.refinement.concrete_steps import check_step
 from model_check.raft.proof.symbolic.executor import PATHS, RULE_ERRORS, CompletedPath, Path
 from model_check.raft.proof.symbolic.obligations import PROVED, Obligation
 from model_check.raft.proof.symbolic.pending_reads import ASKER

@@ -14,8 +14,8 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof import lemmas
 from model_check.raft.proof.logic import member
+from model_check.raft.proof.protocol import lemmas
 from model_check.raft.proof.symbolic.events import EVENTS, delivery, receive, round_invariant
 from model_check.raft.proof.symbolic.executor import Unsupported, path
 from model_check.raft.proof.symbolic.merging import unless_idle

@@ -12,7 +12,7 @@ from typing import Any, get_args
 
 import z3
 
-from model_check.raft.proof import lemmas
+from model_check.raft.proof.protocol import lemmas
 from model_check.raft.proof.symbolic.executor import path
 from model_check.raft.proof.symbolic.pending_reads import NEW, ONE
 from model_check.raft.proof.symbolic.schema import ARRIVING, number, symbolic

@@ -17,10 +17,10 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof import actions as act
-from model_check.raft.proof import membership as joint
-from model_check.raft.proof import reads as reading
-from model_check.raft.proof.refinement_mapping import Call, StepAdapter
+from model_check.raft.proof.protocol import actions as act
+from model_check.raft.proof.protocol import membership as joint
+from model_check.raft.proof.protocol import reads as reading
+from model_check.raft.proof.refinement.action_mapping import Call, StepAdapter
 from model_check.raft.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
 from model_check.raft.proof.symbolic.driver_obligations import reported, same_data, written
 from model_check.raft.proof.symbolic.events import EVENTS, is_request, message_invariants

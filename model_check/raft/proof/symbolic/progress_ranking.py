@@ -14,7 +14,7 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof import lemmas, snapshots
+from model_check.raft.proof.protocol import lemmas, snapshots
 from model_check.raft.proof.prover import is_lower
 from model_check.raft.proof.symbolic.events import EVENTS
 from model_check.raft.proof.symbolic.executor import Unsupported, path

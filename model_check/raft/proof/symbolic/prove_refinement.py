@@ -17,8 +17,9 @@ import z3
 
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import find, modules
-from model_check.raft.proof import read_refinement, refinement_mapping
 from model_check.raft.proof.prover import triggered
+from model_check.raft.proof.refinement import action_mapping as refinement_mapping
+from model_check.raft.proof.refinement import read_mapping as read_refinement
 from model_check.raft.proof.smt_lib import ask_cvc5, script
 from model_check.raft.proof.symbolic import concretize
 from model_check.raft.proof.symbolic.contracts import (

@@ -15,8 +15,10 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof import lemmas, membership, prover, snapshots
+from model_check.raft.proof import prover
 from model_check.raft.proof.logic import member
+from model_check.raft.proof.protocol import lemmas, membership, snapshots
+from model_check.raft.proof.protocol.theory import WHOLE
 from model_check.raft.proof.symbolic.builtin import symbolic_len
 from model_check.raft.proof.symbolic.executor import Unsupported, path
 from model_check.raft.proof.symbolic.pending_reads import ASKER, Earlier, Requests
@@ -49,7 +51,6 @@ from model_check.raft.proof.symbolic.values import (
     term_of,
     z,
 )
-from model_check.raft.proof.theory import WHOLE
 from spec.extensions.check_quorum import MAX_MISSED
 from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, Snapshot
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import traceback
 
-from model_check.raft.proof.abstraction import NotRefined
+from model_check.raft.proof.refinement.abstraction import NotRefined
 from model_check.raft.proof.symbolic.concretize import Line
 from model_check.raft.proof.symbolic.executor import RULE_ERRORS, Infeasible, Unsupported
 from model_check.raft.proof.symbolic.subset.names import Refused

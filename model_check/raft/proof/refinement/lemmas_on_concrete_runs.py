@@ -19,12 +19,13 @@ from typing import Any, TypeAlias
 
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.raft_model import RaftModel
-from model_check.raft.proof import abstraction
-from model_check.raft.proof.abstraction import Abstraction, NotRefined, Value
-from model_check.raft.proof.lemmas import Lemma
 from model_check.raft.proof.logic import Sort
+from model_check.raft.proof.protocol.lemmas import Lemma
+from model_check.raft.proof.protocol.theory import Theory, theory_about, variables, vocabulary
 from model_check.raft.proof.prover import fields_of
-from model_check.raft.proof.refinement import (
+from model_check.raft.proof.refinement import abstraction
+from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined, Value
+from model_check.raft.proof.refinement.concrete_steps import (
     Carrier,
     Request,
     follow,
@@ -32,7 +33,6 @@ from model_check.raft.proof.refinement import (
     request_functions,
     same_server,
 )
-from model_check.raft.proof.theory import Theory, theory_about, variables, vocabulary
 from spec.events import Event, ReadRequest
 from spec.log import base_index
 from spec.messages import Message

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from model_check.raft.proof import reads as reading
-from model_check.raft.proof.abstraction import NotRefined
-from model_check.raft.proof.actions import Action
-from model_check.raft.proof.reads import ReadState
+from model_check.raft.proof.protocol import reads as reading
+from model_check.raft.proof.protocol.actions import Action
+from model_check.raft.proof.protocol.reads import ReadState
+from model_check.raft.proof.refinement.abstraction import NotRefined
 from spec.events import Effects, Event, ReadReady, ReadRequest, Receive, Send
 from spec.messages import (
     AppendEntries,

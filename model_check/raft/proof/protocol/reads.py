@@ -13,8 +13,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Self
 
-from model_check.raft.proof.actions import Action, Effect
-from model_check.raft.proof.lemmas import Lemma, register
 from model_check.raft.proof.logic import (
     Configuration,
     Formula,
@@ -31,8 +29,10 @@ from model_check.raft.proof.logic import (
     member,
     negation,
 )
-from model_check.raft.proof.membership import JointSnapshotState, JointState, by_two_logs
-from model_check.raft.proof.state import Function, State
+from model_check.raft.proof.protocol.actions import Action, Effect
+from model_check.raft.proof.protocol.lemmas import Lemma, register
+from model_check.raft.proof.protocol.membership import JointSnapshotState, JointState, by_two_logs
+from model_check.raft.proof.protocol.state import Function, State
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -39,7 +39,7 @@ from model_check.raft.proof.logic import (
     same,
     some,
 )
-from model_check.raft.proof.state import State
+from model_check.raft.proof.protocol.state import State
 
 Fact = Callable[..., Formula]
 Triggers = Sequence[tuple[Any, ...]]

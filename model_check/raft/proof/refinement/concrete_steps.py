@@ -16,12 +16,15 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from typing import Any, NoReturn, TypeAlias, assert_never
 
-from model_check.raft.proof import abstraction as mapping
-from model_check.raft.proof import actions as act
-from model_check.raft.proof import membership as joint
-from model_check.raft.proof import read_refinement
-from model_check.raft.proof import reads as reading
-from model_check.raft.proof.abstraction import (
+from model_check.raft.proof.protocol import actions as act
+from model_check.raft.proof.protocol import membership as joint
+from model_check.raft.proof.protocol import reads as reading
+from model_check.raft.proof.protocol.membership import JointState
+from model_check.raft.proof.protocol.reads import ReadState
+from model_check.raft.proof.protocol.state import State
+from model_check.raft.proof.refinement import abstraction as mapping
+from model_check.raft.proof.refinement import read_mapping as read_refinement
+from model_check.raft.proof.refinement.abstraction import (
     STATIC,
     Abstraction,
     NotLocal,
@@ -31,10 +34,7 @@ from model_check.raft.proof.abstraction import (
     known_of,
     with_payload_of,
 )
-from model_check.raft.proof.membership import JointState
-from model_check.raft.proof.reads import ReadState
-from model_check.raft.proof.refinement_mapping import Call, StepAdapter, abstract_actions
-from model_check.raft.proof.state import State
+from model_check.raft.proof.refinement.action_mapping import Call, StepAdapter, abstract_actions
 from spec.events import Effects, Event, PersistEntries, Receive, Send, TakeSnapshot
 from spec.log import base_index, last_index
 from spec.messages import (

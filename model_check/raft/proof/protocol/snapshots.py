@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Annotated, Self
 
-from model_check.raft.proof.actions import Action, Effect, accepted, acknowledging
-from model_check.raft.proof.lemmas import Lemma, register
 from model_check.raft.proof.logic import (
     Formula,
     Index,
@@ -23,7 +21,9 @@ from model_check.raft.proof.logic import (
     larger,
     negation,
 )
-from model_check.raft.proof.state import Function, State
+from model_check.raft.proof.protocol.actions import Action, Effect, accepted, acknowledging
+from model_check.raft.proof.protocol.lemmas import Lemma, register
+from model_check.raft.proof.protocol.state import Function, State
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -15,10 +15,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from model_check.raft.proof.logic import UNCLEAR
-from model_check.raft.proof.membership import Governing, JointState
-from model_check.raft.proof.reads import ReadState
-from model_check.raft.proof.snapshots import SnapshotState
-from model_check.raft.proof.state import State
+from model_check.raft.proof.protocol.membership import Governing, JointState
+from model_check.raft.proof.protocol.reads import ReadState
+from model_check.raft.proof.protocol.snapshots import SnapshotState
+from model_check.raft.proof.protocol.state import State
 from spec.log import base_index, entry_at
 from spec.quorum import is_quorum
 from spec.state import Configuration, Entry, Index, Log, Server, Snapshot

@@ -17,9 +17,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Any, NamedTuple
 
-from model_check.raft.proof import lemmas
-from model_check.raft.proof.actions import Action, Effect, client_request
-from model_check.raft.proof.lemmas import Fact, Lemma, register
 from model_check.raft.proof.logic import (
     Configuration,
     Formula,
@@ -38,8 +35,11 @@ from model_check.raft.proof.logic import (
     negation,
     same,
 )
-from model_check.raft.proof.snapshots import SnapshotState
-from model_check.raft.proof.state import Function, State
+from model_check.raft.proof.protocol import lemmas
+from model_check.raft.proof.protocol.actions import Action, Effect, client_request
+from model_check.raft.proof.protocol.lemmas import Fact, Lemma, register
+from model_check.raft.proof.protocol.snapshots import SnapshotState
+from model_check.raft.proof.protocol.state import Function, State
 
 
 class Governing(NamedTuple):

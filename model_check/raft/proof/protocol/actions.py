@@ -35,7 +35,7 @@ from model_check.raft.proof.logic import (
     same,
     smaller,
 )
-from model_check.raft.proof.state import State
+from model_check.raft.proof.protocol.state import State
 
 
 @dataclass(frozen=True)

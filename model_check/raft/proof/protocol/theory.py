@@ -9,11 +9,11 @@ from inspect import signature
 from typing import Any, get_type_hints
 
 from model_check.raft.bounds.setup import Setup
-from model_check.raft.proof import actions, lemmas, membership, reads, snapshots
-from model_check.raft.proof.actions import Action, Effect
-from model_check.raft.proof.lemmas import Lemma
 from model_check.raft.proof.logic import Sort
-from model_check.raft.proof.state import State
+from model_check.raft.proof.protocol import actions, lemmas, membership, reads, snapshots
+from model_check.raft.proof.protocol.actions import Action, Effect
+from model_check.raft.proof.protocol.lemmas import Lemma
+from model_check.raft.proof.protocol.state import State
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
-from model_check.raft.proof import actions as act
-from model_check.raft.proof import snapshots as compaction
-from model_check.raft.proof.actions import Action
-from model_check.raft.proof.read_refinement import served_and_begun
+from model_check.raft.proof.protocol import actions as act
+from model_check.raft.proof.protocol import snapshots as compaction
+from model_check.raft.proof.protocol.actions import Action
+from model_check.raft.proof.refinement.read_mapping import served_and_begun
 from spec.events import (
     BecameLeader,
     CommittedUpTo,
