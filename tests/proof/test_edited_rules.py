@@ -14,7 +14,7 @@ import pytest
 from model_check.cli.command_line import main
 from model_check.raft.mutants import Mutant, Patch
 from model_check.raft.proof.symbolic import prove_refinement
-from model_check.raft.proof.symbolic.covered_events import ALL, events_touched_by
+from model_check.raft.proof.symbolic.coverage.covered_events import ALL, events_touched_by
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused
 
 ROOT = Path(__file__).parents[2]

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 import z3
 
-from model_check.raft.proof.symbolic import events
-from model_check.raft.proof.symbolic import server as symbolic_server
+from model_check.raft.proof.symbolic.inputs import events
+from model_check.raft.proof.symbolic.inputs import server as symbolic_server
+from model_check.raft.proof.symbolic.inputs.schema import symbolic
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
-from model_check.raft.proof.symbolic.schema import symbolic
 from spec.messages import PreVote
 
 pytestmark = pytest.mark.long

@@ -8,9 +8,9 @@ import pytest
 import z3
 
 from model_check.raft.proof.prover import is_lower
-from model_check.raft.proof.symbolic import progress_ranking
-from model_check.raft.proof.symbolic.executor import Explorer
-from model_check.raft.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.execution.executor import Explorer
+from model_check.raft.proof.symbolic.obligations import progress_ranking
+from model_check.raft.proof.symbolic.obligations.progress_ranking import EXCHANGES
 from model_check.raft.proof.symbolic.prove_refinement import Subject, proof_of
 
 pytestmark = pytest.mark.slow

@@ -11,9 +11,9 @@ import z3
 
 from model_check.cli.prove import code as prove_code
 from model_check.raft.proof.symbolic import prove_refinement
-from model_check.raft.proof.symbolic.covered_events import ALL
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.executor import (
+from model_check.raft.proof.symbolic.coverage.covered_events import ALL
+from model_check.raft.proof.symbolic.coverage.gaps import gaps
+from model_check.raft.proof.symbolic.execution.executor import (
     RULE_ERRORS,
     CompletedPath,
     Explorer,
@@ -22,8 +22,8 @@ from model_check.raft.proof.symbolic.executor import (
     Unsupported,
     path,
 )
-from model_check.raft.proof.symbolic.gaps import gaps
-from model_check.raft.proof.symbolic.obligations import (
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.obligations.step import (
     EFFECT_PROPERTIES,
     PROGRESS_PROPERTIES,
     Obligation,

@@ -9,7 +9,7 @@ import z3
 
 from model_check.cli.command_line import main
 from model_check.raft.proof.smt_lib import ask_cvc5, script
-from model_check.raft.proof.symbolic.covered_events import ALL
+from model_check.raft.proof.symbolic.coverage.covered_events import ALL
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from model_check.raft.proof.symbolic.executor import Unsupported
+from model_check.raft.proof.symbolic.execution.executor import Unsupported
 from model_check.raft.proof.symbolic.subset import syntax
 from model_check.raft.proof.symbolic.subset.names import BUILTINS
 from model_check.raft.proof.symbolic.subset.tables import TABLE_METHODS

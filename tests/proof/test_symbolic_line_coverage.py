@@ -12,11 +12,11 @@ import z3
 
 from model_check.raft.proof.logic import subterms
 from model_check.raft.proof.symbolic.concretize import evaluating_in, executed, values
-from model_check.raft.proof.symbolic.covered_events import ALL, functions_of
+from model_check.raft.proof.symbolic.coverage.covered_events import ALL, functions_of
+from model_check.raft.proof.symbolic.execution.values import ME, new, old, size
+from model_check.raft.proof.symbolic.inputs.server import IN_FORCE, TARGET, S
 from model_check.raft.proof.symbolic.lift import production
 from model_check.raft.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
-from model_check.raft.proof.symbolic.server import IN_FORCE, TARGET, S
-from model_check.raft.proof.symbolic.values import ME, new, old, size
 from tests.proof.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]

@@ -14,12 +14,15 @@ from model_check.raft.mutants import Mutant, Patch, find
 from model_check.raft.proof.protocol import actions
 from model_check.raft.proof.symbolic import prove_refinement
 from model_check.raft.proof.symbolic.concretize import evaluating_in, values
-from model_check.raft.proof.symbolic.covered_events import events_touched_by, must_be_refused
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.obligations import client_requests
+from model_check.raft.proof.symbolic.coverage.covered_events import (
+    events_touched_by,
+    must_be_refused,
+)
+from model_check.raft.proof.symbolic.execution.values import ME
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.inputs.server import S, part_of
+from model_check.raft.proof.symbolic.obligations.step import client_requests
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused, proof_of
-from model_check.raft.proof.symbolic.server import S, part_of
-from model_check.raft.proof.symbolic.values import ME
 from spec.state import Leader
 from tests.proof.test_refinement import REFUSED
 

@@ -17,13 +17,14 @@ from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.mutants import every, find
 from model_check.raft.proof.prover import solver_version
-from model_check.raft.proof.symbolic.covered_events import (
+from model_check.raft.proof.symbolic.coverage.covered_events import (
     ALL,
     NEW_EVENTS,
     events_that_use,
     events_touched_by,
     must_be_refused,
 )
+from model_check.raft.proof.symbolic.inputs.schema import declared
 from model_check.raft.proof.symbolic.prove_refinement import (
     Found,
     Subject,
@@ -31,7 +32,6 @@ from model_check.raft.proof.symbolic.prove_refinement import (
     gaps_of,
     prove,
 )
-from model_check.raft.proof.symbolic.schema import declared
 from model_check.raft.proof.symbolic.scope import FIXED, LIMITS
 from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
 from spec.options import Options

@@ -17,13 +17,11 @@ import z3
 from model_check.raft.mutants import PATCHED
 from model_check.raft.proof.counterexample import expand_quantifiers
 from model_check.raft.proof.logic import member
-from model_check.raft.proof.symbolic import values
-from model_check.raft.proof.symbolic.executor import Explorer, Infeasible, path
-from model_check.raft.proof.symbolic.lift import lift
-from model_check.raft.proof.symbolic.pending_reads import IS_ASKED_HERE, ONE, Earlier, Requests
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.sequences import Many, Numbers, Seq, Table, Unseen
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution import values
+from model_check.raft.proof.symbolic.execution.executor import Explorer, Infeasible, path
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.sequences import Many, Numbers, Seq, Table, Unseen
+from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     BLANK,
     CONFIGURATION,
@@ -39,6 +37,13 @@ from model_check.raft.proof.symbolic.values import (
     Payload,
     Set,
 )
+from model_check.raft.proof.symbolic.inputs.pending_reads import (
+    IS_ASKED_HERE,
+    ONE,
+    Earlier,
+    Requests,
+)
+from model_check.raft.proof.symbolic.lift import lift
 from spec.state import (
     Command,
     Configuration,

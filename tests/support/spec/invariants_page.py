@@ -7,7 +7,7 @@ import inspect
 import re
 
 from model_check.raft.mutants import every, find
-from model_check.raft.proof.symbolic.covered_events import IMPLIED
+from model_check.raft.proof.symbolic.coverage.covered_events import IMPLIED
 from spec.invariants import FIGURE_3
 from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES

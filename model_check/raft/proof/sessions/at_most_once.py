@@ -31,13 +31,13 @@ from model_check.raft.proof.sessions.table import (
     heap,
     number_in,
 )
-from model_check.raft.proof.symbolic.executor import CompletedPath, Explorer, path
-from model_check.raft.proof.symbolic.module_syntax import syntax_gaps
+from model_check.raft.proof.symbolic.coverage.module_syntax import syntax_gaps
+from model_check.raft.proof.symbolic.coverage.sources import digest_of, names_bound_by
+from model_check.raft.proof.symbolic.execution.executor import CompletedPath, Explorer, path
+from model_check.raft.proof.symbolic.execution.values import Num, z
 from model_check.raft.proof.symbolic.scope import Limit
-from model_check.raft.proof.symbolic.sources import digest_of, names_bound_by
 from model_check.raft.proof.symbolic.subset.operands import is_special_method, refuse
 from model_check.raft.proof.symbolic.unsupported import explain, is_unsupported
-from model_check.raft.proof.symbolic.values import Num, z
 
 NAME = "at-most-once"
 STATEMENT = (

@@ -32,12 +32,12 @@ from model_check.raft.proof.sessions.table import (
     heap,
     only_forgets,
 )
-from model_check.raft.proof.symbolic.executor import path
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.values import TRUTH, Num
 from model_check.raft.proof.symbolic.subset import syntax
 from model_check.raft.proof.symbolic.subset.names import OPERATIONS, Rules
 from model_check.raft.proof.symbolic.subset.operands import refuse
 from model_check.raft.proof.symbolic.subset.syntax import Translator, assign, call, load, store
-from model_check.raft.proof.symbolic.values import TRUTH, Num
 
 # --- Syntax -------------------------------------------------------------------------------------
 

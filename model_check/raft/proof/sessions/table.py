@@ -14,9 +14,9 @@ import z3
 from z3 import And, Implies, Not
 
 from model_check.raft.proof.logic import Formula
-from model_check.raft.proof.symbolic.executor import path
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.values import INT, TRUTH, Num, Term, z
 from model_check.raft.proof.symbolic.subset.operands import refuse
-from model_check.raft.proof.symbolic.values import INT, TRUTH, Num, Term, z
 
 CLIENT, SERIAL = z3.Ints("client serial")
 """The session number and the serial number of the tracked request."""

@@ -26,32 +26,15 @@ from model_check.raft.proof.protocol.reads import WholeState
 from model_check.raft.proof.prover import resource_limit
 from model_check.raft.proof.refinement.abstraction import Abstraction, NotRefined
 from model_check.raft.proof.refinement.concrete_steps import check_step
-from model_check.raft.proof.symbolic.executor import PATHS, RULE_ERRORS, CompletedPath, Path
-from model_check.raft.proof.symbolic.obligations import PROVED, Obligation
-from model_check.raft.proof.symbolic.pending_reads import ASKER
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.sequences import Seq, Table
-from model_check.raft.proof.symbolic.server import (
-    CHANGES,
-    CONFIRMED_BY,
-    DURABLE_INDEX,
-    FIRST,
-    FIRST_SUCCESSOR,
-    IN_FORCE,
-    IN_TABLES,
-    LEARNERS,
-    MESSAGE,
-    MESSAGE_ROUND,
-    NEXT_INDEX,
-    ROUND,
-    SOURCE,
-    SUCCESSOR,
-    TARGET,
-    S,
-    follows,
-    is_member,
+from model_check.raft.proof.symbolic.execution.executor import (
+    PATHS,
+    RULE_ERRORS,
+    CompletedPath,
+    Path,
 )
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.sequences import Seq, Table
+from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     BLANK,
     ME,
@@ -73,6 +56,28 @@ from model_check.raft.proof.symbolic.values import (
     quorum,
     size,
 )
+from model_check.raft.proof.symbolic.inputs.pending_reads import ASKER
+from model_check.raft.proof.symbolic.inputs.server import (
+    CHANGES,
+    CONFIRMED_BY,
+    DURABLE_INDEX,
+    FIRST,
+    FIRST_SUCCESSOR,
+    IN_FORCE,
+    IN_TABLES,
+    LEARNERS,
+    MESSAGE,
+    MESSAGE_ROUND,
+    NEXT_INDEX,
+    ROUND,
+    SOURCE,
+    SUCCESSOR,
+    TARGET,
+    S,
+    follows,
+    is_member,
+)
+from model_check.raft.proof.symbolic.obligations.step import PROVED, Obligation
 from spec.properties.base import Step
 from spec.state import Command, Configuration, IndexOf, NoOp, Server
 

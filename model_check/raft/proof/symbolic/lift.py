@@ -12,8 +12,12 @@ from types import FunctionType, ModuleType
 from typing import Any, TypeAlias
 
 from model_check.raft.mutants import PATCHED
-from model_check.raft.proof.symbolic.builtin import BUILTINS, as_server_set
-from model_check.raft.proof.symbolic.merging import merged_number, merged_predicate, merged_servers
+from model_check.raft.proof.symbolic.execution.builtin import BUILTINS, as_server_set
+from model_check.raft.proof.symbolic.execution.merging import (
+    merged_number,
+    merged_predicate,
+    merged_servers,
+)
 from model_check.raft.proof.symbolic.subset.names import Rules, is_in_spec
 
 Namespaces: TypeAlias = dict[str, dict[str, Any]]

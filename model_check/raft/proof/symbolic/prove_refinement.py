@@ -22,7 +22,27 @@ from model_check.raft.proof.refinement import action_mapping as refinement_mappi
 from model_check.raft.proof.refinement import read_mapping as read_refinement
 from model_check.raft.proof.smt_lib import ask_cvc5, script
 from model_check.raft.proof.symbolic import concretize
-from model_check.raft.proof.symbolic.contracts import (
+from model_check.raft.proof.symbolic.coverage.gaps import gaps
+from model_check.raft.proof.symbolic.execution.executor import (
+    CompletedPath,
+    Decisions,
+    Explorer,
+    path,
+)
+from model_check.raft.proof.symbolic.execution.records import replace
+from model_check.raft.proof.symbolic.execution.values import ME, Num, Set, z
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.inputs.schema import either, symbolic
+from model_check.raft.proof.symbolic.inputs.server import (
+    CHECK_QUORUM,
+    S,
+    a_server,
+    any_server,
+    assumptions_about,
+    set_axioms,
+)
+from model_check.raft.proof.symbolic.lift import all_rules, lift, production
+from model_check.raft.proof.symbolic.obligations.contracts import (
     CONTRACTS,
     PARTS,
     PROPERTY_CONTRACTS,
@@ -31,30 +51,15 @@ from model_check.raft.proof.symbolic.contracts import (
     highest_of,
     holders,
 )
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.executor import CompletedPath, Decisions, Explorer, path
-from model_check.raft.proof.symbolic.gaps import gaps
-from model_check.raft.proof.symbolic.lift import all_rules, lift, production
-from model_check.raft.proof.symbolic.obligations import (
+from model_check.raft.proof.symbolic.obligations.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.obligations.step import (
     Obligation,
     SymbolicStep,
     execute_hidden,
     execute_recovery,
     execute_step,
 )
-from model_check.raft.proof.symbolic.progress_ranking import EXCHANGES
-from model_check.raft.proof.symbolic.records import replace
-from model_check.raft.proof.symbolic.schema import either, symbolic
-from model_check.raft.proof.symbolic.server import (
-    CHECK_QUORUM,
-    S,
-    a_server,
-    any_server,
-    assumptions_about,
-    set_axioms,
-)
 from model_check.raft.proof.symbolic.unsupported import explain, is_unsupported
-from model_check.raft.proof.symbolic.values import ME, Num, Set, z
 from spec.events import DurableUpTo
 from spec.properties import (
     base,

@@ -6,7 +6,7 @@ import traceback
 
 from model_check.raft.proof.refinement.abstraction import NotRefined
 from model_check.raft.proof.symbolic.concretize import Line
-from model_check.raft.proof.symbolic.executor import RULE_ERRORS, Infeasible, Unsupported
+from model_check.raft.proof.symbolic.execution.executor import RULE_ERRORS, Infeasible, Unsupported
 from model_check.raft.proof.symbolic.subset.names import Refused
 
 

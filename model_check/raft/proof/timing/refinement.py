@@ -16,29 +16,9 @@ from z3 import And, If, Implies, Not, Or
 
 from model_check.raft.proof.logic import Formula, same
 from model_check.raft.proof.prover import is_lower
-from model_check.raft.proof.symbolic.contracts import CONTRACTS, PARTS
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.executor import CompletedPath, path
-from model_check.raft.proof.symbolic.obligations import (
-    Obligation,
-    SymbolicStep,
-    own_part,
-    type_obligations,
-)
-from model_check.raft.proof.symbolic.prove_refinement import AGREED, Proof
-from model_check.raft.proof.symbolic.sequences import Seq
-from model_check.raft.proof.symbolic.server import (
-    CHANGES,
-    CHECK_QUORUM,
-    IN_FORCE,
-    SOURCE,
-    TRANSFERS,
-    a_server,
-    base_of,
-    end_of,
-    term_of_entry,
-)
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import CompletedPath, path
+from model_check.raft.proof.symbolic.execution.sequences import Seq
+from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     ME,
     Set,
@@ -50,6 +30,26 @@ from model_check.raft.proof.symbolic.values import (
     term_of,
     z,
 )
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.inputs.server import (
+    CHANGES,
+    CHECK_QUORUM,
+    IN_FORCE,
+    SOURCE,
+    TRANSFERS,
+    a_server,
+    base_of,
+    end_of,
+    term_of_entry,
+)
+from model_check.raft.proof.symbolic.obligations.contracts import CONTRACTS, PARTS
+from model_check.raft.proof.symbolic.obligations.step import (
+    Obligation,
+    SymbolicStep,
+    own_part,
+    type_obligations,
+)
+from model_check.raft.proof.symbolic.prove_refinement import AGREED, Proof
 from model_check.raft.proof.timing.commit import LeaderStep, follower_step, leader_step
 from model_check.raft.proof.timing.election_rule import (
     CANDIDATE,

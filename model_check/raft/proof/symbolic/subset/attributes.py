@@ -8,10 +8,17 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof.symbolic import records
-from model_check.raft.proof.symbolic.executor import path
-from model_check.raft.proof.symbolic.pending_reads import Earlier, Requests
-from model_check.raft.proof.symbolic.sequences import Table
+from model_check.raft.proof.symbolic.execution import records
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.sequences import Table
+from model_check.raft.proof.symbolic.execution.values import (
+    INT,
+    TRUTH,
+    Members,
+    Num,
+    Payload,
+)
+from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
 from model_check.raft.proof.symbolic.subset.iteration import (
     USE_A_COMPREHENSION,
     collect,
@@ -31,13 +38,6 @@ from model_check.raft.proof.symbolic.subset.operators import (
     union,
 )
 from model_check.raft.proof.symbolic.subset.tables import TABLE_METHODS
-from model_check.raft.proof.symbolic.values import (
-    INT,
-    TRUTH,
-    Members,
-    Num,
-    Payload,
-)
 from spec.state import RequestId
 
 

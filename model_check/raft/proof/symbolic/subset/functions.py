@@ -10,10 +10,15 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import EACH, Infeasible, Unmerged, Unsupported, path
-from model_check.raft.proof.symbolic.merging import extreme_of_two, truth
-from model_check.raft.proof.symbolic.pending_reads import Requests
-from model_check.raft.proof.symbolic.sequences import (
+from model_check.raft.proof.symbolic.execution.executor import (
+    EACH,
+    Infeasible,
+    Unmerged,
+    Unsupported,
+    path,
+)
+from model_check.raft.proof.symbolic.execution.merging import extreme_of_two, truth
+from model_check.raft.proof.symbolic.execution.sequences import (
     Items,
     Many,
     Numbers,
@@ -22,6 +27,20 @@ from model_check.raft.proof.symbolic.sequences import (
     Unseen,
     for_all,
 )
+from model_check.raft.proof.symbolic.execution.values import (
+    ANY_SERVER,
+    INT,
+    ME,
+    SERVER,
+    Id,
+    Num,
+    Set,
+    Term,
+    size,
+    standing_for_many,
+    z,
+)
+from model_check.raft.proof.symbolic.inputs.pending_reads import Requests
 from model_check.raft.proof.symbolic.subset.iteration import (
     Generator,
     collect,
@@ -48,19 +67,6 @@ from model_check.raft.proof.symbolic.subset.operators import (
     list_of,
     set_of,
     tuple_of,
-)
-from model_check.raft.proof.symbolic.values import (
-    ANY_SERVER,
-    INT,
-    ME,
-    SERVER,
-    Id,
-    Num,
-    Set,
-    Term,
-    size,
-    standing_for_many,
-    z,
 )
 
 ABSENT: Any = object()

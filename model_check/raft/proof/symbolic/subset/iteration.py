@@ -20,18 +20,21 @@ from typing import Any, TypeAlias
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import RULE_ERRORS, Unmerged, Unsupported, path
-from model_check.raft.proof.symbolic.pending_reads import Earlier, Requests
-from model_check.raft.proof.symbolic.sequences import Items, Many, Numbers, Seq, Table, Unseen
-from model_check.raft.proof.symbolic.subset.operands import (
-    SEQUENCES,
-    WRITTEN_SETS,
-    as_reads,
-    as_servers,
-    has_reads,
-    refuse,
+from model_check.raft.proof.symbolic.execution.executor import (
+    RULE_ERRORS,
+    Unmerged,
+    Unsupported,
+    path,
 )
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.sequences import (
+    Items,
+    Many,
+    Numbers,
+    Seq,
+    Table,
+    Unseen,
+)
+from model_check.raft.proof.symbolic.execution.values import (
     FOR_ALL,
     INT,
     SERVER,
@@ -40,6 +43,15 @@ from model_check.raft.proof.symbolic.values import (
     Set,
     Term,
     standing_for_many,
+)
+from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
+from model_check.raft.proof.symbolic.subset.operands import (
+    SEQUENCES,
+    WRITTEN_SETS,
+    as_reads,
+    as_servers,
+    has_reads,
+    refuse,
 )
 
 Body: TypeAlias = Callable[[Any], list[Any]]

@@ -12,7 +12,7 @@ from functools import cache, lru_cache, partial, wraps
 from types import CodeType, FunctionType, ModuleType, UnionType
 from typing import Any
 
-from model_check.raft.proof.symbolic.executor import Unsupported
+from model_check.raft.proof.symbolic.execution.executor import Unsupported
 from model_check.raft.proof.symbolic.subset import (
     attributes,
     functions,

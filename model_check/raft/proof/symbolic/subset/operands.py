@@ -7,11 +7,11 @@ from functools import cache
 from types import FunctionType
 from typing import Any, NoReturn
 
-from model_check.raft.proof.symbolic.executor import Unsupported
-from model_check.raft.proof.symbolic.pending_reads import Earlier, Requests
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.sequences import Many, Numbers, Seq, Table
-from model_check.raft.proof.symbolic.values import Data, Id, Members, Num, Payload, Set
+from model_check.raft.proof.symbolic.execution.executor import Unsupported
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.sequences import Many, Numbers, Seq, Table
+from model_check.raft.proof.symbolic.execution.values import Data, Id, Members, Num, Payload, Set
+from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
 from spec.state import Command, Configuration, IndexOf, NoOp, Read, RequestId
 
 NUMBERS = frozenset({int, bool, Num, Id})

@@ -10,9 +10,10 @@ from typing import Any, get_args
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import path
-from model_check.raft.proof.symbolic.pending_reads import Earlier, Requests
-from model_check.raft.proof.symbolic.sequences import Many, Numbers, Seq, Table
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.sequences import Many, Numbers, Seq, Table
+from model_check.raft.proof.symbolic.execution.values import Data, Id, Members, Num, Payload, Set, z
+from model_check.raft.proof.symbolic.inputs.pending_reads import Earlier, Requests
 from model_check.raft.proof.symbolic.subset.iteration import collect, joined
 from model_check.raft.proof.symbolic.subset.operands import (
     CONSTANTS,
@@ -30,7 +31,6 @@ from model_check.raft.proof.symbolic.subset.operands import (
     record_class,
     refuse,
 )
-from model_check.raft.proof.symbolic.values import Data, Id, Members, Num, Payload, Set, z
 from spec.state import Configuration, Entry, NoOp, Read, RequestId
 
 # --- Truth and equality -------------------------------------------------------------------------

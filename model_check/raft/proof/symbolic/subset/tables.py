@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from model_check.raft.proof.symbolic.sequences import Table
+from model_check.raft.proof.symbolic.execution.sequences import Table
+from model_check.raft.proof.symbolic.execution.values import (
+    Id,
+    Num,
+    Set,
+    z,
+)
 from model_check.raft.proof.symbolic.subset.functions import as_set
 from model_check.raft.proof.symbolic.subset.iteration import (
     Generator,
@@ -15,12 +21,6 @@ from model_check.raft.proof.symbolic.subset.iteration import (
 from model_check.raft.proof.symbolic.subset.operands import (
     as_servers,
     refuse,
-)
-from model_check.raft.proof.symbolic.values import (
-    Id,
-    Num,
-    Set,
-    z,
 )
 
 

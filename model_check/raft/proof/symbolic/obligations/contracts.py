@@ -16,23 +16,11 @@ import z3
 
 from model_check.raft.proof.logic import member
 from model_check.raft.proof.protocol import lemmas
-from model_check.raft.proof.symbolic.events import EVENTS, delivery, receive, round_invariant
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.merging import unless_idle
-from model_check.raft.proof.symbolic.records import Record, replace
-from model_check.raft.proof.symbolic.schema import declared, symbolic, unreadable
-from model_check.raft.proof.symbolic.sequences import Many, Unseen
-from model_check.raft.proof.symbolic.server import (
-    FIRST_SUCCESSOR,
-    MESSAGE_ROUND,
-    SOURCE,
-    S,
-    by_lemma,
-    end_of,
-    part_of,
-)
-from model_check.raft.proof.symbolic.type_invariant import type_errors
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.merging import unless_idle
+from model_check.raft.proof.symbolic.execution.records import Record, replace
+from model_check.raft.proof.symbolic.execution.sequences import Many, Unseen
+from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     CONFIGURATION,
     FOR_ALL,
@@ -47,6 +35,18 @@ from model_check.raft.proof.symbolic.values import (
     term_of,
     z,
 )
+from model_check.raft.proof.symbolic.inputs.events import EVENTS, delivery, receive, round_invariant
+from model_check.raft.proof.symbolic.inputs.schema import declared, symbolic, unreadable
+from model_check.raft.proof.symbolic.inputs.server import (
+    FIRST_SUCCESSOR,
+    MESSAGE_ROUND,
+    SOURCE,
+    S,
+    by_lemma,
+    end_of,
+    part_of,
+)
+from model_check.raft.proof.symbolic.obligations.type_invariant import type_errors
 from spec.events import BecameLeader, Event, ResetElectionTimer
 from spec.messages import AppendEntriesMismatch, RequestVoteResponse, TimeoutNow
 from spec.options import Options

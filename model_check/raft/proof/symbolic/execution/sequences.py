@@ -10,8 +10,8 @@ from typing import Any, Self
 import z3
 
 from model_check.raft.proof.logic import occurs, subterms
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.values import (
     FOR_ALL,
     INT,
     Id,

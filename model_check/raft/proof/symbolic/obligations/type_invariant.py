@@ -12,12 +12,12 @@ from functools import cache
 from types import FunctionType
 from typing import Any, get_args, get_origin
 
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.schema import alternatives, declared, shown, underlying
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.sequences import Many, Table
+from model_check.raft.proof.symbolic.execution.values import Id, Payload
+from model_check.raft.proof.symbolic.inputs.schema import alternatives, declared, shown, underlying
+from model_check.raft.proof.symbolic.inputs.server import part_of
 from model_check.raft.proof.symbolic.scope import FIXED
-from model_check.raft.proof.symbolic.sequences import Many, Table
-from model_check.raft.proof.symbolic.server import part_of
-from model_check.raft.proof.symbolic.values import Id, Payload
 from spec.state import Configuration, IndexOf, ServerId
 
 STANDS_FOR: dict[type, Any] = {Id: ServerId, Table: IndexOf, Payload: Configuration}

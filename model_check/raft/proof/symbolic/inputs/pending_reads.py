@@ -12,9 +12,9 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.values import SERVER, Id, Term
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.values import SERVER, Id, Term
 from spec.state import ClientId, Read, RequestId
 
 ONE, OTHER, NEW = (RequestId(client_id=ClientId(i), serial_number=1) for i in (1, 2, 3))

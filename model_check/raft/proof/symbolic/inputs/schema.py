@@ -15,10 +15,9 @@ from typing import Any, NoReturn, Union, get_args, get_origin, get_type_hints
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.scope import FIXED
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.values import (
     CONFIGURATION,
     CONTENT,
     SERVER,
@@ -29,6 +28,7 @@ from model_check.raft.proof.symbolic.values import (
     Num,
     Set,
 )
+from model_check.raft.proof.symbolic.scope import FIXED
 from spec import events, messages, state
 from spec._util.persistent_sequence import Entries
 from spec.options import Options

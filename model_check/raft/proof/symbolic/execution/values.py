@@ -17,7 +17,7 @@ from typing import Any, TypeAlias
 import z3
 
 from model_check.raft.proof.logic import member
-from model_check.raft.proof.symbolic.executor import Unmerged, Unsupported, path
+from model_check.raft.proof.symbolic.execution.executor import Unmerged, Unsupported, path
 from spec.state import Command, Configuration, NoOp
 
 INT, TRUTH = z3.IntSort(), z3.BoolSort()

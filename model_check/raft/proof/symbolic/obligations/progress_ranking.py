@@ -16,23 +16,11 @@ import z3
 
 from model_check.raft.proof.protocol import lemmas, snapshots
 from model_check.raft.proof.prover import is_lower
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.merging import truth
-from model_check.raft.proof.symbolic.obligations import PROVED, Obligation, SymbolicStep
-from model_check.raft.proof.symbolic.records import replace
-from model_check.raft.proof.symbolic.schema import number, symbolic
-from model_check.raft.proof.symbolic.sequences import Seq, Table
-from model_check.raft.proof.symbolic.server import (
-    IN_TABLES,
-    SOURCE,
-    S,
-    a_server,
-    by_lemma,
-    end_of,
-    log_of,
-)
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.merging import truth
+from model_check.raft.proof.symbolic.execution.records import replace
+from model_check.raft.proof.symbolic.execution.sequences import Seq, Table
+from model_check.raft.proof.symbolic.execution.values import (
     FOR_ALL,
     INT,
     ME,
@@ -44,6 +32,18 @@ from model_check.raft.proof.symbolic.values import (
     Term,
     made,
 )
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.inputs.schema import number, symbolic
+from model_check.raft.proof.symbolic.inputs.server import (
+    IN_TABLES,
+    SOURCE,
+    S,
+    a_server,
+    by_lemma,
+    end_of,
+    log_of,
+)
+from model_check.raft.proof.symbolic.obligations.step import PROVED, Obligation, SymbolicStep
 from spec import events, messages
 from spec.properties import elections, progress
 from spec.properties.base import Step

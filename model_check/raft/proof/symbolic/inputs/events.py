@@ -13,21 +13,9 @@ from typing import Any, get_args
 import z3
 
 from model_check.raft.proof.protocol import lemmas
-from model_check.raft.proof.symbolic.executor import path
-from model_check.raft.proof.symbolic.pending_reads import NEW, ONE
-from model_check.raft.proof.symbolic.schema import ARRIVING, number, symbolic
-from model_check.raft.proof.symbolic.sequences import Seq
-from model_check.raft.proof.symbolic.server import (
-    MESSAGE,
-    SOURCE,
-    S,
-    a_snapshot,
-    an_entry,
-    by_lemma,
-    keeps_configurations,
-    round_of,
-)
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.sequences import Seq
+from model_check.raft.proof.symbolic.execution.values import (
     CONTENT,
     INT,
     ME,
@@ -36,6 +24,18 @@ from model_check.raft.proof.symbolic.values import (
     Payload,
     Term,
     z,
+)
+from model_check.raft.proof.symbolic.inputs.pending_reads import NEW, ONE
+from model_check.raft.proof.symbolic.inputs.schema import ARRIVING, number, symbolic
+from model_check.raft.proof.symbolic.inputs.server import (
+    MESSAGE,
+    SOURCE,
+    S,
+    a_snapshot,
+    an_entry,
+    by_lemma,
+    keeps_configurations,
+    round_of,
 )
 from spec import events, messages
 from spec.state import RequestId

@@ -14,10 +14,10 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import path
-from model_check.raft.proof.symbolic.merging import extreme_of_two, truth
-from model_check.raft.proof.symbolic.sequences import Items, Seq
-from model_check.raft.proof.symbolic.values import FOR_ALL, INT, SERVER, Id, Num, Set
+from model_check.raft.proof.symbolic.execution.executor import path
+from model_check.raft.proof.symbolic.execution.merging import extreme_of_two, truth
+from model_check.raft.proof.symbolic.execution.sequences import Items, Seq
+from model_check.raft.proof.symbolic.execution.values import FOR_ALL, INT, SERVER, Id, Num, Set
 
 
 def symbolic_len(items: Any) -> Any:

@@ -7,14 +7,14 @@ from functools import cache
 from typing import get_args
 
 from model_check.raft.mutants import Mutant
-from model_check.raft.proof.symbolic.contracts import CHANGES, PARTS
-from model_check.raft.proof.symbolic.events import EVENTS
-from model_check.raft.proof.symbolic.obligations import PROVED
-from model_check.raft.proof.symbolic.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.coverage.sources import changed_by, definitions, used_by
+from model_check.raft.proof.symbolic.inputs.events import EVENTS
+from model_check.raft.proof.symbolic.inputs.schema import ARRIVING, EXTENSIBLE
+from model_check.raft.proof.symbolic.obligations.contracts import CHANGES, PARTS
+from model_check.raft.proof.symbolic.obligations.progress_ranking import EXCHANGES
+from model_check.raft.proof.symbolic.obligations.step import PROVED
 from model_check.raft.proof.symbolic.prove_refinement import AGREED
-from model_check.raft.proof.symbolic.schema import ARRIVING, EXTENSIBLE
 from model_check.raft.proof.symbolic.scope import excluded_by
-from model_check.raft.proof.symbolic.sources import changed_by, definitions, used_by
 from spec.events import Receive
 from spec.messages import Message
 from spec.properties.goals import GOALS

@@ -21,20 +21,29 @@ from model_check.raft.proof.protocol import actions as act
 from model_check.raft.proof.protocol import membership as joint
 from model_check.raft.proof.protocol import reads as reading
 from model_check.raft.proof.refinement.action_mapping import Call, StepAdapter
-from model_check.raft.proof.symbolic.contracts import CHANGES, PARTS, SkippedCall
-from model_check.raft.proof.symbolic.driver_obligations import reported, same_data, written
-from model_check.raft.proof.symbolic.events import EVENTS, is_request, message_invariants
-from model_check.raft.proof.symbolic.executor import Unmerged, Unsupported, path
-from model_check.raft.proof.symbolic.merging import truth
-from model_check.raft.proof.symbolic.pending_reads import (
+from model_check.raft.proof.symbolic.execution.executor import Unmerged, Unsupported, path
+from model_check.raft.proof.symbolic.execution.merging import truth
+from model_check.raft.proof.symbolic.execution.sequences import Many, Seq
+from model_check.raft.proof.symbolic.execution.values import (
+    ANY_SERVER,
+    ME,
+    SET,
+    Num,
+    Payload,
+    Set,
+    Term,
+    term_of,
+    z,
+)
+from model_check.raft.proof.symbolic.inputs.events import EVENTS, is_request, message_invariants
+from model_check.raft.proof.symbolic.inputs.pending_reads import (
     ASKER,
     IS_ASKED_HERE,
     ONE,
     Earlier,
     Requests,
 )
-from model_check.raft.proof.symbolic.sequences import Many, Seq
-from model_check.raft.proof.symbolic.server import (
+from model_check.raft.proof.symbolic.inputs.server import (
     MESSAGE,
     VALUE,
     S,
@@ -50,18 +59,9 @@ from model_check.raft.proof.symbolic.server import (
     read_invariants,
     round_of,
 )
-from model_check.raft.proof.symbolic.type_invariant import type_errors
-from model_check.raft.proof.symbolic.values import (
-    ANY_SERVER,
-    ME,
-    SET,
-    Num,
-    Payload,
-    Set,
-    Term,
-    term_of,
-    z,
-)
+from model_check.raft.proof.symbolic.obligations.contracts import CHANGES, PARTS, SkippedCall
+from model_check.raft.proof.symbolic.obligations.driver import reported, same_data, written
+from model_check.raft.proof.symbolic.obligations.type_invariant import type_errors
 from spec.events import (
     Effects,
     Event,

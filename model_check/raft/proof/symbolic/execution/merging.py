@@ -14,9 +14,9 @@ from typing import Any
 
 import z3
 
-from model_check.raft.proof.symbolic.executor import Unmerged, path
-from model_check.raft.proof.symbolic.sequences import Many, Unseen
-from model_check.raft.proof.symbolic.values import INT, Num, Set, Term, z
+from model_check.raft.proof.symbolic.execution.executor import Unmerged, path
+from model_check.raft.proof.symbolic.execution.sequences import Many, Unseen
+from model_check.raft.proof.symbolic.execution.values import INT, Num, Set, Term, z
 from spec.state import Server
 
 Rule = Callable[..., Any]

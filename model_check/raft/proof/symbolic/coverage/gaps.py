@@ -9,11 +9,11 @@ from types import FunctionType, ModuleType
 
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import Mutant, modules
-from model_check.raft.proof.symbolic.contracts import PARAMETERS
-from model_check.raft.proof.symbolic.module_syntax import syntax_gaps
-from model_check.raft.proof.symbolic.schema import type_gaps
+from model_check.raft.proof.symbolic.coverage.module_syntax import syntax_gaps
+from model_check.raft.proof.symbolic.coverage.sources import digest, rule_modules
+from model_check.raft.proof.symbolic.inputs.schema import type_gaps
+from model_check.raft.proof.symbolic.obligations.contracts import PARAMETERS
 from model_check.raft.proof.symbolic.scope import NOT_EXECUTED, excluded_by
-from model_check.raft.proof.symbolic.sources import digest, rule_modules
 from spec._util.fast_replace import replace
 from spec.state import IndexOf
 

@@ -19,13 +19,11 @@ from model_check.raft.proof import prover
 from model_check.raft.proof.logic import member
 from model_check.raft.proof.protocol import lemmas, membership, snapshots
 from model_check.raft.proof.protocol.theory import WHOLE
-from model_check.raft.proof.symbolic.builtin import symbolic_len
-from model_check.raft.proof.symbolic.executor import Unsupported, path
-from model_check.raft.proof.symbolic.pending_reads import ASKER, Earlier, Requests
-from model_check.raft.proof.symbolic.records import Record
-from model_check.raft.proof.symbolic.schema import symbolic
-from model_check.raft.proof.symbolic.sequences import Seq, Table
-from model_check.raft.proof.symbolic.values import (
+from model_check.raft.proof.symbolic.execution.builtin import symbolic_len
+from model_check.raft.proof.symbolic.execution.executor import Unsupported, path
+from model_check.raft.proof.symbolic.execution.records import Record
+from model_check.raft.proof.symbolic.execution.sequences import Seq, Table
+from model_check.raft.proof.symbolic.execution.values import (
     ANY_SERVER,
     CONFIGURATION,
     CONTENT,
@@ -51,6 +49,8 @@ from model_check.raft.proof.symbolic.values import (
     term_of,
     z,
 )
+from model_check.raft.proof.symbolic.inputs.pending_reads import ASKER, Earlier, Requests
+from model_check.raft.proof.symbolic.inputs.schema import symbolic
 from spec.extensions.check_quorum import MAX_MISSED
 from spec.state import Candidate, Entry, Follower, Leader, Log, Reads, Server, Snapshot
 

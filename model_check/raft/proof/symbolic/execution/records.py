@@ -7,7 +7,7 @@ from dataclasses import fields
 from types import FunctionType
 from typing import Any
 
-from model_check.raft.proof.symbolic.executor import path
+from model_check.raft.proof.symbolic.execution.executor import path
 from spec._util import fast_replace
 
 

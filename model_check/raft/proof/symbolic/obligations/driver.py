@@ -10,8 +10,8 @@ from typing import Any, TypeAlias
 
 import z3
 
-from model_check.raft.proof.symbolic.server import S
-from model_check.raft.proof.symbolic.values import ME, Term, z
+from model_check.raft.proof.symbolic.execution.values import ME, Term, z
+from model_check.raft.proof.symbolic.inputs.server import S
 from spec import events
 from spec.events import DurableUpTo, PersistEntries, Receive, Send
 from spec.messages import InstallSnapshot, ReadIndexRequest

@@ -34,8 +34,7 @@ from enum import Enum, auto
 from functools import lru_cache
 
 from model_check.raft.mutants import Mutant
-from model_check.raft.proof.symbolic.scope import NOT_EXECUTED
-from model_check.raft.proof.symbolic.sources import (
+from model_check.raft.proof.symbolic.coverage.sources import (
     File,
     files_of_spec,
     imported_by,
@@ -43,6 +42,7 @@ from model_check.raft.proof.symbolic.sources import (
     is_docstring,
     names_bound_by,
 )
+from model_check.raft.proof.symbolic.scope import NOT_EXECUTED
 
 EXECUTED = ("spec.raft", "spec.driver.sessions")
 """The modules whose functions the proofs execute."""
