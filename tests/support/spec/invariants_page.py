@@ -12,7 +12,7 @@ from spec.invariants import FIGURE_3
 from spec.properties.base import Tier
 from spec.properties.catalog import PROPERTIES
 from spec.properties.goals import GOALS
-from tests.checker.test_mutants import KILLED_ALONE
+from tests.checker.raft.test_mutants import KILLED_ALONE
 from tests.support.spec.definitions import attributes_in, code_of, needed_by
 
 TOPICS = {

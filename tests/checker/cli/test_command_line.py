@@ -24,7 +24,7 @@ from model_check.raft.bounds.setup import Membership, Snapshots
 from model_check.raft.edits import changed_rules
 from model_check.raft.mutants import find
 
-ROOT = Path(__file__).parent.parent.parent
+ROOT = Path(__file__).parents[3]
 SMALL = ["--servers", "3", "--terms", "2", "--log-length", "1"]
 
 

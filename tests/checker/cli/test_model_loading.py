@@ -15,7 +15,7 @@ from model_check.cli.explore import explorer_of, flags
 from model_check.cli.loading.model_imports import is_edited
 from model_check.explorer.page_data import ReloadingExplorer
 
-ROOT = Path(__file__).parent.parent.parent
+ROOT = Path(__file__).parents[3]
 MODEL = """
 from dataclasses import dataclass
 from model_check import Model, Outcome, check

@@ -1,0 +1,1 @@
+"""Channels with guarantees, shared memory, and properties of messages."""

@@ -1,0 +1,1 @@
+"""The search proper: its kernel, its values and its order."""

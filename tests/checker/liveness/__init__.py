@@ -1,0 +1,1 @@
+"""Goals, and liveness under fairness."""

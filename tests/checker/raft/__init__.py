@@ -1,0 +1,1 @@
+"""Raft as a model, with its mutants and variants."""

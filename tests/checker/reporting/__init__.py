@@ -1,0 +1,1 @@
+"""Limits, and what a result says."""

@@ -1,0 +1,1 @@
+"""Single runs of a model: random walks, and the logs of programs."""

@@ -1,0 +1,1 @@
+"""A second core, checkpoints, spilling to disk, and Ray."""

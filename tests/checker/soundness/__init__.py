@@ -1,0 +1,1 @@
+"""Reductions hide nothing, even if a model's hints are wrong."""
