@@ -25,7 +25,7 @@ Values
     ``all``, ``any``, ``min``, ``max`` or ``tuple``. Bytes have only ``==``.
 
 The result of an operation is exact, or else nondeterministic with the real result among the
-choices. ``tests/proof/test_subset_*.py`` compare both with Python.
+choices. ``tests/proof/symbolic/test_subset_*.py`` compare both with Python.
 
 Reading order:
 

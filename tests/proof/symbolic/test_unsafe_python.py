@@ -15,7 +15,7 @@ from model_check.raft.proof.symbolic import prove_refinement
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused
 from spec import events, messages, raft
 from spec.state import Candidate, Configuration, Entry, Leader, Log, NoOp, RequestId
-from tests.proof.test_edited_rules import mutant_of
+from tests.proof.symbolic.test_edited_rules import mutant_of
 
 
 def proof_failure(monkeypatch, mutant, event: str):

@@ -17,7 +17,7 @@ from model_check.raft.proof.symbolic.execution.values import ME, new, old, size
 from model_check.raft.proof.symbolic.inputs.server import IN_FORCE, TARGET, S
 from model_check.raft.proof.symbolic.lift import production
 from model_check.raft.proof.symbolic.prove_refinement import PROFILES, Subject, proof_of
-from tests.proof.test_symbolic_refinement import skips_a_rule
+from tests.proof.symbolic.test_symbolic_refinement import skips_a_rule
 
 Line = tuple[str, int]
 HAS_MEMBERS = z3.Implies(

@@ -21,7 +21,7 @@ from model_check.raft.proof.symbolic.coverage.gaps import gaps
 from model_check.raft.proof.symbolic.coverage.module_syntax import syntax_gaps
 from model_check.raft.proof.symbolic.coverage.sources import digest_of, rule_modules
 from model_check.raft.proof.symbolic.subset.operands import is_special_method
-from tests.proof.test_edited_rules import ROOT, mutant_of, prove_edited
+from tests.proof.symbolic.test_edited_rules import ROOT, mutant_of, prove_edited
 
 PROBE = """
 from typing import get_type_hints

@@ -17,7 +17,7 @@ from model_check.raft.proof.symbolic import prove_refinement
 from model_check.raft.proof.symbolic.coverage.covered_events import ALL, events_touched_by
 from model_check.raft.proof.symbolic.prove_refinement import Subject, first_refused
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 # --- Edits of rules -----------------------------------------------------------------------------
 
