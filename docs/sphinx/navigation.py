@@ -15,9 +15,11 @@ SECTIONS = {
     "The checker": ["checker", "modelling", "api/model-check"],
     "The store": ["store", "guarantees", "compatibility", "operations", "lost-disks", "reference"],
     "The library": ["embedding", "api/library"],
+    "Releases": ["upgrading"],
     "Internals": [
         "architecture",
         "fencing",
+        "memory",
         "inside-the-checker",
         "reductions",
         "testing",

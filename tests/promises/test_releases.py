@@ -17,7 +17,7 @@ def test_the_version_is_the_highest_so_far():
 
 
 def test_the_manual_lists_the_formats_of_every_version():
-    page = (ROOT / "docs/store/operations.md").read_text("utf-8")
+    page = (ROOT / "docs/upgrading.md").read_text("utf-8")
     for version, formats in recorded().items():
         minor = version.rpartition(".")[0]
         row = f"| {minor} | {formats['wire']} | {formats['directory']} |"
