@@ -32,6 +32,8 @@ TOPICS = {
 EVIDENCE = {
     **dict.fromkeys((*IMPLIED, "log_matching"), "proved"),
     **{goal.name: "model-checked" for goal in GOALS},
+    # The proof accepts mutant X67, which violates the second half; joint consensus is safe without.
+    "one_change_at_a_time": "model-checked; only the first half of the sentence is proved",
     "reads_are_linearizable": "model-checked; the lemma of this name is proved for ReadIndex",
 }
 
