@@ -22,6 +22,7 @@ extensions = [
     "sphinx.ext.autodoc",
     "api_reference",
     "navigation",
+    "offline",
     "source_pages",
 ]
 root_doc = "README"
