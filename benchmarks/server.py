@@ -32,8 +32,9 @@ from benchmarks.checker import machine, replace_between
 from benchmarks.peers import NotInstalled
 from impl.store.cli.local_cluster import LocalCluster, choose_ports
 
-BEGIN, END = "<!-- begin: make bench-server -->", "<!-- end: make bench-server -->"
 ROOT = Path(__file__).parent.parent
+SCENARIOS = {"failover": write_outage.table, "stalls": pauses.table, "bulk load": bulk_load.table}
+"""The further tables of this server, by the names of their markers in BENCHMARKS.md."""
 CONNECTIONS = (1, 16, 64, 256)
 START_S = 20.0
 
@@ -317,14 +318,18 @@ def main() -> None:
             ]
             if times:
                 emit(f"| **{operation.upper()}/s relative to etcd** | {' | '.join(times)} | |")
+    tables = {"throughput": lines}
     if redis:
-        emit("", *heading("redis-benchmark, this server"), *redis)
+        tables["redis-benchmark"] = [*heading("redis-benchmark, this server"), *redis]
+        print("", *tables["redis-benchmark"], sep="\n", flush=True)
     if options.only in (None, "ours"):
-        for table in (write_outage.table, pauses.table, bulk_load.table):
+        for title, table in SCENARIOS.items():
             with tempfile.TemporaryDirectory(dir=ROOT) as name:
-                emit("", *table(Path(name)))
+                tables[title] = [*table(Path(name))]
+            print("", *tables[title], sep="\n", flush=True)
     if options.write:
-        replace_between(BEGIN, END, "\n".join(lines))
+        for title, rows in tables.items():
+            replace_between(f"<!-- begin: {title} -->", f"<!-- end: {title} -->", "\n".join(rows))
 
 
 if __name__ == "__main__":
