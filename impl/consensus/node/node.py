@@ -46,13 +46,11 @@ from impl.consensus.transport.wire import NEWEST, VERSION, ForwardApplied, NodeM
 from impl.machine import StateMachine
 from spec.events import (
     BecameLeader,
-    ChangeMembership,
     ClientRequestAccepted,
     ClientRequestRefused,
     CommittedUpTo,
     Effect,
     Effects,
-    Event,
     HeardFromLeader,
     MembershipChangeAccepted,
     MembershipChangeRefused,
@@ -415,18 +413,11 @@ class Node:
         if self.read_pacer.may_send():
             self._schedule_turn()
 
-    def change_membership(self, members: frozenset[ServerId]) -> str:
-        """Start a membership change; return why it was rejected, or the empty string."""
-        return self._ask(ChangeMembership(members=members))
-
     def transfer_leadership(self, to: ServerId) -> str:
         """Start a leadership transfer; return why it was rejected, or the empty string."""
-        return self._ask(TransferLeadership(to=to))
-
-    def _ask(self, request: Event) -> str:
         if self._core.fence is not None:
             return self.explain().reason
-        return self._core.stopped or _refusal(self.handle(request))
+        return self._core.stopped or _refusal(self.handle(TransferLeadership(to=to)))
 
     def compact(self, *, is_damaged: bool = False) -> None:
         """Replace the applied entries with a snapshot, as soon as possible."""
@@ -600,8 +591,8 @@ class Node:
 
 
 def _refusal(effects: Effects) -> str:
-    """Return why an administrative request was rejected, or the empty string."""
+    """Return why a leadership transfer was rejected, or the empty string."""
     for effect in effects:
-        if isinstance(effect, MembershipChangeRefused | TransferRefused):
+        if isinstance(effect, TransferRefused):
             return effect.reason
     return ""

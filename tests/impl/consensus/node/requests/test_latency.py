@@ -13,6 +13,7 @@ import pytest
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.pending import outcome_of
 from impl.testing.linearizability import NEVER
+from spec.events import ChangeMembership, MembershipChangeAccepted
 from spec.log import last_index
 from spec.membership import is_outside
 from tests.support.scripted_cluster import ScriptedCluster, action, command
@@ -47,7 +48,9 @@ def run_clients(cluster, count, at, request=WRITE) -> list[float]:
 
 def change_members(cluster, *members) -> frozenset:
     ids = frozenset(cluster.nodes[member].server.server_id for member in members)
-    assert not cluster.call(cluster.leader, cluster.nodes[cluster.leader].change_membership, ids)
+    handle = cluster.nodes[cluster.leader].handle
+    effects = cluster.call(cluster.leader, handle, ChangeMembership(members=ids))
+    assert any(isinstance(effect, MembershipChangeAccepted) for effect in effects)
     return ids
 
 
