@@ -32,6 +32,7 @@ from impl.consensus.storage.writer_threads import DiskThread, SnapshotThread
 from impl.consensus.trace_recording import Recorder
 from impl.consensus.transport.endpoint import PeerLimits, Security
 from impl.consensus.transport.peers import Peers
+from impl.consensus.transport.wire import NEWEST, VERSION
 from impl.machine import StateMachine
 from spec.log import base_index, last_index
 from spec.quorum import members
@@ -69,8 +70,14 @@ class Member:
         clock: LoopClock | None = None,
         observe: Observer | None = None,
         limits: MemberLimits | None = None,
+        commands_version: int = VERSION,
     ) -> None:
-        """Assemble a member. Addresses in a ``WithAddresses`` machine override the settings."""
+        """Assemble a member. Addresses in a ``WithAddresses`` machine override the settings.
+
+        ``commands_version`` is the first wire version whose machine has all of this one's commands.
+        ``Deciding.decide`` is given the oldest version in the cluster, and can refuse newer ones.
+        """
+        version = max(NEWEST, commands_version)
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
         limits = limits or MemberLimits(node=limits_of(settings))
         stored = storage.load()
@@ -90,6 +97,7 @@ class Member:
             given=dict(settings.members),
             run=clock.random.getrandbits(60),
             now=clock.now,
+            newest=version,
         )
         server = stored.recovered(settings.member)
         records = IdentityStore(
@@ -125,6 +133,7 @@ class Member:
             observe=observe or self._recorder,
             probes=replace(probes, committed=self._on_committed, compacts=self._on_compaction),
             on_failure=on_failure,
+            version=version,
         )
         self.admission = Admission(self.node, self.peers, records, stored.configuration, invitation)
         if self._book is None:  # it has no commands, and adds the members that its settings list

@@ -23,7 +23,7 @@ from impl.consensus.storage import journal
 from impl.consensus.transport import wire
 from impl.embedding.objects import object_snapshots
 from impl.store.data import store
-from impl.store.data.operations import OPERATIONS
+from impl.store.data.operations import OPERATIONS, newest_version
 from model_check.cli.report import SCHEMA_VERSION
 from tests.promises import interfaces
 from tests.support.processes import ROOT
@@ -39,7 +39,7 @@ def recorded():
 def current():
     """Return the number of each format, and digests that change even if that is forgotten."""
     return {
-        "wire": wire.NEWEST,
+        "wire": max(wire.NEWEST, newest_version()),
         "directory": journal.FORMAT_WITH_CLUSTER_ID,
         "journal": journal.FORMAT,
         "saved snapshot": saved_snapshots.FORMAT,

@@ -113,10 +113,13 @@ class Node:
         observe: Observer | None = None,
         probes: Probes | None = None,
         on_failure: Callable[[str], None] = lambda reason: None,
+        version: int = NEWEST,
     ) -> None:
         """Create a node; ``on_failure`` is called with the reason if it stops by itself."""
         self.clock = clock
         self.timing = timing
+        self._version = version
+        """The wire version that this node announces."""
         self.time = ClusterClock(clock, server.server_id, self._send)
         self._network = network
         self._disk = disk
@@ -204,6 +207,7 @@ class Node:
             applying=self._applying,
             compaction=self._compaction,
             schedule_turn=self._schedule_turn,
+            version=version,
         )
         self._receiver = Receiver(
             core=core,
@@ -276,7 +280,7 @@ class Node:
     def leader_version(self) -> int:
         """The leader's wire version; this node's own while no other leader is known."""
         if self.leader_id is None or self.leads:
-            return NEWEST
+            return self._version
         return self._network.spoken.get(self.leader_id, VERSION)
 
     @property

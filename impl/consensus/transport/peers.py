@@ -98,6 +98,7 @@ class Peers:
         given: Mapping[ServerId, Address] | None = None,
         run: int | None = None,
         now: Callable[[], float] = time.monotonic,
+        newest: int = NEWEST,
     ) -> None:
         """``run`` is a random number that identifies this process."""
         own = str((given or {}).get(member, listen))
@@ -128,8 +129,8 @@ class Peers:
         """Whether peers should keep clients away from this node."""
         self.reaches: tuple[int, ...] = ()
         self.heard: dict[ServerId, PeerHealth] = {}
-        self.newest = NEWEST
-        """The version of the newest messages that this node understands."""
+        self.newest = newest
+        """The version of the newest messages and commands that this node understands."""
         self.spoken: dict[ServerId, int] = {}
         """The newest version that each peer understood when it last connected."""
         self.now = now

@@ -31,10 +31,12 @@ NEWEST = 8
 
 Raise it with every new message, and send that only to members that understand it (see
 ``impl.consensus.transport.handshake``). Messages and fields that exist never change. Version 4 has
-``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, version 6 the introduction and
-the evidence in offers, and ``ForwardApplied``. Raise it with every new operation of the store, too
-(``impl.store.data.preconditions``): version 7 has ``set_skew``. Version 8 has ``Offer``,
-``TimeRequest`` and ``TimeResponse`` as messages of their own.
+``Health``, version 5 the ``retry_term`` of AppendEntriesMismatch, and version 6 the introduction
+and the evidence in offers, and ``ForwardApplied``. Version 8 has ``Offer``, ``TimeRequest`` and
+``TimeResponse`` as messages of their own.
+
+A state machine numbers its new commands in the same sequence (``Member``'s ``commands_version``),
+as happened with version 7. A new message therefore takes a number above all of those, too.
 """
 
 LENGTH = Struct(">I")
@@ -179,7 +181,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     """
 
     newest: int = VERSION
-    """The version of the newest messages that the sender understands."""
+    """The version of the newest messages and commands that the sender understands."""
     introduction: Introduction | None = None
     evidence: Evidence | None = None
     serves_without: bool | None = None
@@ -200,7 +202,7 @@ class Offer(msgspec.Struct, frozen=True, omit_defaults=True):
     is_twin: bool = False
     """Whether another process responds there with the receiver's member number."""
     is_down: bool = False
-    """Whether the sender has been unready for a while; Sentinel replies then flag it as down."""
+    """Whether the sender has been unready for a while, so that clients should avoid it."""
     reaches: tuple[int, ...] = ()
     """The members that the sender can reach; see ``node.leadership.commit_stall``."""
     checksums: tuple[Checksum, ...] | None = None

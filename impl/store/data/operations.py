@@ -81,6 +81,11 @@ def write(
     return declare
 
 
+def newest_version() -> int:
+    """Return the first wire version that has all operations."""
+    return max(declaration.since for declaration in OPERATIONS.values())
+
+
 def stored_by(name: object) -> Stores:
     """Return what an operation can store; nothing, if it is not about the keys of one database."""
     declaration = OPERATIONS.get(str(name))

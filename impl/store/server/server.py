@@ -40,6 +40,7 @@ from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
 from impl.store.config.mistakes import open_access
+from impl.store.data.operations import newest_version
 from impl.store.data.store import KeyValueStore
 from impl.store.monitoring.logging_setup import set_level
 from impl.store.monitoring.metrics import Metrics, application, serve_http
@@ -111,6 +112,7 @@ class StoreServer:
             clock=clock,
             observe=observe,
             limits=limits,
+            commands_version=newest_version(),
         )
         self.node, self.peers = member.node, member.peers
         share_skew(self.node, store)

@@ -18,7 +18,7 @@ from impl.consensus.node.requests.preparation import Draft, Preparation, unappli
 from impl.consensus.node.requests.reads import Reads
 from impl.consensus.node.requests.writes import Writes, command_of
 from impl.consensus.node.snapshots.compaction import Compaction
-from impl.consensus.transport.wire import NEWEST, VERSION
+from impl.consensus.transport.wire import VERSION
 from impl.machine import CONDITIONAL, StateMachine, backlog_of, decided, room_of
 from spec.events import ClientRequest, ClientRequestAccepted
 from spec.log import last_index
@@ -49,6 +49,7 @@ class Proposer:
     applying: Applier
     compaction: Compaction
     schedule_turn: Callable[[], None]
+    version: int
 
     def __post_init__(self) -> None:
         self.preparation = Preparation(self.writes, self.schedule_turn)
@@ -143,7 +144,8 @@ class Proposer:
         """Return the oldest wire version among the recipients, and a member that has it."""
         me, spoken = self.core.server.server_id, self.network.spoken
         others = peers(self.core.server) if self.core.leads else [self.core.leader_id or me]
-        version, oldest = min([(spoken.get(i, VERSION), i) for i in others], default=(NEWEST, me))
+        versions = [(spoken.get(i, VERSION), i) for i in others]
+        version, oldest = min(versions, default=(self.version, me))
         return version, member_of(oldest)
 
     def _decided(self, commands: Sequence[bytes], time_ms: int = 0) -> Sequence[bytes]:

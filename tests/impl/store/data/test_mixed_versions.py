@@ -12,7 +12,7 @@ from impl.client.connection import Connection, encode
 from impl.consensus.transport.wire import NEWEST
 from impl.machine import restore_at_once
 from impl.store.data import database
-from impl.store.data.operations import OPERATIONS, write
+from impl.store.data.operations import OPERATIONS, newest_version, write
 from impl.store.data.store import KeyValueStore
 from impl.store.redis import session
 from impl.store.redis.command_actions import pack
@@ -21,6 +21,7 @@ from impl.testing import ServerNode, agree, simulate
 from impl.testing.network import NetworkLoop
 
 MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
+RELEASED = max(NEWEST, newest_version())
 
 
 class Versioned(ServerNode):
@@ -30,8 +31,8 @@ class Versioned(ServerNode):
 
     def _run(self) -> None:
         super()._run()
-        self.server.peers.newest = NEWEST + self.knows_turn
         if not self.knows_turn:
+            self.server.peers.newest = RELEASED
             store = self.server.machine.machine
             del store._all["turn"], store.database(0).operations["turn"]
 
@@ -44,7 +45,7 @@ def turn(monkeypatch: pytest.MonkeyPatch) -> None:
         return self._put(key, (self._get(key) or b"")[::-1])
 
     monkeypatch.setitem(OPERATIONS, "turn", None)  # so that it is removed afterwards
-    write(NEWEST + 1)(_turn)
+    write(RELEASED + 1)(_turn)
     rows = table("write,fast string RW", ("turn key", lambda w: ("turn", w[1]), ""))
     monkeypatch.setitem(session._DATA, b"TURN", rows["turn"])
 
@@ -62,8 +63,12 @@ def test_older_versions_reject_a_snapshot_that_depends_on_a_newer_command(
         restore_at_once(KeyValueStore(), image)
 
 
-def test_the_advertised_version_covers_every_operation() -> None:
-    assert max(declaration.since for declaration in OPERATIONS.values()) <= NEWEST
+def test_a_new_version_adds_either_messages_or_operations() -> None:
+    """A node that announces a version for its operations must not be sent later messages."""
+    taken = {declaration.since for declaration in OPERATIONS.values()}
+    assert NEWEST == 8 or NEWEST not in taken, "8 was the last version that could add both"
+    later = sorted(version for version in taken if version > NEWEST)
+    assert later == [*range(NEWEST + 1, NEWEST + 1 + len(later))], "take the next free number"
 
 
 async def ask(node: ServerNode, *commands: list[str]) -> object:
