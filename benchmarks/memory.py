@@ -22,7 +22,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from impl.consensus.config.settings import parse_size
+from impl.consensus.config.values import parse_size
 from impl.store.cli.local_cluster import is_free, wait_until_listening
 
 HOST = "127.0.0.1"

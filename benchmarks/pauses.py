@@ -30,12 +30,13 @@ import hiredis
 import msgspec
 import uvloop
 
-from impl.consensus.config.settings import Settings, configure
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.storage.storage import SqliteStorage, open_storage
 from impl.store.cli.host_commands import prepare_process
 from impl.store.cli.local_cluster import choose_ports
+from impl.store.config.settings import StoreSettings
+from impl.store.config.sources import configure
 from impl.store.data.store import KeyValueStore
 from impl.store.server.server import serve
 from spec._util.persistent_sequence import Entries
@@ -95,7 +96,7 @@ async def log_loop_delays(file: Path) -> None:
 def run_node(flags: dict[str, str], file: Path) -> None:
     """Run a node as ``python -m impl serve`` does, and monitor its event loop."""
 
-    def settings() -> Settings:
+    def settings() -> StoreSettings:
         return configure(flags, {}, None).settings
 
     async def both() -> str | None:

@@ -1,4 +1,7 @@
-"""One member of a cluster, for any state machine. It imports neither the store nor the library.
+"""One member of a cluster, for any state machine. It knows neither the store nor the library.
+
+Those are its *front ends*. Each may extend the member's settings, limits, status and health checks,
+and gives it the ``spelling`` of settings and commands in messages.
 
 Reading order:
 

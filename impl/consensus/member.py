@@ -1,7 +1,7 @@
 """One member of a cluster: the node with its disk, its snapshot files and its peers, on asyncio.
 
-``impl.replica`` runs a ``Member`` for a user's state machine, and ``impl.store.server.server`` runs
-one with a key-value store, Redis clients and administration around it.
+A front end gives a ``Member`` its settings, its state machine and the ``Spelling`` of its messages,
+and passes it the requests of its clients.
 """
 
 from __future__ import annotations
@@ -26,6 +26,7 @@ from impl.consensus.membership.routing import Router
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.node import Node, Observer, Probes
 from impl.consensus.node.snapshots.compaction import CompactionLimits
+from impl.consensus.spelling import Spelling
 from impl.consensus.storage.journal import PersistentState
 from impl.consensus.storage.storage import WAL_BYTES, SqliteStorage, open_storage
 from impl.consensus.storage.writer_threads import DiskThread, SnapshotThread
@@ -63,6 +64,7 @@ class Member:
         storage: SqliteStorage,
         machine: StateMachine,
         *,
+        spelling: Spelling,
         on_failure: Callable[[str], None],
         contexts: tls.Contexts | None = None,
         probes: Probes | None = None,
@@ -81,7 +83,7 @@ class Member:
         clock, probes = clock or LoopClock(asyncio.get_running_loop()), probes or Probes()
         limits = limits or MemberLimits(node=limits_of(settings))
         stored = storage.load()
-        self.settings, self.storage = settings, storage
+        self.settings, self.storage, self.spelling = settings, storage, spelling
         self._book = machine if isinstance(machine, WithAddresses) else None
         self._committed, self._saves_from = probes.committed, 0.0
         self.files = SnapshotThread(storage)
@@ -98,6 +100,7 @@ class Member:
             run=clock.random.getrandbits(60),
             now=clock.now,
             newest=version,
+            spell=spelling.option,
         )
         server = stored.recovered(settings.member)
         records = IdentityStore(
@@ -111,7 +114,7 @@ class Member:
             check_first_members(settings, stored)
         invitation = Invitation(settings, self.peers)
         invitation.check_directory(records.identity)
-        invitation.warn_if_unable_to_rejoin(records.identity)
+        invitation.warn_if_unable_to_rejoin(records.identity, spelling)
         router = Router(self.peers)
         self._recorder = recorder_of(settings)
         self.disk = DiskThread(storage, clock.now, on_failure, synced)

@@ -8,9 +8,9 @@ from contextlib import closing
 from dataclasses import dataclass, fields
 from random import Random
 
-from impl.consensus.config.settings import configure
 from impl.consensus.member import open_directory
 from impl.consensus.membership.invitation import show_cluster
+from impl.store.config.sources import configure
 from impl.testing.background import until
 from impl.testing.clusters import Operator
 from impl.testing.final_checks import RECOVERY_S, agree

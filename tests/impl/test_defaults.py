@@ -16,7 +16,9 @@ from types import ModuleType
 import pytest
 
 import impl
-from impl.consensus.config.settings import Settings, show
+from impl.consensus.config.settings import Settings
+from impl.store.config.settings import StoreSettings
+from impl.store.config.sources import show
 from tests.impl import DATA
 
 FILE = DATA / "defaults.txt"
@@ -34,7 +36,7 @@ def defaults_of(module: ModuleType) -> Iterator[str]:
     """Yield a module's numeric constants, and the numeric defaults of its classes."""
     source = inspect.getsource(module)
     for name, value in vars(module).items():
-        if value is Settings:
+        if value is Settings or value is StoreSettings:
             continue
         if isinstance(value, int | float) and re.search(rf"^{name}\b.* = ", source, re.MULTILINE):
             yield f"{name} = {text(value)}" if abs(value) < 1 << 64 else f"{name} is enormous"
@@ -53,7 +55,7 @@ def defaults_of(module: ModuleType) -> Iterator[str]:
 def current_defaults() -> str:
     """Return the expected file: the settings first, then module by module."""
     lines = ["[settings]"]
-    for f in fields(Settings):
+    for f in fields(StoreSettings):
         given = show(f.default) if isinstance(f.default, float) else text(f.default)
         lines.append(f"{f.name} = {'must be given' if f.default is MISSING else given}")
     for module in pkgutil.walk_packages(impl.__path__, "impl."):

@@ -193,7 +193,7 @@ def _incarnation(member: ServerId, origin: str) -> ServerId:
 
 def _unread_state(saved: VerifiedSnapshot) -> StateMachine:
     if not saved.about.application:
-        raise StorageError(f"{saved.path} is a server's backup: use `raftctl snapshot restore`")
+        raise StorageError(f"{saved.path} is not the backup of an embedded member")
     opaque = cast(StateMachine, _Opaque())
     machine = opaque if saved.about.application == REPLICA else WithAddresses(opaque)
     restore_at_once(machine, saved.chunks())

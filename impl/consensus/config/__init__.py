@@ -1,6 +1,5 @@
-"""Configuration.
+"""The configuration of a member.
 
-``settings`` merges flags, environment and file. ``address`` parses ``host:port``. ``tls`` loads
-certificates. ``files`` reads the files that settings name. ``memory_budget`` divides the memory
-among the limits.
+``settings`` declares and checks the settings, whose text ``values`` and ``address`` parse. ``tls``
+loads certificates, and ``files`` reads the files that settings name.
 """

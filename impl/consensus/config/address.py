@@ -6,10 +6,11 @@ import ipaddress
 import re
 from dataclasses import dataclass
 
+from impl.consensus.spelling import SpelledError
 from spec.state import ServerId
 
 
-class ConfigError(Exception):
+class ConfigError(SpelledError):
     """A setting is missing, unknown or invalid. The message names it and gives the remedy."""
 
 

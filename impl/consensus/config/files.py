@@ -9,9 +9,7 @@ from pathlib import Path
 from impl.consensus.config.address import ConfigError
 
 MAX_FILE_BYTES = 64 << 20
-"""Far more than any settings, password, certificate chain or revocation list."""
-MAX_PASSWORD_BYTES = 16 << 10
-"""The longest argument that a node takes from a client that has not authenticated."""
+"""Far more than any configuration file, certificate chain or revocation list."""
 
 _KEY_MISMATCHES = "KEY_VALUES_MISMATCH", "KEY_TYPE_MISMATCH", "NO_CERTIFICATE_ASSIGNED"
 
@@ -33,15 +31,6 @@ def read_bytes(path: Path, description: str) -> bytes:
         return path.read_bytes()
     except OSError as error:
         raise ConfigError(f"{description} {path}: {error.strerror}") from None
-
-
-def password_defect(path: Path, password: str) -> str:
-    """Return why clients are unlikely to get in with this password, or else the empty string."""
-    if (lines := password.count("\n") + 1) > 1:
-        return f"--password-file {path} has {lines} lines, which count as one password: keep one"
-    if len(password.encode()) > MAX_PASSWORD_BYTES:
-        return f"--password-file {path} is longer than the 16 KB that AUTH takes: shorten it"
-    return ""
 
 
 def why_not_loaded(error: OSError, *paths: Path) -> str:
@@ -77,5 +66,7 @@ def _pem_defect(content: bytes) -> str:
     if b"----------BEGIN" in content:
         return "has two PEM blocks on one line: put a line break between them"
     if b"ENCRYPTED" in content:
-        return "has a passphrase, and a node cannot prompt (raftctl only on a terminal): decrypt it"
+        return (
+            "has a passphrase, and a node cannot prompt (a command only on a terminal): decrypt it"
+        )
     return ""

@@ -233,13 +233,6 @@ def for_members(settings: Settings) -> Contexts | None:
     return Contexts(files, (settings.cluster, settings.member))
 
 
-def for_clients(settings: Settings) -> Contexts | None:
-    """Load TLS for clients, if it is configured. Raises ``ConfigError``."""
-    if settings.cert is None or settings.key is None:
-        return None
-    return Contexts(Files(cert=settings.cert, key=settings.key, cacert=settings.cacert))
-
-
 # --- The checks that the other end of a connection would make -----------------------------------
 
 

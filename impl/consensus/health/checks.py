@@ -72,7 +72,7 @@ def _check_disk(member: Monitored) -> Iterator[Problem]:
 
 def check_addresses(member: Monitored) -> Iterator[Problem]:
     """Report duplicate member numbers, and that peers cannot connect to this node's address."""
-    peers, settings = member.peers, member.settings
+    peers, settings, spelling = member.peers, member.settings, member.spelling
     duplicates = {
         each.peer: (str(peers.links[each.peer].address), f"{each.offer.listens_at} on {host}")
         for each in peers.incoming
@@ -85,15 +85,16 @@ def check_addresses(member: Monitored) -> Iterator[Problem]:
             duplicates[settings.member] = answer.looks_at, f"this one, at {settings.peer_address}"
     for number, (one, other) in sorted(duplicates.items()):
         text = f"two processes run as n{number}: {one} and {other}"
-        text += "; stop the second, or start it with an unused member number and --join"
+        text += "; stop the second, or start it with an unused member number and "
+        text += spelling.assignment(join=True)
         yield Problem(kind="twin", text=text, is_ready=number != settings.member)
     one_way = [i for i, failure in peers.failures().items() if failure == ONE_WAY and i in answers]
     if one_way and settings.member not in duplicates:
         places = " and ".join(sorted({answers[i].looks_at or "another address" for i in one_way}))
         text = (
             f"the others ({', '.join(f'n{i}' for i in one_way)}) cannot reach n{settings.member} "
-            f"at {places}; it listens at {settings.peer_address}: check --members, --listen-peers "
-            "and any firewall"
+            f"at {places}; it listens at {settings.peer_address}: check "
+            f"{spelling.option('members')}, {spelling.option('listen_peers')} and any firewall"
         )
         yield Problem(kind="unreachable", text=text, is_ready=member.node.leader_id is not None)
 
@@ -109,7 +110,7 @@ def check_membership(member: Monitored) -> Problem | None:
             return Problem(kind="no-quorum", text=text, is_ready=False)
         counted = [peer.members for peer in member.admission.participants()]
         if not member.settings.join and not any(member.settings.member in each for each in counted):
-            text += "; run member add to make it a member"
+            text += f"; {member.spelling.how_to_add_member()} to make it a member"
         return Problem(kind="not-voter", text=text, is_ready=False)
     if (leader := node.removed_by) is not None:
         text = (
@@ -138,9 +139,10 @@ def check_links(member: Monitored) -> Iterator[Problem]:
     times = {peer: heard.round_trip_s for peer, heard in sorted(member.peers.heard.items())}
     slow = [f"n{peer} in {s:.2f} s" for peer, s in times.items() if s is not None and s > slow_s]
     if slow:
+        timeout = member.spelling.name("election_timeout_min")
         text = (
             f"slow round trips: {', '.join(slow)}; the link is slow, or a machine is busy; if "
-            "this persists, set election-timeout-min to ten times the round trip on all nodes"
+            f"this persists, set {timeout} to ten times the round trip on all nodes"
         )
         yield Problem(kind="slow-link", text=text)
 

@@ -19,8 +19,6 @@ from spec.recovery.replacement import is_voter, may_take_over
 from spec.state import ServerId
 
 KEEP = "keep its directory, since no quorum is known to serve without it"
-ROLLBACK = "start all members; if they were rolled back on purpose, run `raftctl accept-rollback`"
-SAVE = "stop this node, and save them with `snapshot save --data-dir`"
 
 
 def check_identity(member: Monitored) -> Iterator[Problem]:
@@ -39,7 +37,7 @@ def takeover_advice(member: Monitored) -> str:
     """Return what to append to the report of a missing quorum, if this node is one of a pair."""
     if member.node.fence is not None or not may_take_over(member.node.server):
         return ""
-    command = f"`raftctl member takeover {member.settings.member}`"
+    command = member.spelling.take_over(member.settings.member)
     return f"; if the other member's data is lost for good, run {command}"
 
 
@@ -90,8 +88,7 @@ def _why_not_writing(member: Monitored) -> str:
     if member.disk.access_error:
         cause = f"was modified externally and cannot be reopened ({member.disk.access_error})"
         return f"{gone} {cause}, so this node has stopped writing: repair its disk"
-    command = f"snapshot save --serial --endpoints {member.settings.client_address}"
-    remedy = f"save its data with `{command}` before you stop it"
+    remedy = f"save its data with {member.spelling.save_memory()} before you stop it"
     if _is_dispensable(member):
         remedy = "start the node again with an empty directory"
     return (
@@ -107,11 +104,15 @@ def _why_fenced(member: Monitored, fence: Fence) -> str:
     }
     text = f"{member.settings.data_dir} {findings[fence.cause]}: it is an older copy; "
     if DIVERGED in member.admission.exclusions.values():
-        text += "it has writes of its own, which `snapshot save --data-dir` can save; "
+        text += f"it has writes of its own, which {member.spelling.save_directory()} can save; "
     text += "stop the node, and start it with the right directory"
     if _is_dispensable(member):
         return f"{text} or with an empty one"
-    return f"{text}, or {KEEP}" + (f", and {ROLLBACK}" if fence.cause is Cause.STALE_COPY else "")
+    text += f", or {KEEP}"
+    if fence.cause is Cause.STALE_COPY:
+        text += ", and start all members; if they were rolled back on purpose, run "
+        text += member.spelling.accept_rollback()
+    return text
 
 
 def _why_contradicted(member: Monitored) -> str:
@@ -124,7 +125,8 @@ def _why_contradicted(member: Monitored) -> str:
         if is_older or offer.serves_without or peer in admission.overwriting:
             text = (
                 f"n{peer} leads without acknowledged writes that {member.settings.data_dir} has, "
-                f"so a member has lost data: {SAVE}"
+                f"so a member has lost data: stop this node, and save them with "
+                f"{member.spelling.save_directory()}"
             )
             if _is_dispensable(member):
                 text += "; to accept their loss, start it with an empty directory"
@@ -142,7 +144,8 @@ def _why_split(member: Monitored) -> str:
         if admission.has_quorum() and yields_to(admission.evidence, evidence_in(peer, offer)):
             return (
                 f"this node and n{peer} each have a quorum, with different logs: one side runs on "
-                "copies; stop that side, and save its writes with `snapshot save --data-dir`"
+                "copies; stop that side, and save its writes with "
+                f"{member.spelling.save_directory()}"
             )
     return ""
 
@@ -159,7 +162,7 @@ def _why_empty(member: Monitored) -> str:
     if own.has_entries and member.settings.member not in counted:
         return ""  # a learner has no vote to regain
     if counted == {peer, member.settings.member}:
-        needs = f"`raftctl member takeover {peer}`"
+        needs = member.spelling.take_over(peer)
     return (
         f"{member.settings.data_dir} has no data, but n{peer} knows that this node had some: if it "
         f"is the right directory, the node catches up and becomes a member again; that needs "
@@ -172,23 +175,24 @@ def _why_empty(member: Monitored) -> str:
 
 def _why_no_cluster(member: Monitored) -> str:
     """Return why an empty node is still in no cluster after it has had time to join one."""
-    admission, where = member.admission, member.settings.data_dir
+    admission, where, spelling = member.admission, member.settings.data_dir, member.spelling
     own, others = admission.introduction, admission.introductions
     if own.has_entries or not admission.has_waited or member.node.leader_id is not None:
         return ""
     for number, peer in sorted(others.items()):
         if own.initial_members and peer.initial_members not in (set(), own.initial_members):
             return (
-                f"n{number} was started with different --members: use the same list on all "
-                "initial members"
+                f"n{number} was started with different {spelling.option('members')}: use the same "
+                "list on all initial members"
             )
         if knows_a_cluster(peer) and not (knows_a_cluster(own) or number in admission.invited):
             cluster = show_cluster(peer.identity.cluster)
-            or_by_id = f", or give --cluster-id {cluster}" if cluster else ""
+            or_by_id = f", or give {spelling.assignment(cluster_id=cluster)}" if cluster else ""
             return (
                 f"{where} is empty, and n{number} of an existing cluster connects to it, but this "
                 "node's settings do not name that cluster: to join it, list its members in "
-                f"--members{or_by_id}; a separate one needs new directories and another --cluster"
+                f"{spelling.option('members')}{or_by_id}; a separate one needs new directories and "
+                f"another {spelling.option('cluster')}"
             )
     if any(peer.has_entries for peer in others.values()):
         if own.identity.has_seen_cluster and own.identity.server_id is None:
@@ -203,7 +207,7 @@ def _why_no_cluster(member: Monitored) -> str:
         )
     return (
         f"{where} is empty, and no member of an existing cluster is connected: start one; for a "
-        "new cluster, run `raftctl init`, or start the initial members once with --bootstrap true"
+        f"new cluster, {spelling.how_to_create_cluster()}"
     )
 
 

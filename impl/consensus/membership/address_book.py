@@ -18,13 +18,14 @@ from pathlib import Path
 import msgspec
 
 from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.spelling import Option
 from impl.consensus.storage.files import disk_errors, publish
 from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
 from spec.recovery.identity import member_numbers, numbers_in
 from spec.state import Leader, Server, ServerId
 
 PREFIX = b"\x00member-address\x00"
-"""Every command to the book begins with this, and no command of the key-value store does."""
+"""Every command to the book begins with this, and no command of the wrapped machine may."""
 NOTHING = PREFIX + msgspec.msgpack.encode({})
 """A command that changes nothing."""
 FILE = "addresses.json"
@@ -193,7 +194,9 @@ def load(directory: Path) -> dict[ServerId, MemberAddresses]:
         return {}
     except (OSError, msgspec.DecodeError, ValueError, ConfigError) as error:
         raise ConfigError(
-            f"{path} cannot be read ({error}): remove it, and give --members with all addresses"
+            f"{path} cannot be read ({error}): remove it, and give ",
+            Option("members"),
+            " with all addresses",
         ) from None
 
 

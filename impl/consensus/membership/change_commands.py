@@ -20,6 +20,7 @@ from impl.consensus.membership.address_book import MemberAddresses, WithAddresse
 from impl.consensus.membership.reachability import Connected, unreachable
 from impl.consensus.membership.reconciler import Reconciler
 from impl.consensus.node.requests.pending import Done, NotDone, Outcome, Unknown, outcome_of
+from impl.consensus.spelling import Spelling
 from impl.consensus.transport.peers import Peers
 from spec.quorum import is_majority
 from spec.recovery.identity import member_numbers, member_of
@@ -39,6 +40,7 @@ class Administered(Connected, Protocol):
     """The parts of an ``impl.consensus.member.Member`` that an operator's commands use."""
 
     settings: Settings
+    spelling: Spelling
     peers: Peers
     reconciler: Reconciler
 
@@ -76,7 +78,7 @@ class MembershipChanges:
         return self.member.reconciler
 
     async def ask(self, subcommand: str, words: list[str]) -> dict[str, Any]:
-        """Execute ``RAFT MEMBER <what> <words>``. Raises ``Refusal`` or ``ConfigError``."""
+        """Execute ADD, LEARN, PROMOTE, REMOVE or REPLACE. Raises ``Refusal`` or ``ConfigError``."""
         dry_run = bool(words) and words[-1].upper() == "DRYRUN"
         words = words[:-1] if dry_run else words
         await self.require_leadership()
@@ -133,7 +135,7 @@ class MembershipChanges:
     def _promoting(self, current: Configuration, member: ServerId) -> _Request:
         place = self.machine.book.get(member)
         if place is None or not place.learner:
-            raise Refusal("REFUSED", f"n{member} is not a learner: add it with --learner first")
+            raise Refusal("REFUSED", f"n{member} is not a learner: add it as one first")
         return self._adding(current, (member, place.peers))
 
     def _removing(self, current: Configuration, member: ServerId) -> _Request:
@@ -226,7 +228,8 @@ class MembershipChanges:
 
         if not await wait_until(lambda: not obstacles(), CONNECT_S):
             self.member.admission.adding.difference_update(request.new)
-            remedy = "start it with --join and check its address; nothing was changed"
+            join = self.member.spelling.assignment(join=True)
+            remedy = f"start it with {join} and check its address; nothing was changed"
             raise Refusal("REFUSED", f"{', '.join(obstacles())}: {remedy}")
         return frozenset(filter(None, map(server_at, request.new)))
 
@@ -280,7 +283,7 @@ class MembershipChanges:
                 raise Refusal(
                     "UNKNOWN",
                     "the leader changed meanwhile: the change may or may not have happened; "
-                    "check `member list`, then retry",
+                    "list the members, then retry",
                 )
             if after != latest:
                 if change not in self._reconciler.requested or not after:

@@ -9,6 +9,7 @@ from hashlib import sha256
 from impl.consensus.config.address import ConfigError
 from impl.consensus.config.settings import Settings
 from impl.consensus.membership.legacy_handshake import introduction_in, is_adding
+from impl.consensus.spelling import Option, Spelling
 from impl.consensus.transport.peers import Peers
 from impl.consensus.transport.wire import Offer
 from spec.recovery.identity import (
@@ -61,7 +62,7 @@ class Invitation:
         lists_nobody = all(member == settings.member for member, _ in settings.members)
         return settings.join and lists_nobody and settings.cluster_id is None
 
-    def warn_if_unable_to_rejoin(self, identity: Identity) -> None:
+    def warn_if_unable_to_rejoin(self, identity: Identity, spelling: Spelling) -> None:
         """Log a warning if these settings would leave the node outside after a lost disk."""
         is_inside = identity.server_id is not None
         if is_inside and self._waits_to_be_added and not was_added(self.settings.member, identity):
@@ -69,7 +70,7 @@ class Invitation:
             log.warning(
                 "after a lost disk this node would not rejoin, since its settings do not name its "
                 "cluster: list other members in members%s",
-                f", or set cluster-id to {cluster}" if cluster else "",
+                f", or set {spelling.name('cluster_id')} to {cluster}" if cluster else "",
             )
 
     def check_directory(self, identity: Identity) -> None:
@@ -77,6 +78,8 @@ class Invitation:
         given, stored = self.settings.cluster_id, show_cluster(identity.cluster)
         if given and stored and given != stored:
             raise ConfigError(
-                f"{self.settings.data_dir} belongs to cluster {stored}, not {given}: check "
-                "--data-dir and --cluster-id"
+                f"{self.settings.data_dir} belongs to cluster {stored}, not {given}: check ",
+                Option("data_dir"),
+                " and ",
+                Option("cluster_id"),
             )

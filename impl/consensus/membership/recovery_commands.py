@@ -33,7 +33,8 @@ async def initialize(member: Administered) -> dict[str, Any]:
     """Create a cluster whose founders are all the initial members, and wait for its leader."""
     admission = member.admission
     if member.settings.join or member.settings.cluster_id:
-        raise _refused("this node was started with --join or --cluster-id, for an existing cluster")
+        either = " or ".join(map(member.spelling.option, ("join", "cluster_id")))
+        raise _refused(f"this node was started with {either}, for an existing cluster")
     await wait_until(lambda: admission.has_waited, _timeout_s(member))
     asked_at = member.peers.now()
     for link in member.peers.links.values():
@@ -66,14 +67,15 @@ def _existing_cluster(member: Administered) -> str:
 
 def _missing_founders(member: Administered, asked_at: float) -> str:
     listed, invited = member.admission.introduction.members, member.admission.invited
+    option = member.spelling.option("members")
     if listed != dict(member.settings.members).keys():
-        return f"{member.settings.data_dir} was created with other --members: use a new directory"
+        return f"{member.settings.data_dir} was created with other {option}: use a new directory"
     for number in sorted(listed - {member.settings.member}):
         if number not in invited or member.peers.links[number].answered_at < asked_at:
             failure = member.peers.failures().get(number, "has not answered")
             return f"n{number} {failure}: start all initial members"
         if invited[number].members != listed:
-            return f"n{number} has different --members, or runs an earlier version"
+            return f"n{number} has different {option}, or runs an earlier version"
     return ""
 
 

@@ -11,6 +11,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
+from impl.consensus.spelling import SpelledError
+
 
 class StorageError(Exception):
     """The disk failed. The server must stop, because it is not known what was written."""
@@ -20,7 +22,7 @@ class StorageDamaged(StorageError):
     """A file is missing, corrupt, or of another cluster, server or format; the message names it."""
 
 
-class WrongOwner(StorageDamaged):
+class WrongOwner(StorageDamaged, SpelledError):
     """The directory is intact, and belongs to another cluster or member."""
 
 

@@ -45,6 +45,7 @@ from weakref import finalize
 import apsw
 import msgspec
 
+from impl.consensus.spelling import Assignment
 from impl.consensus.storage.files import (
     DISK_FULL_ERRNOS,
     DiskFull,
@@ -319,9 +320,9 @@ class _Watermark:
         self._path = path
         actual = read_owner(path)
         if actual != owner:
-            flags = f"--cluster {actual.cluster_id} --member {actual.server_id}"
+            remedy = Assignment({"cluster": actual.cluster_id, "member": actual.server_id})
             text = f"{path} belongs to {actual}, not to {owner}"
-            raise WrongOwner(f"{text}: if it is the right directory, give {flags}")
+            raise WrongOwner(f"{text}: if it is the right directory, give ", remedy)
         with disk_errors(path):
             self._file = lock(path)  # the directory's own lock may have been removed
         self.close = finalize(self, os.close, self._file)

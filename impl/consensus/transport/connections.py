@@ -32,7 +32,6 @@ log = logging.getLogger("impl.peers.connections")
 HELLO_LIMIT = 1 << 10
 TLS_HANDSHAKE = b"\x16\x03"
 """The first bytes of every TLS connection."""
-WANTS_TLS = "uses TLS, and this node does not: see --peer-cert"
 
 
 class PeerConnection(asyncio.Protocol):
@@ -66,7 +65,8 @@ class PeerConnection(asyncio.Protocol):
                     self._on_frame(self.peer, body)
         except Malformed as error:
             is_tls = self._sender is None and data.startswith(TLS_HANDSHAKE)
-            self.refuse(RejectReason.MALFORMED, WANTS_TLS if is_tls else str(error))
+            wants_tls = f"uses TLS, and this node does not: see {self._peers.spell('peer_cert')}"
+            self.refuse(RejectReason.MALFORMED, wants_tls if is_tls else str(error))
         except Impossible as error:
             self.refuse(RejectReason.IMPOSSIBLE, f"sent an impossible message ({error})")
         except HandshakeError as error:
@@ -89,7 +89,7 @@ class PeerConnection(asyncio.Protocol):
             self._deadline.cancel()
 
     def _check(self, hello: Hello) -> None:
-        check(hello, self._peers.hello)
+        check(hello, self._peers.hello, self._peers.spell)
 
     def _check_certificate(self, sender: ServerId) -> None:
         """Raise ``HandshakeError`` unless the certificate names the member that presents it."""
@@ -247,8 +247,8 @@ class Outgoing(PeerConnection):
 
     def _check(self, hello: Hello) -> None:
         if hello.sender != self._link.peer:
-            text = f"n{hello.sender} answered at the address of n{self._link.peer}: see --members"
-            raise HandshakeError(RejectReason.MEMBER, text)
+            text = f"n{hello.sender} answered at the address of n{self._link.peer}"
+            raise HandshakeError(RejectReason.MEMBER, f"{text}: see {self._peers.spell('members')}")
         super()._check(hello)
 
     def _on_frame(self, peer: ServerId, body: bytes) -> None:

@@ -50,6 +50,7 @@ class Endpoint(Protocol):
     security: Security
     is_cut_off: bool
     now: Callable[[], float]
+    spell: Callable[[str], str]
     on_refused: Callable[[RejectReason], None]
 
     def greeting(self, peer: ServerId) -> bytes:

@@ -15,6 +15,7 @@ first offer, a member uses the forms of ``impl.consensus.transport.legacy``.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import StrEnum
 
 from impl.consensus.transport.wire import Hello
@@ -42,11 +43,11 @@ class HandshakeError(Exception):
         self.why = why
 
 
-def check(hello: Hello, own: Hello) -> None:
+def check(hello: Hello, own: Hello, spell: Callable[[str], str]) -> None:
     """Raise ``HandshakeError`` unless a peer's first frame names this cluster and this member."""
     if hello.cluster_id != own.cluster_id:
-        text = f"belongs to cluster {hello.cluster_id!r}, not {own.cluster_id!r}: see --cluster"
-        raise HandshakeError(RejectReason.CLUSTER, text)
+        text = f"belongs to cluster {hello.cluster_id!r}, not {own.cluster_id!r}"
+        raise HandshakeError(RejectReason.CLUSTER, f"{text}: see {spell('cluster')}")
     if hello.receiver != own.sender:
-        text = f"expected n{hello.receiver}, but this is n{own.sender}: see --members"
+        text = f"expected n{hello.receiver}, but this is n{own.sender}: see {spell('members')}"
         raise HandshakeError(RejectReason.MEMBER, text)

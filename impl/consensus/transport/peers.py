@@ -99,8 +99,9 @@ class Peers:
         run: int | None = None,
         now: Callable[[], float] = time.monotonic,
         newest: int = NEWEST,
+        spell: Callable[[str], str] = str,
     ) -> None:
-        """``run`` is a random number that identifies this process."""
+        """``run`` is a random number that identifies this process. ``spell`` names a setting."""
         own = str((given or {}).get(member, listen))
         self.hello = Hello(
             version=VERSION, cluster_id=cluster, sender=member, receiver=member, address=own
@@ -134,6 +135,7 @@ class Peers:
         self.spoken: dict[ServerId, int] = {}
         """The newest version that each peer understood when it last connected."""
         self.now = now
+        self.spell = spell
         self._listen = listen
         self.resolver: Callable[[str], Resolver] = lru_cache(4 * limits.connections)(Resolver)
         """Returns the resolver of a host, which outlives the links to it."""

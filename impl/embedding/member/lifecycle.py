@@ -13,7 +13,8 @@ from typing import Self
 
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.config import tls
-from impl.consensus.config.settings import Settings, parse_seconds
+from impl.consensus.config.settings import Settings
+from impl.consensus.config.values import parse_seconds
 from impl.consensus.health_conditions import Problem
 from impl.consensus.member import TICK_S, Member, open_directory
 from impl.consensus.membership import recovery_commands
@@ -22,14 +23,14 @@ from impl.consensus.membership.change_commands import Refusal, wait_until
 from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer
 from impl.consensus.node.requests.pending import Answer, Done, Outcome, outcome_of
-from impl.consensus.storage.files import StorageError, WrongOwner
+from impl.consensus.storage.files import StorageError
 from impl.embedding.member.base_state_machine import Application, commands_after
 from impl.embedding.member.checksums import DivergenceDetector
 from impl.embedding.member.forking import withhold_from_children
 from impl.embedding.member.live_backup import save_member
 from impl.embedding.member.replay_marker import ReplayMarker
 from impl.embedding.member.startup import Candidates
-from impl.embedding.options import parse_indexes, parse_option, with_keyword_names
+from impl.embedding.options import KEYWORDS, parse_indexes, parse_option
 from impl.errors import ChangeRefused, OutcomeUnknown, Stopped, Unavailable
 from impl.machine import StateMachine
 from spec.log import last_index
@@ -104,19 +105,18 @@ class Host:
 
     # --- Start ----------------------------------------------------------------------------------
 
+    @KEYWORDS.errors()
     def _open(self, clock: LoopClock | None = None, observe: Observer | None = None) -> Member:
         """Open the data directory, and assemble the member. Simulations pass their own clock."""
         settings = self._settings
         contexts = tls.for_members(settings)
-        try:
-            storage = open_directory(settings, self._application.KIND)
-        except WrongOwner as error:
-            raise WrongOwner(with_keyword_names(str(error))) from None
+        storage = open_directory(settings, self._application.KIND)
         try:
             self._opened = Member(
                 settings,
                 storage,
                 self._machine,
+                spelling=KEYWORDS,
                 on_failure=self._fail,
                 contexts=contexts,
                 clock=clock,
@@ -242,7 +242,7 @@ class Host:
             raise RuntimeError(f"this {type(self).__name__} is not started: use `async with`")
         node, members = self.node, numbers_in(self.node.server.configuration)
         current = () if self._ended.is_set() else self._member.health.problems()
-        problems = [with_keyword_names(problem.text) for problem in current]
+        problems = [problem.text for problem in current]
         return Status(
             member=self._settings.member,
             leader=None if self._ended.is_set() else node.leader,
@@ -313,7 +313,7 @@ class Host:
         try:
             await operation
         except Refusal as error:
-            code, _, text = with_keyword_names(str(error)).partition(" ")
+            code, _, text = str(error).partition(" ")
             raise (OutcomeUnknown if code == "UNKNOWN" else ChangeRefused)(text) from None
 
     # --- End ------------------------------------------------------------------------------------

@@ -22,7 +22,6 @@ from impl.embedding.objects.dataclass_state_machine import (
     builtin_call,
 )
 from impl.embedding.objects.kept_replies import Incomplete, KeptReplies
-from impl.embedding.options import with_keyword_names
 from impl.errors import ClientError, OutcomeUnknown, Stopped, Unavailable
 from impl.machine import Failure, Result
 from impl.serial_numbers import SerialNumbers
@@ -93,7 +92,7 @@ class Caller:
             is_stopped = isinstance(outcome, NotDone) and outcome.code == "SHUTDOWN"
             if is_stopped or self._loop.time() + PAUSE_S >= deadline:
                 kind = OutcomeUnknown if is_in_doubt else Stopped if is_stopped else Unavailable
-                raise kind(outcome.reason if is_stopped else with_keyword_names(outcome.reason))
+                raise kind(outcome.reason)
             await asyncio.sleep(PAUSE_S)
         return outcome, is_in_doubt
 

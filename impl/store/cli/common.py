@@ -21,9 +21,9 @@ import click
 from impl import errors
 from impl.client.failover import Failover, Unreachable
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.config.files import check_size, password_defect, why_not_loaded
-from impl.consensus.config.settings import read_password
+from impl.consensus.config.files import check_size, why_not_loaded
 from impl.consensus.health_conditions import printable
+from impl.store.config.text_files import password_defect, read_password
 
 
 class Refused(click.ClickException):

@@ -18,16 +18,8 @@ import uvloop
 
 from impl.consensus.background_free import map_large_blocks
 from impl.consensus.config.address import ConfigError
-from impl.consensus.config.files import password_defect
-from impl.consensus.config.settings import (
-    ResolvedSettings,
-    Settings,
-    configure,
-    parse_cluster,
-    read_password,
-)
-from impl.consensus.config.settings import show as shown
-from impl.consensus.config.tls import for_clients, for_members
+from impl.consensus.config.tls import for_members
+from impl.consensus.config.values import parse_cluster
 from impl.consensus.storage.files import DirectoryInUse, StorageDamaged, StorageError, WrongOwner
 from impl.store.cli.common import Refused, usage
 from impl.store.cli.local_cluster import PORT, SIZE, LocalCluster, choose_http_port
@@ -42,6 +34,11 @@ from impl.store.config.mistakes import (
     probable_mistakes,
     slow_heartbeat,
 )
+from impl.store.config.settings import StoreSettings, tls_for_clients
+from impl.store.config.sources import ResolvedSettings, configure
+from impl.store.config.sources import show as shown
+from impl.store.config.spelling import FLAGS
+from impl.store.config.text_files import password_defect, read_password
 from impl.store.data.database import MAX_VALUE_BYTES
 from impl.store.monitoring.logging_setup import start_logging
 from impl.store.server.server import serve
@@ -68,9 +65,9 @@ FORMS = {
 
 
 def settings_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add ``--config``, and one flag for each field of ``config.settings.Settings``."""
-    for setting in reversed(fields(Settings)):
-        flag = "--" + setting.name.replace("_", "-")
+    """Add ``--config``, and one flag for each field of ``StoreSettings``."""
+    for setting in reversed(fields(StoreSettings)):
+        flag = FLAGS.option(setting.name)
         kind = str(setting.type).partition(" ")[0]
         form = FORMS.get(kind, "TEXT")
         bare: dict[str, Any] = {"is_flag": False, "flag_value": "true"} if kind == "bool" else {}
@@ -112,7 +109,7 @@ def _checked(read: Callable[[], ResolvedSettings]) -> tuple[ResolvedSettings, li
         settings = configuration.settings
         check_addresses(settings)
         check_budget(settings)
-        ports = for_members(settings), for_clients(settings)
+        ports = for_members(settings), tls_for_clients(settings)
         defects = [contexts.defect for contexts in ports if contexts]
         if (file := settings.password_file) is not None:
             defects.append(password_defect(file, read_password(file)))

@@ -24,7 +24,6 @@ import hiredis
 
 from impl.client.connection import Connection, Word
 from impl.consensus.config.address import Address, ConfigError, whole
-from impl.consensus.config.settings import read_password
 from impl.errors import CommandFailed, Unavailable
 from impl.store.cli.common import (
     ClusterAccess,
@@ -38,6 +37,7 @@ from impl.store.cli.common import (
     tls_context,
     usage,
 )
+from impl.store.config.text_files import read_password
 from impl.store.data.database import MAX_VALUE_BYTES
 from impl.store.data.store import DATABASES
 

@@ -21,7 +21,7 @@ from impl.consensus.backup.saved_snapshots import (
     verify,
 )
 from impl.consensus.config.address import Address, ConfigError, parse_member, parse_members
-from impl.consensus.config.settings import parse_cluster
+from impl.consensus.config.values import parse_cluster
 from impl.consensus.storage.files import StorageError, disk_errors
 from impl.store.cli.cluster_commands import CATCH_UP_S
 from impl.store.cli.common import (

@@ -1,5 +1,7 @@
 """The configuration of a server.
 
-``mistakes`` warns of settings that are probably not meant, and ``dev_certificates`` generates
-certificates for development.
+``settings`` extends the settings of a member, and ``sources`` collects them from flags, environment
+and file. ``spelling`` names them in messages. ``memory_budget`` divides the memory among the
+limits, and ``mistakes`` warns of values that are probably not meant. ``text_files`` reads the
+configuration and the password, and ``dev_certificates`` generates certificates for development.
 """

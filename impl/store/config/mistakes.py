@@ -7,28 +7,29 @@ from itertools import combinations
 from math import ceil
 
 from impl.consensus.config.address import ConfigError
-from impl.consensus.config.memory_budget import (
+from impl.store.config.memory_budget import (
     SMALLEST_BUDGET,
     VALUE_COPIES,
     available_memory,
     fitting_quota,
     needed_for,
 )
-from impl.consensus.config.settings import ResolvedSettings, Settings
+from impl.store.config.settings import StoreSettings
+from impl.store.config.sources import ResolvedSettings
 from spec.driver.timers import MISSED_AFTER
 
 LONGEST_USUAL_HEARTBEAT_S = 10.0
 """A heartbeat of this length or more was probably meant in milliseconds."""
 
 
-def check_addresses(settings: Settings) -> None:
+def check_addresses(settings: StoreSettings) -> None:
     """Raise ``ConfigError`` if two members have one address, which cannot work."""
     for (one, address), (other, same) in combinations(settings.members, 2):
         if address == same:
             raise ConfigError(f"members {one} and {other} are both at {address}: correct members")
 
 
-def check_budget(settings: Settings) -> None:
+def check_budget(settings: StoreSettings) -> None:
     """Raise ``ConfigError`` if a given ``memory-budget`` cannot be kept.
 
     A small container only gets a warning, since a light load fits into far less.
@@ -41,7 +42,7 @@ def check_budget(settings: Settings) -> None:
         raise ConfigError(problem)
 
 
-def over_budget(settings: Settings) -> str:
+def over_budget(settings: StoreSettings) -> str:
     """Return a warning if the node may exceed its budget, or else the empty string."""
     budget, needed = settings.budget, needed_for(settings.max_value)
     risk = f"the node may need more than its {budget >> 20}M of memory"
@@ -69,7 +70,7 @@ def high_defaults(configuration: ResolvedSettings) -> str:
     )
 
 
-def probable_mistakes(settings: Settings, max_value: int) -> Iterator[str]:
+def probable_mistakes(settings: StoreSettings, max_value: int) -> Iterator[str]:
     """Yield a warning for each doubtful setting. ``max_value`` is the store's own limit."""
     if settings.max_value > max_value:
         yield f"max-value is above {max_value >> 20}M, which not all commands support: lower it"
@@ -80,7 +81,7 @@ def probable_mistakes(settings: Settings, max_value: int) -> Iterator[str]:
         )
 
 
-def slow_heartbeat(settings: Settings) -> str:
+def slow_heartbeat(settings: StoreSettings) -> str:
     """Return a warning if the timers leave little margin for delays, or else the empty string."""
     heartbeat, timeout = settings.heartbeat, settings.election_timeout_min
     if round(timeout / heartbeat, 2) >= 3:
@@ -91,7 +92,7 @@ def slow_heartbeat(settings: Settings) -> str:
     )
 
 
-def open_access(settings: Settings) -> str:
+def open_access(settings: StoreSettings) -> str:
     """Return a warning if remote clients need no credential, or else the empty string."""
     if settings.listen_clients.is_loopback or settings.password_file or settings.cacert:
         return ""

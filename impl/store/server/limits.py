@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from impl.consensus.config.settings import Settings
 from impl.consensus.member import MemberLimits, limits_of
+from impl.store.config.settings import StoreSettings
 from impl.store.data.limits import StoreLimits
 from impl.store.redis.network.listener import raise_file_limit
 from impl.store.redis.services import ClientLimits
@@ -19,7 +19,7 @@ class ServerLimits(MemberLimits):
     store: StoreLimits = field(default_factory=StoreLimits)
 
     @classmethod
-    def of(cls, settings: Settings) -> ServerLimits:
+    def of(cls, settings: StoreSettings) -> ServerLimits:
         """Derive the limits from the settings, and allow as many open files as the clients need."""
         return cls(
             node=limits_of(settings),

@@ -26,8 +26,6 @@ from impl.consensus.backup.snapshot_download import Exports
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.config import tls
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.config.files import password_defect
-from impl.consensus.config.settings import Settings, read_password
 from impl.consensus.health.checks import check_certificates, check_clients, check_memory
 from impl.consensus.health.status import PeerStatus, Status, resident_bytes, version
 from impl.consensus.health_conditions import Problem, printable
@@ -40,6 +38,9 @@ from impl.consensus.node.requests.pending import NotDone, outcome_of
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
 from impl.store.config.mistakes import open_access
+from impl.store.config.settings import StoreSettings, tls_for_clients
+from impl.store.config.spelling import FLAGS, Flags
+from impl.store.config.text_files import password_defect, read_password
 from impl.store.data.operations import newest_version
 from impl.store.data.store import KeyValueStore
 from impl.store.monitoring.logging_setup import set_level
@@ -72,11 +73,12 @@ _RUN = secrets.token_hex(20)
 class StoreServer:
     """One process; ``run`` serves until it is stopped."""
 
+    @FLAGS.errors()
     def __init__(
         self,
-        settings: Settings,
+        settings: StoreSettings,
         storage: SqliteStorage,
-        reload_settings: Callable[[], Settings],
+        reload_settings: Callable[[], StoreSettings],
         clock: LoopClock | None = None,
         observe: Observer | None = None,
         new_worker: Callable[[], Worker] = Worker,
@@ -88,7 +90,7 @@ class StoreServer:
         self._reload_settings = reload_settings
         self._loop = asyncio.get_running_loop()
         self._failure: asyncio.Future[str] = self._loop.create_future()
-        self._tls = (tls.for_members(settings), tls.for_clients(settings))
+        self._tls = (tls.for_members(settings), tls_for_clients(settings))
         ports = zip(("member certificates", "client certificates"), self._tls, strict=True)
         self._certificates = {subject: contexts for subject, contexts in ports if contexts}
         self._unusable: dict[str, str] = {}
@@ -101,6 +103,7 @@ class StoreServer:
             settings,
             storage,
             self.machine,
+            spelling=Flags(endpoint=str(settings.client_address)),
             on_failure=self._fail,
             contexts=self._tls[0],
             probes=Probes(
@@ -302,14 +305,14 @@ class StoreServer:
             raise ConfigError(defect)
         self.listener.password = password
 
-    def _apply_settings(self, settings: Settings) -> None:
+    def _apply_settings(self, settings: StoreSettings) -> None:
         before = self._settings
         self._settings = replace(before, log_level=settings.log_level)
         if settings.log_level != before.log_level:
             set_level(settings.log_level)
             log.warning("log-level is %s, it was %s", settings.log_level, before.log_level)
         waiting = [
-            f.name.replace("_", "-")
+            FLAGS.name(f.name)
             for f in fields(settings)
             if getattr(settings, f.name) != getattr(self._settings, f.name)
         ]
@@ -486,7 +489,9 @@ class StoreServer:
         }
 
 
-async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> str | None:
+async def serve(
+    settings: StoreSettings, reload_settings: Callable[[], StoreSettings]
+) -> str | None:
     """Open the data directory and serve until SIGTERM or SIGINT; return the fatal error, if any.
 
     On SIGHUP, ``reload_settings`` returns the current settings or raises ``ConfigError``. SIGUSR1
@@ -499,7 +504,9 @@ async def serve(settings: Settings, reload_settings: Callable[[], Settings]) -> 
     for number in (signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
     loop.add_signal_handler(signal.SIGHUP, lambda: server.reload())  # also while the data is read
-    server: StoreServer = StoreServer(settings, open_directory(settings), reload_settings)
+    with FLAGS.errors():
+        storage = open_directory(settings)
+    server: StoreServer = StoreServer(settings, storage, reload_settings)
     if PARTITION_SIGNALS in os.environ:
         loop.add_signal_handler(signal.SIGUSR1, server.cut_off, True)
         loop.add_signal_handler(signal.SIGUSR2, server.cut_off, False)

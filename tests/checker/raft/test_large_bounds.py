@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from impl.consensus.config.memory_budget import available_memory
+from impl.store.config.memory_budget import available_memory
 from model_check.cli.command_line import main
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.bounds.sizes import MEASURED, estimated_states

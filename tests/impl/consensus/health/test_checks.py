@@ -19,6 +19,7 @@ from impl.consensus.health_conditions import Problem
 from impl.consensus.membership.address_book import MemberAddresses, was_removed
 from impl.consensus.transport.peers import PeerHealth
 from impl.consensus.transport.wire import Health
+from impl.store.config.spelling import FLAGS
 from spec.properties.history_variables import initial_server
 from spec.recovery.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Leader, ServerId
@@ -59,6 +60,7 @@ def member(
             introductions={},
             predecessor_witness=lambda: None,
         ),
+        spelling=FLAGS,
         settings=SimpleNamespace(member=ONE, data_dir=Path("d"), election_timeout_min=0.15),
     )
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import os
 import random
@@ -17,7 +18,7 @@ from uuid import uuid4
 
 import pytest
 
-from checked_raft import ConfigError, Replicated, command, now
+from checked_raft import ConfigError, Replicated, StorageError, command, now
 from checked_raft.testing import Simulation
 from tests.impl.embedding.sample_objects import Order, OutOfStock, Shop
 
@@ -68,7 +69,9 @@ def test_a_command_cannot_be_async():
 @pytest.mark.parametrize(
     ("options", "text"),
     [
-        ({"listen_http": "127.0.0.1:2"}, "listen_http is a setting of the server"),
+        ({"listen_http": "127.0.0.1:2"}, "an embedded member has no setting 'listen_http'"),
+        ({"maxmemory": "1G"}, "an embedded member has no setting 'maxmemory'"),
+        ({"data_dir": None}, "data_dir is missing"),
         ({"request_timout": 2}, "did you mean request_timeout"),
         ({"member": 2}, "member 2 is not among members"),
         ({"members": {1: "10.0.0.1:1"}}, "give peer_cert, .* or insecure_peers=True"),
@@ -81,6 +84,31 @@ def test_a_command_cannot_be_async():
 def test_a_wrong_setting_is_refused(options, text):
     with pytest.raises(ConfigError, match=text):
         Replicated(Shop, **PLACE | options)
+
+
+@pytest.mark.parametrize("name", ["certs/peer-cert.pem", "--join", "data-dir (flag)"])
+def test_an_error_repeats_the_users_text_unchanged(name, tmp_path):
+    path = tmp_path / name
+    with pytest.raises(ConfigError) as raised:
+        Replicated(Shop, **PLACE, peer_cert=path, peer_key=path, peer_cacert=path)
+    assert str(raised.value) == f"peer_cert: there is no file {path}"
+    with pytest.raises(ConfigError) as raised:
+        Replicated(Shop, **PLACE, election_timeout_min=name)
+    assert str(raised.value).startswith(f"election_timeout_min: {name!r} is not a duration")
+
+
+def test_the_directory_of_another_member_is_named_as_given(tmp_path):
+    async def start(member):
+        members = {member: "127.0.0.1:0"}
+        async with Replicated(Shop, member=member, members=members, data_dir=directory):
+            pass
+
+    directory = tmp_path / "data-dir"
+    asyncio.run(start(1))
+    with pytest.raises(StorageError) as raised:
+        asyncio.run(start(2))
+    assert str(raised.value).startswith(f"{directory}/")
+    assert str(raised.value).endswith('give cluster="raft", member=1')
 
 
 SERIAL = count()

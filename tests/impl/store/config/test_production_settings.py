@@ -10,8 +10,8 @@ import redis
 from click.testing import CliRunner
 
 from impl.__main__ import main
-from impl.consensus.config.memory_budget import Shares
 from impl.store.config.dev_certificates import make_development_certificates
+from impl.store.config.memory_budget import Shares
 from tests.support.processes import PATIENCE_S, Nodes
 
 
@@ -51,7 +51,7 @@ def test_a_budget_that_follows_the_advice_is_accepted(flags: str) -> None:
 
 
 def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monkeypatch) -> None:
-    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 128 << 20)
+    monkeypatch.setattr("impl.store.config.settings.available_memory", lambda: 128 << 20)
     done = check()
     assert (done.exit_code, "may need more than its 128M" in done.stderr) == (0, True)
     assert Shares.of(128 << 20).keys == 8 << 20
@@ -60,7 +60,7 @@ def test_a_small_container_gets_a_warning_and_the_quota_of_earlier_releases(monk
 
 
 def test_detected_memory_lowers_no_default_and_a_warning_suggests_a_budget(monkeypatch) -> None:
-    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 256 << 20)
+    monkeypatch.setattr("impl.store.config.settings.available_memory", lambda: 256 << 20)
     done = check()
     assert (done.exit_code, "set memory-budget to 256M" in done.stderr) == (0, True)
     assert "max-clients = 10000 " in done.stdout
@@ -69,7 +69,7 @@ def test_detected_memory_lowers_no_default_and_a_warning_suggests_a_budget(monke
 
 
 def test_only_a_given_budget_lowers_the_quota_for_large_values(monkeypatch) -> None:
-    monkeypatch.setattr("impl.consensus.config.settings.available_memory", lambda: 512 << 20)
+    monkeypatch.setattr("impl.store.config.settings.available_memory", lambda: 512 << 20)
     warning = check().stderr
     assert "with maxmemory 96M" in warning
     assert "lower maxmemory to 72M" in warning

@@ -12,8 +12,9 @@ from dataclasses import MISSING, fields, replace
 import pytest
 from prometheus_client.core import Metric
 
-from impl.consensus.config.settings import Settings, show
 from impl.consensus.health_conditions import KINDS
+from impl.store.config.settings import StoreSettings
+from impl.store.config.sources import show
 from impl.store.monitoring.metrics import Metrics
 from tests.impl.store.monitoring.test_metrics import FULL, STATUS, FakeNode
 from tests.support.doc_runner import ROOT, check_generated
@@ -87,7 +88,7 @@ def test_alerts_use_existing_metrics() -> None:
 def test_the_reference_page_is_up_to_date(pytestconfig: pytest.Config) -> None:
     settings = (
         (f"`{f.name.replace('_', '-')}`", default_of(f.default), f.metadata["help"])
-        for f in fields(Settings)
+        for f in fields(StoreSettings)
     )
     problems = ((f"`{name}`", kind.meaning, kind.ready) for name, kind in KINDS.items())
     metrics = (

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.config.settings import ResolvedSettings, configure, read_password
 from impl.consensus.member import check_first_members, first_members
 from impl.consensus.storage.journal import PersistentState
+from impl.store.config.sources import ResolvedSettings, configure
+from impl.store.config.text_files import read_password
 from impl.store.server.server import listening
 from spec.state import Configuration, ServerId, Term
 

@@ -8,9 +8,7 @@ import tracemalloc
 import pytest
 
 from impl.client import Client
-from impl.consensus.config.address import ConfigError
-from impl.consensus.config.memory_budget import Shares, available_memory
-from impl.consensus.config.settings import flags_from_keywords
+from impl.store.config.memory_budget import Shares, available_memory
 from impl.testing import agree, check_replicas
 from tests.impl.consensus.clock.test_clock_faults import pipeline
 
@@ -226,11 +224,6 @@ def test_config_set_rejects_unsupported_values(run_scenario) -> None:
         assert await node.ask("CONFIG", "SET", "maxmemory-policy", "noeviction") == b"OK"
 
     run_scenario(scenario, 1)
-
-
-def test_an_embedded_member_refuses_a_quota() -> None:
-    with pytest.raises(ConfigError, match="only on the key-value server"):
-        flags_from_keywords({"maxmemory": "1G"}, is_strict=True)
 
 
 @pytest.mark.parametrize(
