@@ -13,11 +13,11 @@ class Problem:
     """A condition that keeps a node from working as it should."""
 
     kind: str
-    """A key of ``KINDS``, such as ``disk-full``: the label of the metric ``raft_problem``."""
+    """A key of ``KINDS``, such as ``disk-full``, or a kind that the front end adds."""
     text: str
     """The cause and the remedy, in one line."""
     is_ready: bool = True
-    """Whether the node can still serve clients. If not, ``/readyz`` returns 503."""
+    """Whether the node can still serve clients."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +98,6 @@ KINDS = {
         "A read has waited more than 2 s: the node is catching up or applying its log.",
         ready="no",
     ),
-    "max-clients": Kind(
-        "The client limit is reached. The message says where most connect from; use `CLIENT LIST`"
-        " and `CLIENT KILL` to disconnect some. Those, `INFO`, `raftctl status` and backups work "
-        "beyond the limit; any other command ends such a connection.",
-        ready="no",
-    ),
     "removed": Kind(
         "The node was removed from the cluster but is still running.",
         ready="no",
@@ -118,20 +112,6 @@ KINDS = {
         "lifetime. Existing connections stay open.",
         ready="yes, until clients cannot connect",
     ),
-    "settings": Kind(
-        "A file was unusable at the last reload. The node keeps the previous version, until "
-        "it restarts.",
-        ready="yes",
-    ),
-    "open-access": Kind(
-        "Clients on other machines need neither a password nor a certificate. If that is intended,"
-        " set `insecure-clients`.",
-        ready="yes",
-    ),
-    "memory": Kind(
-        "The data exceeds 80 % of `maxmemory`. Above 100 %, commands that add data get `OOM`.",
-        ready="yes",
-    ),
     "clock": Kind(
         "The node's wall clock is more than a second off the cluster's, or its monotonic clock "
         "drifts by more than 1 %. TTLs stay correct.",
@@ -143,7 +123,7 @@ KINDS = {
         ready="yes",
     ),
 }
-"""The kinds of problems that a node reports. Operators depend on these names."""
+"""The kinds of problems that any member reports. Operators depend on these names."""
 
 
 def printable(text: str) -> str:

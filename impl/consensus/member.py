@@ -147,6 +147,7 @@ class Member:
         self.node.explain = self.health.refusal
         self.admission.is_ready = lambda: self.health.was_ready
         self.reconciler = Reconciler(self.node, self.admission, self._book, dict(settings.members))
+        self.started_at = clock.now()
         self._saving = 0
         """The number of pending writes of the address book."""
         self._tasks: list[asyncio.Task[None]] = []

@@ -12,12 +12,12 @@ stepped, which is the only sign of a suspension.
 **It restarts when all nodes were down.** If no node knows the time, the new leader takes the median
 of the wall clocks: the downtime counts, and one wrong clock of three decides nothing.
 
-**A single member follows its wall clock forward**, as Redis does: it has no second opinion. Several
-members only report such a step, since following a wrong one would end all locks early.
+**A single member follows its wall clock forward**: it has no second opinion. Several members
+only report such a step, since following a wrong one would end all locks early.
 
 **It is set back by a skew.** The log's time never decreases. If it is ahead of a quorum's wall
-clocks, the store records the difference (``impl.store.server.clock_correction``). ``EXAT``,
-``PXAT``, ``EXPIREAT``, ``EXPIRETIME`` and ``TIME`` all refer to the cluster clock minus this skew.
+clocks, a state machine may record the difference. Times that clients give or read as Unix times
+then refer to the cluster clock minus this skew.
 """
 
 from __future__ import annotations
@@ -312,8 +312,8 @@ class ClusterClock:
                 "snapshot and restore it"
             )
             text = (
-                f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: TIME, "
-                f"EXPIREAT and EXAT differ by that; {remedy}"
+                f"the cluster's clock is {_describe_offset(-majority)} most nodes' clocks: the "
+                f"Unix times that clients give and read differ by that; {remedy}"
             )
         elif abs(own) > TOLERATED_MS:
             text = (

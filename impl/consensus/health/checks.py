@@ -21,9 +21,6 @@ from impl.consensus.transport.links import ONE_WAY
 from spec.quorum import members
 from spec.recovery.identity import numbers_in
 
-NEARLY_FULL = 0.8
-"""The fraction of ``maxmemory`` above which a node warns."""
-
 
 def check_data(member: Monitored) -> Iterator[Problem]:
     """Report disk problems, data loss, and nodes that belong to no cluster or to another one."""
@@ -147,18 +144,6 @@ def check_links(member: Monitored) -> Iterator[Problem]:
         yield Problem(kind="slow-link", text=text)
 
 
-def check_memory(used_bytes: int, quota: int) -> Iterator[Problem]:
-    """Warn before the quota is reached. The node stays ready, since reads and deletions work."""
-    if 0 < NEARLY_FULL * quota < used_bytes:
-        state = "are" if used_bytes > quota else "will soon be"
-        share = f"{NEARLY_FULL:.0%} of " * (used_bytes <= quota)
-        text = (
-            f"the data exceeds {share}maxmemory ({quota / 2**20:.0f} MB), and commands that "
-            f"add data {state} refused: delete keys, or raise maxmemory on all nodes"
-        )
-        yield Problem(kind="memory", text=text)
-
-
 def check_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator[Problem]:
     """Report expiring certificates. Open connections outlive them, which would hide the expiry."""
     now = datetime.fromtimestamp(wall_ms / 1000, UTC)
@@ -167,14 +152,3 @@ def check_certificates(validities: Iterable[Validity], wall_ms: int) -> Iterator
             text = f"{validity.description} is valid until {validity.not_after:%Y-%m-%d %H:%M} UTC"
             is_ready = now <= validity.not_after or not validity.is_needed_by_clients
             yield Problem(kind="certificate", text=f"{text}: replace it", is_ready=is_ready)
-
-
-def check_clients(usage: tuple[int, str, int] | None, max_clients: int) -> Iterator[Problem]:
-    """Report a health problem if the node is at its limit of client connections."""
-    if usage is not None:
-        count, host, theirs = usage
-        is_limited = count < max_clients
-        remedy = "raise the limit on open files (ulimit -n)" if is_limited else "raise max-clients"
-        text = f"the node has {count} clients ({theirs} from {host}) and accepts no more"
-        text = f"{text}: close some connections, or {remedy}"
-        yield Problem(kind="max-clients", text=text, is_ready=False)

@@ -1,8 +1,8 @@
 """The one list of a node's health conditions.
 
-``/readyz``, the errors that clients get, ``status``, INFO, Sentinel's answers, the metrics and the
-log all read ``Monitor.problems``. To add a condition, yield a ``Problem`` from a function in
-``checks``, or append a source to ``Monitor.sources`` if only the server process has it.
+Readiness, the errors that clients get, the status and the log all read ``Monitor.problems``. To add
+a condition, yield a ``Problem`` from a function in ``checks``, or append a source to
+``Monitor.sources`` if only one front end has it.
 """
 
 from __future__ import annotations

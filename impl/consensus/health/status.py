@@ -1,13 +1,10 @@
-"""The state of a node, for the command line, the HTTP port and the metrics."""
+"""The status of a member. A front end may add fields of its own in a subclass."""
 
 from __future__ import annotations
 
 import importlib.metadata
-import resource
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 
 from impl.consensus.health_conditions import Problem
 from spec.state import Index, ServerId, Term
@@ -20,15 +17,6 @@ def version() -> str:
         return importlib.metadata.version("checked-raft")
     except importlib.metadata.PackageNotFoundError:
         return "not installed"
-
-
-def resident_bytes() -> int:
-    """Return the resident memory of this process, or its peak where only that is available."""
-    try:
-        pages = int(Path("/proc/self/statm").read_bytes().split()[1])
-    except OSError:
-        return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    return pages * resource.getpagesize()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,9 +42,9 @@ class PeerStatus:
     """The negotiated protocol version; see ``impl.consensus.transport.handshake``."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Status:
-    """The status of a node at one point in time."""
+    """The status of a member at one point in time."""
 
     member: ServerId
     cluster: str
@@ -79,15 +67,6 @@ class Status:
     log_bytes: int
     """Size of the journal's files."""
     snapshot_bytes: int = 0
-    keys: int = 0
-    data_bytes: int = 0
-    """The bytes that count against ``maxmemory``. A ``maxmemory`` of 0 means no limit."""
-    maxmemory: int = 0
-    certificates: Mapping[str, float] = field(default_factory=dict)
-    """The expiry of each certificate, CA and revocation list, in Unix seconds."""
-    clients: int
-    open_access: bool = False
-    """Whether clients on other machines need neither a password nor a certificate."""
     queued: int
     """The number of client commands awaiting a reply."""
     quorum_contact_s: float | None

@@ -32,9 +32,10 @@ from prometheus_client.core import GaugeMetricFamily as Gauge
 from prometheus_client.registry import Collector
 
 from impl.consensus.config.address import Address
-from impl.consensus.health.status import PeerStatus, Status
+from impl.consensus.health.status import PeerStatus
 from impl.consensus.health_conditions import printable
 from impl.store.monitoring.readiness import why_not_ready
+from impl.store.monitoring.status import StoreStatus
 from spec.state import ServerId, Term
 
 PAGE = Path(__file__).with_name("page.html")
@@ -51,11 +52,11 @@ IDLE_S = 75.0
 class Observed(Protocol):
     """A node that reports its status."""
 
-    def status(self) -> Status: ...
+    def status(self) -> StoreStatus: ...
 
 
 class Metrics(Collector):
-    """The Prometheus metrics. Events are counted here; all else is read from ``Status``."""
+    """The Prometheus metrics. Events are counted here; all else is read from ``StoreStatus``."""
 
     def __init__(self) -> None:
         self.registry = CollectorRegistry()

@@ -26,7 +26,6 @@ import msgspec
 
 from impl.consensus.backup.snapshot_download import Exports
 from impl.consensus.config.address import ConfigError, parse_member, whole
-from impl.consensus.health.status import Status
 from impl.consensus.member import Member
 from impl.consensus.membership import recovery_commands
 from impl.consensus.membership.address_book import (
@@ -45,6 +44,7 @@ from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.requests.pending import Done, Outcome, outcome_of
 from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.storage.files import StorageError
+from impl.store.monitoring.status import StoreStatus
 from impl.store.redis.replies import encode
 from impl.store.redis.replies import error as error_reply
 from spec.log import base_index, entry_at, last_index
@@ -71,7 +71,7 @@ class Administration:
     member: Member
     machine: WithAddresses
     own: Callable[[], MemberAddresses]
-    status: Callable[[], Status]
+    status: Callable[[], StoreStatus]
     exports: Exports
 
     def __post_init__(self) -> None:

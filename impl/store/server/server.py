@@ -26,16 +26,14 @@ from impl.consensus.backup.snapshot_download import Exports
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.config import tls
 from impl.consensus.config.address import Address, ConfigError
-from impl.consensus.health.checks import check_certificates, check_clients, check_memory
-from impl.consensus.health.status import PeerStatus, Status, resident_bytes, version
+from impl.consensus.health.checks import check_certificates
+from impl.consensus.health.status_report import status_of
 from impl.consensus.health_conditions import Problem, printable
 from impl.consensus.member import Member, open_directory
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses, was_removed
-from impl.consensus.membership.invitation import show_cluster
 from impl.consensus.membership.reachability import reaches_quorum
 from impl.consensus.node.node import Observer, Probes
 from impl.consensus.node.requests.pending import NotDone, outcome_of
-from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import SqliteStorage
 from impl.store.config.mistakes import open_access
 from impl.store.config.settings import StoreSettings, tls_for_clients
@@ -43,8 +41,10 @@ from impl.store.config.spelling import FLAGS, Flags
 from impl.store.config.text_files import password_defect, read_password
 from impl.store.data.operations import newest_version
 from impl.store.data.store import KeyValueStore
+from impl.store.monitoring.conditions import check_clients, check_memory
 from impl.store.monitoring.logging_setup import set_level
 from impl.store.monitoring.metrics import Metrics, application, serve_http
+from impl.store.monitoring.status import StoreStatus, resident_bytes
 from impl.store.redis.clients.auth import VERSION
 from impl.store.redis.clients.sentinel import Members, Sentinel
 from impl.store.redis.network.listener import ClientListener
@@ -54,11 +54,9 @@ from impl.store.redis.watching.change_stream import Watchers
 from impl.store.server.clock_correction import correct_clock, share_skew
 from impl.store.server.limits import ServerLimits
 from impl.store.server.raft_commands import Administration
-from spec.log import base_index, last_index
-from spec.quorum import members
-from spec.recovery.identity import member_numbers, member_of, numbers_in
-from spec.recovery.replacement import is_voter
-from spec.state import Leader, ServerId
+from spec.log import last_index
+from spec.recovery.identity import numbers_in
+from spec.state import ServerId
 
 log = logging.getLogger("impl.admin.server")
 CERTIFICATES_S = 1.0
@@ -119,7 +117,6 @@ class StoreServer:
         )
         self.node, self.peers = member.node, member.peers
         share_skew(self.node, store)
-        self._started_at = self.node.clock.now()
         self.peers.on_refused = self.metrics.count_refused
         self.health = member.health
         self.health.sources.append(self._problems)
@@ -324,32 +321,11 @@ class StoreServer:
             log.critical("%s", reason)
             self._failure.set_result(reason)
 
-    def status(self) -> Status:
-        node, server = self.node, self.node.server
-        joining = self.member.reconciler.joining if node.leads else frozenset()
-        everyone = numbers_in(server.configuration)
-        identity, problems = self.member.admission.identity, self.health.problems()
-        unready = "; ".join(problem.text for problem in problems if not problem.is_ready)
+    def status(self) -> StoreStatus:
+        """Return the member's status, with that of the store and the client port."""
         validities = sorted(self._validities, key=lambda validity: validity.not_after)
-        return Status(
-            member=self._settings.member,
-            cluster=self._settings.cluster,
-            version=version(),
-            uptime_s=self.node.clock.now() - self._started_at,
-            role=type(server.role).__name__.lower(),
-            term=server.current_term,
-            leader=node.leader,
-            members=everyone,
-            joint=server.configuration.new is not None,
-            learners=tuple(sorted(member_numbers(joining) - set(everyone))),
-            commit_index=server.commit_index,
-            applied_index=node.applied_index,
-            last_index=last_index(server.log),
-            snapshot_index=base_index(server.log),
-            log_bytes=self.member.storage.journal_bytes,
-            snapshot_bytes=Reference.of(server.log.snapshot.data).size
-            if server.log.snapshot
-            else 0,
+        return StoreStatus(
+            **vars(status_of(self.member, self.machine.book)),
             keys=self.machine.key_count,
             data_bytes=self._store.used_bytes,
             maxmemory=self._store.quota,
@@ -359,53 +335,6 @@ class StoreServer:
             },
             clients=len(self.listener.clients),
             open_access=bool(open_access(self._settings)),
-            queued=node.queued,
-            quorum_contact_s=self.health.quorum_contact_s(),
-            clock_ahead_s=None if node.time.ahead_ms is None else node.time.ahead_ms / 1000,
-            voter=node.fence is None and is_voter(server),
-            cluster_id=show_cluster(identity.cluster),
-            server_id=f"{identity.server_id:x}" if identity.server_id else "",
-            stopped=unready if self.health.is_stopped else "",
-            problems=problems,
-            peers=tuple(
-                self._peer_status(peer, address)
-                for peer, address in self.peers.addresses.items()
-                if self._is_listed(peer)
-            ),
-        )
-
-    def _is_listed(self, peer: ServerId) -> bool:
-        """Return whether the status lists a peer, which it does unless the peer was removed.
-
-        A member that was removed before it ever ran is known only from the settings. While there is
-        no leader it is listed, since the same holds for one that this node's log does not have yet.
-        """
-        server, book = self.node.server, self.machine.book
-        is_known = peer in book or peer in numbers_in(server.configuration)
-        if not is_known and self.node.leader is not None and peer in self.peers.failures():
-            return False
-        return not was_removed(server, book, peer)
-
-    def _peer_status(self, peer: ServerId, address: Address) -> PeerStatus:
-        server = self.node.server
-        match_index = server.role.match_index if isinstance(server.role, Leader) else {}
-        known = [i for i in members(server.configuration) if member_of(i) == peer]
-        server_id = self.member.admission.server_at(peer) or next(iter(known), peer)
-        problem = self.peers.failures().get(peer, "")
-        heard = self.peers.heard.get(peer)
-        return PeerStatus(
-            member=peer,
-            address=str(address),
-            connected=not problem,
-            problem=problem,
-            match_index=match_index.get(server_id),
-            lag=last_index(server.log) - match_index[server_id]
-            if server_id in match_index
-            else None,
-            heard_s=self.peers.heard_s().get(peer),
-            problems=heard.health.problems if heard else (),
-            round_trip_s=heard.round_trip_s if heard else None,
-            speaks=self.peers.versions().get(peer),
         )
 
     def _client_addresses(self) -> Members:
@@ -447,7 +376,7 @@ class StoreServer:
                 "process_id": os.getpid(),
                 "run_id": _RUN,
                 "tcp_port": self._settings.listen_clients.port,
-                "uptime_in_seconds": int(self.node.clock.now() - self._started_at),
+                "uptime_in_seconds": int(self.node.clock.now() - self.member.started_at),
             },
             "Clients": {
                 "connected_clients": len(self.listener.clients),

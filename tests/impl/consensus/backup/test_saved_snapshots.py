@@ -27,7 +27,6 @@ from impl.consensus.backup.saved_snapshots import SnapshotMetadata, head, new_fi
 from impl.consensus.backup.snapshot_download import PIECE_BYTES, Exports, describe
 from impl.consensus.clock.local import LoopClock
 from impl.consensus.config.address import Address
-from impl.consensus.health.status import Status
 from impl.consensus.membership.address_book import MemberAddresses, WithAddresses
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.node.snapshots.compaction import Compaction, CompactionLimits
@@ -37,6 +36,7 @@ from impl.consensus.storage.storage import open_storage
 from impl.consensus.storage.writer_threads import SnapshotThread
 from impl.machine import Failure, StateMachine
 from impl.store.data.store import KeyValueStore
+from impl.store.monitoring.status import StoreStatus
 from impl.store.server.offline_backup import read_state, restore
 from impl.store.server.raft_commands import Administration
 from spec._util.persistent_sequence import Entries
@@ -530,7 +530,7 @@ def test_a_just_started_node_does_not_export_a_partial_state(tmp_path: Path) -> 
         member=SimpleNamespace(node=node, peers=None),
         machine=state_of({}),
         own=lambda: MemberAddresses(MEMBERS[ONE]),
-        status=cast(Callable[[], Status], None),
+        status=cast(Callable[[], StoreStatus], None),
         exports=exports,
     )
 

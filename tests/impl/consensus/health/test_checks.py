@@ -14,12 +14,13 @@ import pytest
 
 from impl.consensus.clock.local import Timing
 from impl.consensus.config.tls import Validity
-from impl.consensus.health.checks import check_certificates, check_clients, check_data, check_links
+from impl.consensus.health.checks import check_certificates, check_data, check_links
 from impl.consensus.health_conditions import Problem
 from impl.consensus.membership.address_book import MemberAddresses, was_removed
 from impl.consensus.transport.peers import PeerHealth
 from impl.consensus.transport.wire import Health
 from impl.store.config.spelling import FLAGS
+from impl.store.monitoring.conditions import check_clients
 from spec.properties.history_variables import initial_server
 from spec.recovery.identity import Identity, Introduction
 from spec.state import Configuration, Follower, Leader, ServerId

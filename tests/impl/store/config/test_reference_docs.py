@@ -12,9 +12,9 @@ from dataclasses import MISSING, fields, replace
 import pytest
 from prometheus_client.core import Metric
 
-from impl.consensus.health_conditions import KINDS
 from impl.store.config.settings import StoreSettings
 from impl.store.config.sources import show
+from impl.store.monitoring.conditions import STORE_KINDS
 from impl.store.monitoring.metrics import Metrics
 from tests.impl.store.monitoring.test_metrics import FULL, STATUS, FakeNode
 from tests.support.doc_runner import ROOT, check_generated
@@ -77,7 +77,7 @@ def families() -> dict[str, Metric]:
 def test_every_reported_kind_of_problem_is_described() -> None:
     source = "\n".join(path.read_text("utf-8") for path in (ROOT / "impl").rglob("*.py"))
     reported = set(re.findall(r'Problem\(\s*kind="([a-z-]+)"', source))
-    assert reported - {"away"} == KINDS.keys(), "only the log reports a peer that is away"
+    assert reported - {"away"} == STORE_KINDS.keys(), "only the log reports a peer that is away"
 
 
 def test_alerts_use_existing_metrics() -> None:
@@ -90,7 +90,7 @@ def test_the_reference_page_is_up_to_date(pytestconfig: pytest.Config) -> None:
         (f"`{f.name.replace('_', '-')}`", default_of(f.default), f.metadata["help"])
         for f in fields(StoreSettings)
     )
-    problems = ((f"`{name}`", kind.meaning, kind.ready) for name, kind in KINDS.items())
+    problems = ((f"`{name}`", kind.meaning, kind.ready) for name, kind in STORE_KINDS.items())
     metrics = (
         (f"`{name}`", m.type, ", ".join(m.samples[0].labels.keys() - {"le"}), m.documentation)
         for name, m in sorted(families().items())

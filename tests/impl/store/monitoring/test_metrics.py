@@ -13,7 +13,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from impl.consensus.config.address import Address
-from impl.consensus.health.status import PeerStatus, Status
+from impl.consensus.health.status import PeerStatus
 from impl.consensus.health_conditions import Problem
 from impl.store.monitoring.metrics import (
     MAX_CONNECTIONS,
@@ -23,11 +23,12 @@ from impl.store.monitoring.metrics import (
     serve_http,
 )
 from impl.store.monitoring.readiness import why_not_ready
+from impl.store.monitoring.status import StoreStatus
 from spec.state import Index, ServerId, Term
 
 ANY_PORT = Address("127.0.0.1", 0)
 ONE, TWO = ServerId(1), ServerId(2)
-STATUS = Status(
+STATUS = StoreStatus(
     member=ONE,
     cluster="c",
     version="0",
@@ -56,9 +57,9 @@ SLOW = Problem(kind="clock", text="the clock is an hour ahead")
 class FakeNode:
     """A node that reports a given status."""
 
-    now: Status
+    now: StoreStatus
 
-    def status(self) -> Status:
+    def status(self) -> StoreStatus:
         return self.now
 
 
@@ -116,7 +117,7 @@ def test_a_node_that_is_cut_off_is_alive_but_not_ready() -> None:
         (replace(STATUS, problems=(SLOW,)), ""),
     ],
 )
-def test_the_reason_for_not_being_ready_is_reported(status: Status, reason: str) -> None:
+def test_the_reason_for_not_being_ready_is_reported(status: StoreStatus, reason: str) -> None:
     assert why_not_ready(status, 0.3, serial=False) == reason
 
 
