@@ -8,7 +8,7 @@ import os
 import random
 import time
 from collections import defaultdict, deque
-from dataclasses import dataclass, field, make_dataclass
+from dataclasses import dataclass, field, fields, make_dataclass
 from datetime import datetime
 from decimal import Decimal
 from http import HTTPStatus
@@ -20,6 +20,11 @@ import pytest
 
 from checked_raft import ConfigError, Replicated, StorageError, command, now
 from checked_raft.testing import Simulation
+from examples.replicated_counter import Counter
+from impl.consensus.config.settings import Settings
+from impl.embedding.options import Options
+from impl.replica import Replica
+from impl.store.config.settings import StoreSettings
 from tests.impl.embedding.sample_objects import Order, OutOfStock, Shop
 
 PLACE = {"member": 1, "members": {1: "127.0.0.1:1"}, "data_dir": "unused"}
@@ -30,8 +35,8 @@ def untyped(self, count): ...
 def variadic(self, *counts: int) -> None: ...
 
 
-def made(*fields, method=nothing, **more):
-    return make_dataclass("Made", fields, namespace={"change": command(method), **more})
+def made(*declared, method=nothing, **more):
+    return make_dataclass("Made", declared, namespace={"change": command(method), **more})
 
 
 @pytest.mark.parametrize(
@@ -84,6 +89,17 @@ def test_a_command_cannot_be_async():
 def test_a_wrong_setting_is_refused(options, text):
     with pytest.raises(ConfigError, match=text):
         Replicated(Shop, **PLACE | options)
+
+
+def test_the_options_are_the_settings_of_a_member_and_three_more():
+    named = {*Options.__annotations__, *PLACE} - {"max_bytes", "start_timeout", "skip_entries"}
+    assert named == {setting.name for setting in fields(Settings)}
+
+
+def test_a_replica_accepts_and_logs_each_setting_of_the_server(caplog):
+    names = {each.name for each in fields(StoreSettings)} - {each.name for each in fields(Settings)}
+    Replica(Counter(), **PLACE, **dict.fromkeys(names, "1"))
+    assert {message.split("'")[1] for message in caplog.messages} == names
 
 
 @pytest.mark.parametrize("name", ["certs/peer-cert.pem", "--join", "data-dir (flag)"])

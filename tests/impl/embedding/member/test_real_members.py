@@ -45,7 +45,7 @@ def place(tmp_path):
 def test_misuse_of_a_replica_raises_a_specific_error(place, caplog):
     async def run():
         replica = Replica(machine := Counter(), **place, listen_http="127.0.0.1:1")
-        assert "listen_http is a setting of the server" in caplog.text
+        assert "an embedded member has no setting 'listen_http'" in caplog.text
         with pytest.raises(RuntimeError, match="not started"):
             await replica.write(b"1")
         async with replica:
