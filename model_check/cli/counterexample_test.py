@@ -10,9 +10,10 @@ from contextlib import suppress
 
 from model_check.cli.common_flags import add_model_flags, add_refinement
 from model_check.cli.select_model import unreduced_model
+from model_check.diagnostics.usage import Parser
 from model_check.explorer.scenarios import BadScenario, Playback
 from model_check.explorer.trace_loading import scenario_of
-from model_check.raft.bounds.flags import Parser, add_bounds
+from model_check.raft.bounds.flags import add_bounds
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import title_of
 from model_check.runs.stepper import Stepper

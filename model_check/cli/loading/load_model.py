@@ -11,9 +11,10 @@ from typing import Any
 from model_check.cli.loading.model_imports import read
 from model_check.cli.loading.model_parameters import parse_value, split_settings
 from model_check.core.errors import FAULTS, in_one_line
+from model_check.diagnostics.usage import UsageError
 from model_check.diagnostics.validation import validate_model
 from model_check.model import AnyModel, Model
-from model_check.raft.bounds.flags import RAFT_FLAGS, UsageError
+from model_check.raft.bounds.flags import RAFT_FLAGS
 
 
 def user_model(options: argparse.Namespace) -> AnyModel:

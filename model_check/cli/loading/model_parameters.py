@@ -6,7 +6,7 @@ import ast
 from collections.abc import Sequence
 from typing import Any
 
-from model_check.raft.bounds.flags import UsageError
+from model_check.diagnostics.usage import UsageError
 
 WORDS = {"true": True, "false": False, "null": None}
 COLLECTIONS: dict[type, Any] = {

@@ -12,7 +12,7 @@ from pathlib import Path
 from textwrap import fill
 
 from model_check.cli.raft.advice import command
-from model_check.raft.bounds.flags import UsageError
+from model_check.diagnostics.usage import UsageError
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.mutants import every, find

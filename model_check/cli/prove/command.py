@@ -16,7 +16,7 @@ from model_check.cli.common_flags import require_writable, seconds
 from model_check.cli.prove.evaluate_lemmas import run_states
 from model_check.cli.report import StatusLine
 from model_check.cli.select_model import mutant_of
-from model_check.raft.bounds.flags import Parser, UsageError, integer, repeatable, switch
+from model_check.diagnostics.usage import Parser, UsageError, integer, repeatable, switch
 from model_check.raft.proof import counterexample, quorums, reductions, rounds
 from model_check.raft.proof.protocol import lemmas, membership, reads, snapshots
 from model_check.raft.proof.protocol.lemmas import Lemma

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from model_check.cli.prove import code as prove_code
 from model_check.cli.prove.theorem_report import Report, Verdict
-from model_check.raft.bounds.flags import UsageError
+from model_check.diagnostics.usage import UsageError
 from model_check.raft.proof.prover import Solver
 from model_check.raft.proof.symbolic.prove_refinement import Found, Subject
 from model_check.raft.proof.timing.catalog import LIMITS, SYMBOLS, THEOREMS, cases_of

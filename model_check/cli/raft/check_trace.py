@@ -9,7 +9,7 @@ from pathlib import Path
 
 from model_check.cli.common_flags import require_writable
 from model_check.cli.result_files import save_json
-from model_check.raft.bounds.flags import Parser, UsageError
+from model_check.diagnostics.usage import Parser, UsageError
 from model_check.raft.trace_checking.lines import STANDARD_INPUT, Reader, UnreadableTrace
 from model_check.raft.trace_checking.verdict import check_trace
 from model_check.reporting.limits import gc_disabled

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from model_check.checker import check
 from model_check.cli.report import SCHEMA_VERSION, scope_json, summary, to_json
+from model_check.diagnostics.usage import UsageError
 from model_check.model import Omission
-from model_check.raft.bounds.flags import UsageError
 from model_check.raft.lost_disk.model import OTHER_SCENARIOS, LostDiskModel
 from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
 from model_check.reporting.limits import Limits, gc_disabled

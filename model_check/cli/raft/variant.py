@@ -11,7 +11,8 @@ from model_check.cli.raft.advice import warn_of_size
 from model_check.cli.report import ProgressLine
 from model_check.cli.result_files import save_json, save_trace
 from model_check.cli.select_model import model_arguments, mutant_of, rules_of
-from model_check.raft.bounds.flags import LOST_DISK, RAFT_FLAGS, UsageError, as_text, merge_flags
+from model_check.diagnostics.usage import UsageError
+from model_check.raft.bounds.flags import LOST_DISK, RAFT_FLAGS, as_text, merge_flags
 from model_check.raft.variant.answer import Failure, Searched
 from model_check.raft.variant.climb import Climb
 from model_check.raft.variant.ladder import Need, Rung, ladder, rungs_of, without_repeats

@@ -35,7 +35,8 @@ import msgspec
 
 from model_check.core.errors import ModelError
 from model_check.core.properties import NO_EXCEPTION
-from model_check.raft.bounds.flags import UsageError, parse, parse_setup, scenarios_of
+from model_check.diagnostics.usage import UsageError
+from model_check.raft.bounds.flags import parse, parse_setup, scenarios_of
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.lost_disk import driver
 from model_check.raft.lost_disk.scenarios import Scenario

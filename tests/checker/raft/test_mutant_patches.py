@@ -16,8 +16,8 @@ import pytest
 import spec.raft
 from model_check.cli.command_line import main
 from model_check.core.properties import NO_EXCEPTION
+from model_check.diagnostics.usage import UsageError
 from model_check.raft import mutants
-from model_check.raft.bounds.flags import UsageError
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.model.raft_model import RaftModel
 from model_check.raft.model.servers import RULES
