@@ -3,7 +3,8 @@
 * ``command_line`` dispatches to a command, and ``common_flags`` has the flags that they share.
 * ``check`` explores a model exhaustively, with the flags of ``check_flags``. ``explore``,
   ``simulate`` and ``replay`` are the commands of these names.
-* ``select_model`` builds the model that the flags select.
+* ``select_model`` builds the model that the flags select. Its ``selection`` is the one hook
+  through which a command learns what is particular to Raft.
 * ``report`` formats a result, ``result_files`` writes it, and ``counterexample_test`` turns a
   counterexample into a test.
 

@@ -8,12 +8,11 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from model_check.cli.common_flags import add_model_flags, add_refinement
-from model_check.cli.select_model import unreduced_model
+from model_check.cli.common_flags import add_bounds, add_model_flags, add_refinement, parse
+from model_check.cli.select_model import for_single_runs
 from model_check.diagnostics.usage import Parser
 from model_check.explorer.scenarios import BadScenario, Playback
 from model_check.explorer.trace_loading import scenario_of
-from model_check.raft.bounds.flags import add_bounds
 from model_check.reporting.trace import Trace
 from model_check.reporting.trace_step import title_of
 from model_check.runs.stepper import Stepper
@@ -56,14 +55,19 @@ def rerun(flags: str, steps: Sequence[str]) -> frozenset[str]:
     ``flags`` describe the model as on the command line. The run is tried from each initial state,
     and ends before the first step that is no longer enabled.
     """
-    parser = Parser(add_help=False)
-    add_bounds(parser)
-    add_model_flags(parser)
-    add_refinement(parser)
-    options = parser.parse_args(shlex.split(flags))
-    model = unreduced_model(options)
+    model = for_single_runs(parse(_flags, shlex.split(flags))).model
     paths = [Stepper(model, initial) for initial in model.initial_states()]
     for playback in map(Playback, paths):
         with suppress(BadScenario):
             playback.read_all(scenario_of(steps, "the run").lines)
     return frozenset(name for path in paths for name in path.violations)
+
+
+def _flags(*, bounds: bool = True) -> Parser:
+    parser = Parser(add_help=False)
+    if bounds:
+        add_bounds(parser)
+    add_model_flags(parser)
+    add_refinement(parser)
+    parser.set_defaults(property=[])
+    return parser

@@ -18,7 +18,7 @@ from selenium.webdriver.support.ui import WebDriverWait
 
 from impl.store.cli.local_cluster import LocalCluster
 from impl.store.cli.local_cluster_page import LocalPage
-from model_check.cli.explore import begin_run
+from model_check.cli.raft.selection import begin_run
 from model_check.diagrams.trace_export import write
 from model_check.explorer.page_data import Explorer
 from model_check.explorer.scenarios import parse, play, scenarios

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shlex
 from http.client import HTTPConnection
 from threading import Thread
 from urllib.parse import urlencode
@@ -11,9 +10,10 @@ from urllib.parse import urlencode
 import pytest
 
 from model_check.cli.command_line import main
-from model_check.cli.explore import begin_run, explorer_of, flags
+from model_check.cli.common_flags import parse
+from model_check.cli.explore import explorer_of, flags
 from model_check.cli.loading.model_imports import is_edited
-from model_check.cli.select_model import model_arguments
+from model_check.cli.raft.selection import begin_run
 from model_check.core.errors import ModelError
 from model_check.explorer.page_data import Explorer, ReloadingExplorer
 from model_check.explorer.scenarios import Scenario
@@ -50,8 +50,7 @@ def run(server, **query):
 
 def opened(*arguments):
     """Return the explorer that the command would serve."""
-    options = flags().parse_args([*map(str, arguments)])
-    return explorer_of(options, shlex.join(model_arguments(map(str, arguments))))
+    return explorer_of(parse(flags, [*map(str, arguments)]))
 
 
 def test_a_leader_is_elected_in_three_steps(server):
@@ -159,7 +158,7 @@ def test_user_models_and_recorded_runs_can_be_continued(tmp_path, kind):
     """The built-in scenarios are not offered for a user's model or for recorded steps."""
     record_run(tmp_path)
     arguments = [str(tmp_path)] if kind == "records" else ["--model", "examples/paxos.py:Paxos"]
-    explorer = explorer_of(flags().parse_args(arguments), "")
+    explorer = explorer_of(flags().parse_args(arguments))
     assert not explorer.scenarios
     before = len(explorer.answer({})["steps"])
     for path in ("0", "0.0"):
@@ -173,7 +172,7 @@ def test_an_edited_model_is_loaded_again(tmp_path):
     rules = (ROOT / "examples" / "ring_election.py").read_text()
     file.write_text(rules)
     options = flags().parse_args(["--model", f"{file}:Ring"])
-    page = ReloadingExplorer(is_edited, lambda: explorer_of(options, ""))
+    page = ReloadingExplorer(is_edited, lambda: explorer_of(options))
     assert {choice["label"] for choice in page.answer({})["choices"]} == {"begin"}
     file.write_text(rules.replace('return ["begin"]', 'return ["start it"]'))
     assert {choice["label"] for choice in page.answer({})["choices"]} == {"start it"}

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from model_check import Model, Outcome
 from model_check.cli.command_line import main
-from model_check.cli.explore import begin_run
+from model_check.cli.raft.selection import begin_run
 from model_check.explorer.page_data import Explorer
 from model_check.explorer.scenarios import BadScenario, Playback, parse, play, scenarios
 from model_check.explorer.trace_loading import read

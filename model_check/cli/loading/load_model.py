@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import inspect
 from collections.abc import Sequence
 from types import ModuleType
@@ -14,26 +13,13 @@ from model_check.core.errors import FAULTS, in_one_line
 from model_check.diagnostics.usage import UsageError
 from model_check.diagnostics.validation import validate_model
 from model_check.model import AnyModel, Model
-from model_check.raft.bounds.flags import RAFT_FLAGS
-
-
-def user_model(options: argparse.Namespace) -> AnyModel:
-    """Load NAME from FILE.py: a model, or a class or function that returns one.
-
-    The name may be left out if the file has one model.
-    """
-    for name in (*RAFT_FLAGS, "mutant"):
-        if getattr(options, name) is not None:
-            raise UsageError(f"--{name.replace('_', '-')} applies only to Raft, not to --model")
-    if options.features:
-        raise UsageError("--with applies only to Raft, not to --model")
-    if options.refinement:
-        raise UsageError("--refinement applies only to Raft, not to --model")
-    return load_model(options.model, options.set)
 
 
 def load_model(location: str, settings: Sequence[str]) -> AnyModel:
-    """Load the model at ``FILE.py`` or ``FILE.py:NAME``, with these settings."""
+    """Load ``FILE.py:NAME`` with these settings: a model, or a class or function that returns one.
+
+    The name may be left out if the file has one model.
+    """
     path, colon, name = location.rpartition(":")
     if location.endswith(".py"):
         path, name = location, ""

@@ -14,8 +14,8 @@ from string import ascii_lowercase
 
 from model_check.cli.common_flags import require_writable, seconds
 from model_check.cli.prove.evaluate_lemmas import run_states
+from model_check.cli.raft.models import mutant_of
 from model_check.cli.report import StatusLine
-from model_check.cli.select_model import mutant_of
 from model_check.diagnostics.usage import Parser, UsageError, integer, repeatable, switch
 from model_check.raft.proof import counterexample, quorums, reductions, rounds
 from model_check.raft.proof.protocol import lemmas, membership, reads, snapshots

@@ -1,9 +1,11 @@
-"""The commands and reports that exist only for Raft.
+"""The commands and reports that exist only for Raft. A check of a user's model imports none.
 
+* ``models``                       the model that the flags describe
+* ``selection``                    how its check is presented
 * ``advice``                       what to run after a check
-* ``tier_report``                  the properties in a report, those of Figure 3 first
 * ``mutants``                      the table of mutants
 * ``lost_disk``                    all scenarios of ``--with lost-disk``
 * ``variant``, ``variant_report``  ``--variant``
+* ``replay``                       the steps that real nodes recorded
 * ``check_trace``                  a run of another implementation of Raft
 """

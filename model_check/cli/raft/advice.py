@@ -5,10 +5,10 @@ from __future__ import annotations
 import argparse
 import shlex
 import sys
-from collections.abc import Callable
 from textwrap import fill
 
-from model_check.cli.select_model import model_arguments, mutant_of
+from model_check.cli.raft.models import model_arguments, mutant_of
+from model_check.cli.selection import OnProgress
 from model_check.raft.bounds.setup import Setup
 from model_check.raft.bounds.sizes import (
     BYTES_PER_STATE,
@@ -17,7 +17,6 @@ from model_check.raft.bounds.sizes import (
     feasible_bounds,
 )
 from model_check.raft.model.property_tiers import TIERS
-from model_check.raft.model.raft_model import RaftModel
 from model_check.reporting.limits import Progress
 from model_check.reporting.memory import available_bytes
 from model_check.reporting.result import Result
@@ -30,7 +29,6 @@ MEANING = {
 }
 MANY_STATES = 4_000_000
 """A larger search takes minutes at least, and gets a warning even if it fits into memory."""
-Report = Callable[[Progress], None]
 
 
 def command(*arguments: str) -> str:
@@ -38,11 +36,10 @@ def command(*arguments: str) -> str:
     return f"  python -m model_check {shlex.join(arguments)}"
 
 
-def advice(result: Result, options: argparse.Namespace) -> str:
+def advice(result: Result, setup: Setup, options: argparse.Namespace) -> str:
     """Say what a result leaves open, and give the command that settles it."""
-    if not isinstance(result.model, RaftModel) or result.dead_end:
+    if result.dead_end:
         return ""
-    setup = result.model.setup
     if result.result == "stopped":
         is_plain = not (result.unconfirmed or options.mutant or options.after)
         return _smaller_bounds(setup, result.states) if is_plain else ""
@@ -94,7 +91,7 @@ def warn_of_size(setup: Setup) -> bool:
     return True
 
 
-def with_size_warning(setup: Setup, report: Report) -> Report:
+def with_size_warning(setup: Setup, report: OnProgress) -> OnProgress:
     """Warn of the size now, or else when the search has outgrown its estimate.
 
     The estimate knows nothing of extensions. Return ``report``, made to watch for that.

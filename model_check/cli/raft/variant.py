@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from model_check.cli.check_flags import flags, limits_of
 from model_check.cli.raft import variant_report
 from model_check.cli.raft.advice import warn_of_size
+from model_check.cli.raft.models import model_arguments, mutant_of, rules_of
 from model_check.cli.report import ProgressLine
 from model_check.cli.result_files import save_json, save_trace
-from model_check.cli.select_model import model_arguments, mutant_of, rules_of
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.bounds.flags import LOST_DISK, RAFT_FLAGS, as_text, merge_flags
 from model_check.raft.variant.answer import Failure, Searched

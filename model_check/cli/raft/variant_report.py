@@ -7,6 +7,7 @@ from dataclasses import replace
 from textwrap import fill
 
 from model_check.cli.raft.advice import command
+from model_check.cli.raft.selection import legend_of
 from model_check.cli.report import SCHEMA_VERSION, counterexample, scope_json
 from model_check.model import Omission
 from model_check.raft.bounds.flags import LOST_DISK, parse
@@ -67,7 +68,7 @@ def findings(answer: Answer, subject: Sequence[str]) -> list[str]:
         lines += ["These rules differ from Figure 2 and its extensions:", *differences, ""]
     if worst := answer.worst:
         caption = f"counterexample, with {worst.rung.flags}:"
-        lines += counterexample(worst.trace, caption)
+        lines += counterexample(worst.trace, caption, legend_of)
     if answer.result in ("unsafe", "interrupted"):
         return lines
     if answer.disjoint_quorums:

@@ -18,7 +18,7 @@ import pytest
 from model_check import rerun
 from model_check.cli import explore
 from model_check.cli.command_line import main
-from model_check.cli.select_model import raft_model
+from model_check.cli.raft.models import raft_model
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.bounds.setup import Membership, Snapshots

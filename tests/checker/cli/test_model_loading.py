@@ -105,7 +105,7 @@ def test_a_model_may_be_run_as_a_program(write, place, command, message):
 def test_the_explorer_reloads_an_edited_imported_file(write):
     write(inside="import rules")
     options = flags().parse_args(["--model", "town.py"])
-    page = ReloadingExplorer(is_edited, lambda: explorer_of(options, ""))
+    page = ReloadingExplorer(is_edited, lambda: explorer_of(options))
     assert len(page.answer({"path": "0"})["violated"]) == 1
     rules = Path("rules.py").read_text()
     Path("rules.py").write_text(rules.replace("not isinstance", "isinstance"))

@@ -1,0 +1,151 @@
+"""Build the model of Raft that the flags describe: bounds, features and a mutant."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from model_check.diagnostics.suggestions import choices_for
+from model_check.diagnostics.usage import Parser, UsageError
+from model_check.model import AnyStep, Property
+from model_check.raft.bounds.flags import add_bounds, merge_flags, scenarios_of, setup_of
+from model_check.raft.bounds.setup import Setup
+from model_check.raft.model.properties import of_steps
+from model_check.raft.model.property_tiers import TIERS, with_tiers_expanded
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.servers import RULES, Rules
+from spec.properties.base import Tier
+
+if TYPE_CHECKING:
+    from model_check.raft.lost_disk.model import LostDiskModel
+    from model_check.raft.mutants import Mutant
+
+
+def raft_parser() -> Parser:
+    """Return a parser of the flags that describe Raft: bounds, features and a mutant."""
+    parser = Parser(add_help=False)
+    add_bounds(parser)
+    parser.add_argument("--mutant")
+    parser.set_defaults(refinement=False, set=[], model=None, property=[])
+    return parser
+
+
+def model_arguments(given: Sequence[str]) -> list[str]:
+    """Return the arguments that ``raft_parser`` accepts, with their values."""
+    flags = {name: action for action in raft_parser()._actions for name in action.option_strings}
+    found, rest = list[str](), iter(given)
+    for argument in rest:
+        name, equals, _ = argument.partition("=")
+        if name in flags:
+            found.append(argument)
+            if not equals and flags[name].nargs != 0:
+                found.append(next(rest))
+    return found
+
+
+def mutant_of(options: argparse.Namespace) -> Mutant | None:
+    """Return the mutant that ``--mutant`` names, if any."""
+    if options.mutant is None:
+        return None
+    from model_check.raft.mutants import find  # loaded only when needed
+
+    mutant = find(options.mutant)
+    if mutant.not_in_spec:
+        raise UsageError(f"mutant {mutant.name} cannot be run: {mutant.not_in_spec}")
+    return mutant.at_its_harm() if getattr(options, "harm", False) else mutant
+
+
+def rules_of(options: argparse.Namespace, edits: str = "") -> tuple[Rules, str]:
+    """Return the rules to check, and how they were changed: by a mutant, or by these ``edits``."""
+    mutant = mutant_of(options)
+    if mutant is None:
+        return RULES, edits
+    from model_check.raft.mutants import load
+
+    return load(mutant), f"mutant {mutant.name}: {mutant.title}"
+
+
+def raft_model(
+    options: argparse.Namespace, *, reduced: bool, early_timeouts: bool, edits: str = ""
+) -> RaftModel:
+    """Build Raft from the flags. A mutant defaults to the smallest bounds that show it."""
+    if options.set:
+        raise UsageError("--set needs --model; configure Raft with flags such as --servers")
+    mutant = mutant_of(options)
+    setup = setup_of(merge_flags(mutant.flags, options) if mutant else options)
+    rules, bug = rules_of(options, edits)
+    return RaftModel(
+        setup if reduced else setup.unreduced(),
+        rules,
+        _refinement(setup) if options.refinement else (),
+        early_timeouts=early_timeouts and mutant is None,
+        stale_requests=early_timeouts and mutant is None,
+        bug=bug,
+    )
+
+
+def lost_disk_models(options: argparse.Namespace) -> list[LostDiskModel]:
+    """Return a model for each scenario that the flags or their mutant select, if any."""
+    mutant = mutant_of(options)
+    scenarios = scenarios_of(merge_flags(mutant.flags, options) if mutant else options)
+    if not scenarios:
+        return []
+    from model_check.raft.lost_disk.model import LostDiskModel
+
+    for flag in ("set", "refinement"):
+        if getattr(options, flag):
+            raise UsageError(f"--{flag} does not apply to lost-disk")
+    if mutant is None:
+        return [LostDiskModel(scenario) for scenario in scenarios]
+    if not mutant.scenario:
+        raise UsageError(f"mutant {mutant.name} does not apply to lost-disk")
+    from model_check.raft.mutants import load_lost_disk
+
+    bug = f"mutant {mutant.name}: {mutant.title}"
+    return [LostDiskModel(scenario, load_lost_disk(mutant), bug=bug) for scenario in scenarios]
+
+
+def selected(options: argparse.Namespace, model: RaftModel) -> list[str]:
+    """Return the property names that ``--property`` selects; ``safety`` etc. are expanded."""
+    if not options.property:
+        return []
+    available = [p.name for p in model.properties()] + [g.name for g in model.goals()]
+    for name in options.property:
+        if name in TIERS and name not in available:
+            raise UsageError(
+                f"the property {name} needs other features: see --with and --refinement"
+            )
+        if name not in (*available, *Tier):
+            raise UsageError(f"unknown property {name!r}: {choices_for(name, [*Tier, *available])}")
+    return with_tiers_expanded(options.property, available)
+
+
+def _refinement(setup: Setup) -> tuple[Property, ...]:
+    """Return the property that each server step refines the abstract protocol. Imports z3."""
+    if setup.leases:
+        raise UsageError(
+            "--refinement does not support leases: the abstract protocol has no clocks"
+        )
+    if setup.membership and setup.membership.one_server:
+        raise UsageError(
+            "--refinement does not support single-server changes, only joint consensus"
+        )
+    if setup.parallel_write:
+        raise UsageError(
+            "--refinement does not support parallel-write: abstract writes are durable at once"
+        )
+    from model_check.raft.proof.protocol.theory import theory_about
+    from model_check.raft.proof.refinement.abstraction import Abstraction
+    from model_check.raft.proof.refinement.concrete_steps import refinement_of
+
+    predicate = refinement_of(Abstraction(theory_about(setup).state))
+    return (
+        Property(
+            name="refinement",
+            over=(AnyStep(),),
+            predicate=of_steps(predicate),
+            title="Refinement",
+            sentence=" ".join((predicate.__doc__ or "").split()),
+        ),
+    )

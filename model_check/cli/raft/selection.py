@@ -1,0 +1,161 @@
+"""Select a model of Raft, and present its check: the bounds, and Figure 3 before all else."""
+
+from __future__ import annotations
+
+import argparse
+import re
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from model_check.cli.raft.advice import advice, with_size_warning
+from model_check.cli.raft.models import (
+    lost_disk_models,
+    model_arguments,
+    mutant_of,
+    raft_model,
+    raft_parser,
+    selected,
+)
+from model_check.cli.selection import NETWORK, OnProgress, Selection
+from model_check.core.invariants import Tally
+from model_check.diagnostics.usage import UsageError
+from model_check.raft.edits import changed_rules
+from model_check.raft.lost_disk.scenarios import COMMON_BOUNDS
+from model_check.raft.model.property_tiers import TIERS, is_switched_off
+from model_check.raft.model.raft_model import RaftModel
+from model_check.raft.model.value_formatting import LEGEND
+from model_check.reporting.result import Result
+from model_check.runs.stepper import Stepper
+from spec.invariants import FIGURE_3
+from spec.properties.base import Tier
+
+if TYPE_CHECKING:
+    from model_check.raft.lost_disk.model import LostDiskModel
+
+CRASHES = "servers crash and restart at any time, keeping what they persisted"
+GUARANTEES = [each.name for each in FIGURE_3]
+
+
+def for_search(options: argparse.Namespace) -> Selection:
+    """Select the model of an exhaustive search. A mutant supplies what the flags leave open."""
+    mutant = mutant_of(options)
+    only, scenario = (mutant.only, mutant.schedule) if mutant else ([], "")
+    flags = model_arguments(options.given)
+    if mutant and options.harm:
+        flags = [*mutant.explore.split(), *flags]
+    if models := lost_disk_models(options):
+        return LostDiskSelection(models[0], options.property or only, scenario, flags)
+    raft = raft_model(
+        options,
+        reduced=str(options.reduction) != "none",
+        early_timeouts=str(options.reduction) == "full",
+        edits=changed_rules(),
+    )
+    only = selected(options, raft) or only
+    if only:
+        raft = raft.without_shortcuts() or raft  # their side conditions may go unchecked
+    return RaftSelection(raft, only, scenario, flags)
+
+
+def for_single_runs(options: argparse.Namespace) -> Selection:
+    """Select the model without reductions, for runs that are taken step by step."""
+    if models := lost_disk_models(options):
+        if len(models) > 1:
+            raise UsageError("--with lost-disk needs a --scenario here")
+        return LostDiskSelection(models[0], options.property)
+    raft = raft_model(options, reduced=False, early_timeouts=False)
+    return RaftSelection(raft, selected(options, raft))
+
+
+def begin_run(setup: str) -> Stepper:
+    """Start a run of Raft from flags: bounds, features and a mutant, but no model file."""
+    try:
+        return Stepper(for_single_runs(raft_parser().parse_args(shlex.split(setup))).model)
+    except UsageError as error:
+        raise ValueError(error) from None
+
+
+@dataclass(frozen=True)
+class RaftSelection(Selection):
+    """Raft within bounds."""
+
+    model: RaftModel
+    is_brief = True
+
+    def header(self, options: argparse.Namespace) -> list[str]:
+        """Return the title and the bounds; with ``--details`` also what the bounds hide."""
+        setup, sentences = self.model.setup, self.model.sentences()
+        if not options.details:
+            bounds = f"servers {setup.servers}, terms (elections in a row) {setup.terms}"
+            bounds += f", entries in a log {setup.log_length}"
+            sentences = (bounds, *map(_without_what_it_hides, sentences[3:]))
+        return [self.model.name, *sentences, f"faults: {NETWORK}; {CRASHES}"]
+
+    def watching(self, on_progress: OnProgress) -> OnProgress:
+        return with_size_warning(self.model.setup, on_progress)
+
+    def groups(self, result: Result) -> Mapping[str, Sequence[Tally]]:
+        """Group the properties by tier. Omit those that hold for a disabled extension."""
+        found: dict[str, list[Tally]] = {tier: [] for tier in Tier}
+        for tally in result.properties:
+            name = tally.property.name
+            if not (tally.holds and is_switched_off(name, self.model.setup)):
+                found[TIERS.get(name, Tier.SUPPORTING)].append(tally)
+        return found
+
+    def overview(self, result: Result) -> list[str]:
+        """Return a line for each property of Figure 3, one for all others, and one for goals."""
+        if result.trace:
+            return []
+        tallies = [tally for some in self.groups(result).values() for tally in some]
+        lines = [
+            f"{t.property.title:22}{result.status() if t.applies() else 'never applied'}"
+            for t in tallies
+            if t.property.name in GUARANTEES
+        ]
+        causes = {one.subject: one.cause for one in result.scope.of_kind("property")}
+        lines += [
+            f"{p.title:22}NOT CHECKED ({causes[p.name]})" for p in FIGURE_3 if p.name in causes
+        ]
+        others = sum(t.applies() for t in tallies if t.property.name not in GUARANTEES)
+        if others > 1:  # one is that no step fails
+            lines.append(f"{f'{others} other properties':22}{result.status(plural=True)}")
+        possible = {goal.name for goal in result.goals if goal.holds and goal.applicable}
+        titles = [goal.title.lower() for goal in self.model.goals() if goal.name in possible]
+        if titles and result.is_exhausted:
+            lines.append(f"Progress stays possible: {', and '.join(titles)}.")
+        return lines
+
+    def advice(self, result: Result, options: argparse.Namespace) -> str:
+        return advice(result, self.model.setup, options)
+
+    def legend(self, trace: str) -> str:
+        return legend_of(trace)
+
+    def json_fields(self) -> dict[str, object]:
+        setup = self.model.setup
+        bounds = {name: getattr(setup, name) for name in ("servers", "terms", "log_length")}
+        return {"bounds": bounds, "profile": setup.profile}
+
+
+@dataclass(frozen=True)
+class LostDiskSelection(Selection):
+    """One scenario of ``--with lost-disk``."""
+
+    model: LostDiskModel
+
+    def header(self, options: argparse.Namespace) -> list[str]:
+        bounds = [*self.model.scenario.bounds(), *COMMON_BOUNDS]
+        shown = bounds if options.details else map(_without_what_it_hides, bounds)
+        return [self.model.name, *shown, f"faults: {NETWORK}"]
+
+
+def legend_of(trace: str) -> str:
+    """Explain only those notations of Raft that the text of a trace uses."""
+    return "; ".join(text for pattern, text in LEGEND.items() if re.search(pattern, trace))
+
+
+def _without_what_it_hides(bound: str) -> str:
+    return bound.partition("; hides")[0]
