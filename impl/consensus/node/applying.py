@@ -55,12 +55,19 @@ class Applier:
         self.index = Index(0)
         """The last entry that was applied."""
         self._stamp_ms = 0
+        """The latest time of an applied entry, for a machine that does not keep it."""
         self._is_due = False
+        """Whether a run is scheduled."""
         self.is_log_late = False
         """Whether something was due that the log had not reached, when reads were last answered."""
 
     def run_soon(self, is_writing: bool) -> None:
-        """Do the pending work now, or after the disk and the peers have been given theirs."""
+        """Apply entries and answer reads, now or in the next iteration of the event loop.
+
+        Applying blocks the loop. If this turn has left work with the disk, or with the peers that
+        confirm reads, the loop comes first, so that they can work in the meantime.
+        Otherwise nothing could overlap, and an iteration would only delay the clients.
+        """
         if self._is_due or not self._has_work():
             return
         if is_writing or self.reads.confirming:
@@ -81,9 +88,10 @@ class Applier:
             self.on_failure(f"entry {self.index + 1} cannot be applied ({cause})")
             return
         self.grace.applied_in(self.clock.now() - began_at)
+        # Only entries work off a backlog. If none is left to apply, the leader must add one.
         if backlog_of(self.machine) and self.index == last_index(self.core.server.log):
             self.ticks.append_if_due()
-        if self._has_work():
+        if self._has_work():  # one run is bounded, so that messages are handled in between
             self.schedule_turn()
 
     def _has_work(self) -> bool:
@@ -97,10 +105,16 @@ class Applier:
         return self._can_answer() or self._has_ticked()
 
     def _has_ticked(self) -> bool:
+        """Return whether the log's time has reached the oldest read that waits for a tick."""
         early = self.reads.awaiting_tick
         return bool(early) and not self._is_late(early[0][0])
 
     def _can_answer(self) -> bool:
+        """Return whether a read has its index applied, and the time is certain enough for it.
+
+        A wrong clock could hide a key that has not expired, or show one that has. So a quorum must
+        have confirmed the time recently, unless nothing in the state expires.
+        """
         if not self.reads.has_ready(self.index):
             return False
         is_timeless = self.time.is_known and self.machine.next_due() is None
@@ -115,7 +129,7 @@ class Applier:
 
     def run(self, server: Server) -> None:
         """Apply committed entries, then answer the reads that are ready."""
-        if self.is_restoring:
+        if self.is_restoring:  # a snapshot may have arrived since this run was scheduled
             return
         budget = self.commands_at_once
         while self.index < server.commit_index and budget > 0 and not self.is_paused:
@@ -131,7 +145,7 @@ class Applier:
                     early.append((now, read))
                 else:
                     self._answer(read)
-            if early and early[-1][0] == now:
+            if early and early[-1][0] == now:  # a read has just begun to wait
                 self.ticks.request()
 
     def _answer(self, read: PendingRead) -> None:

@@ -55,6 +55,7 @@ class FlowControl:
         self._flows: dict[ServerId, Flow] = {}
         self._awaiting_commit: set[ServerId] = set()
         self._may_be_late = True
+        """Whether the next steps must examine every flow, also one with nothing to send."""
         self._wanted: object = None
         self._peers: tuple[ServerId, ...] = ()
         """Cached ``peers(server)``, recomputed when ``_wanted`` changes."""
@@ -89,7 +90,7 @@ class FlowControl:
         """
         end = last_index(server.log)
         receivers: Container[ServerId] = role.next_index
-        if server.configuration_index <= server.commit_index:
+        if server.configuration_index <= server.commit_index:  # only then is a removal final
             if (wanted := (server.configuration, role.learners, role.target)) != self._wanted:
                 self._wanted, self._peers = wanted, peers(server)
             receivers = self._peers
@@ -111,6 +112,8 @@ class FlowControl:
                     yield self._next_entries(peer, flow, server.log, base, end)
                     if not (is_unsure or flow.in_flight_is_snapshot(base)):
                         flow.next_index = Index(flow.sent + 1)
+            # A commit needs a message of its own if a request at the peer waits for it, or if it
+            # is announced and the peer was sent that entry: it cannot commit one that it lacks.
             is_due = flow.sent_commit < server.commit_index and (
                 peer in self._awaiting_commit or flow.sent_commit < self.announced < flow.next_index
             )

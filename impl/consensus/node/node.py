@@ -132,6 +132,7 @@ class Node:
         """Returns the error for a request that cannot be served; see ``health.monitor``."""
 
         core = self._core = RaftCore(server, options, observe, self._execute, self._schedule_turn)
+        # The first ID is random, since a response to the previous process may still arrive.
         last_id = RequestId(
             client_id=ClientId(server.server_id), serial_number=random.getrandbits(60)
         )
@@ -336,7 +337,7 @@ class Node:
     # --- Beginning and end ------------------------------------------------------------------
 
     def prepare_with(self, preparer: Preparer) -> None:
-        """Have entries with conditional commands prepared; see ``node.preparation``."""
+        """Have entries with conditional commands prepared; see ``requests.preparation``."""
         self._proposer.preparation.preparer = preparer
 
     def start(self) -> None:
@@ -458,7 +459,7 @@ class Node:
         self._receiver.on_raft_message(source, message)
 
     def _send(self, to: ServerId, message: NodeMessage) -> bool:
-        if isinstance(message, ForwardApplied):
+        if isinstance(message, ForwardApplied):  # the follower must apply that entry to reply
             self._replication.await_commit(to)
         self._schedule_turn()
         return self._network.send(to, message)
@@ -469,6 +470,7 @@ class Node:
         match effect:  # the most frequent cases first
             case Send():
                 if isinstance(effect.message, ReadIndexResponse):
+                    # The follower answers its reads only once it has applied up to that index.
                     self._replication.await_commit(effect.to)
                 self._persistence.send(effect)
             case HeardFromLeader():
@@ -496,7 +498,7 @@ class Node:
                 self._stop_leading()
             case RestoreStateMachine():
                 self._applying.restore(effect.snapshot)
-            case TransferStarted():
+            case TransferStarted():  # TimeoutNow is sent only to a target known to be up to date
                 self._replication.probe()
             case (
                 ClientRequestRefused()
@@ -542,7 +544,7 @@ class Node:
         self._reads.may_ask = True
         self._persistence.check_speed()
         self._check_removal()
-        self._fail_until(self.clock.now(), cache(self.explain))
+        self._fail_until(self.clock.now(), cache(self.explain))  # explains once, and only if needed
         self._succession.transfer_if_disk_unhealthy(self.disk_timeout_s)
         self.time.tick(self._core.server.configuration, self._core.leader_id)
         self._ticks.append_if_due()
@@ -551,7 +553,7 @@ class Node:
     def _check_removal(self) -> None:
         """Reject requests if this node was removed: it gets no entries, so they would hang."""
         if self._core.fence is not None:
-            return
+            return  # the refusal that the fence has set must stay
         if self.removed_by is None:
             self.refusal = None
         elif self.refusal is None:
@@ -570,7 +572,7 @@ class Node:
         if not self._turn_is_due or core.stopped is not None:
             return  # an earlier call has already run this turn
         try:
-            if core.leads:
+            if core.leads:  # its own disk counts towards a commit, so Raft must learn of it now
                 persistence.report_to(core)
             if reads.waiting or reads.confirming:
                 reads.confirm()
@@ -583,7 +585,8 @@ class Node:
             self._network.flush()
         finally:
             self._turn_is_due = False
-        # A follower's quick write comes before applying, since the leader waits for it.
+        # A follower's quick write comes before applying, since the leader waits for it. Confirmed
+        # reads do not wait for the disk.
         if core.leads or reads.confirmed or not persistence.ends_soon:
             self._applying.run_soon(persistence.is_writing)
 
@@ -591,7 +594,9 @@ class Node:
         self._turn_is_due = True  # the turn runs now, so none needs scheduling
         self._turn()
         if self._persistence.is_writing:
-            self._applying.run_soon(is_writing=True)  # after the turn has started the next write
+            # The turn has started the next write, and may have left applying until its end. A
+            # follower that always has a write running would then never apply anything.
+            self._applying.run_soon(is_writing=True)
 
 
 def _refusal(effects: Effects) -> str:

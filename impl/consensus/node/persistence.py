@@ -120,6 +120,7 @@ class Persistence:
 
     def send(self, effect: Send) -> None:
         """Send a message now, or when the writes that it must wait for are durable."""
+        # Writes become durable in order, so it is enough to wait for the last that matters.
         for number, write in reversed(self._pending):
             if relies_on(effect.message, write):
                 self._waiting.append((number, effect))

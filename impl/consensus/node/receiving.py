@@ -75,12 +75,13 @@ class Receiver:
 
     def _on_node_message(self, source: ServerId, message: NodeMessage) -> None:
         match message:
-            case TimeRequest():
+            case TimeRequest():  # also how a follower asks for a tick; see ``Ticks.request``
                 self.time.answer(source, message)
                 self.ticks.append_if_due()
             case TimeResponse() | TimeUnsupported():
                 self.round_trips.add(source, self.clock.now() - message.sent_us / 1e6)
                 self.time.on_answer(source, message)
+                # Ticks, writes and reads may all have waited for the time to be confirmed.
                 self.ticks.append_if_due()
                 self.schedule_turn()
             case Forward():
@@ -88,6 +89,7 @@ class Receiver:
             case ForwardDone() | ForwardFailed():
                 is_refused = isinstance(message, ForwardFailed) and not message.unknown
                 if is_refused and self.core.leader_id == source:
+                    # The writes return to the queue, and would be sent there again at once.
                     self.core.leader_id = None  # until a leader is heard
                 self.forwarding.on_answer(message)
             case ForwardApplied():

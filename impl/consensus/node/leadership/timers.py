@@ -56,7 +56,7 @@ class Timers:
         if self.core.leader_id is None:
             return 0.0
         if self.network.failures().get(self.core.leader_id, SILENT) != SILENT:
-            return 0.0
+            return 0.0  # a busy leader is silent, but keeps its connection; this one has failed
         return self.grace.left_s(self.core.server, self.applying.index)
 
     def _extend_timeout(self) -> float:
@@ -79,6 +79,7 @@ class Timers:
         self._send_heartbeats()
         self.replication.check_for_losses()
         self.after_heartbeat()
+        # At a follower, each timeout counts as a missed heartbeat unless the leader was heard.
         self.clock.call_later(
             self.timing.heartbeat_s if self.core.leads else self.timing.missed_after_s,
             self._on_heartbeat,

@@ -78,7 +78,7 @@ class Forwarding:
                 self.writes.distribute(sent.writes, decoded, index)
             case ForwardFailed(unknown=True, reason=reason):
                 self.writes.fail(sent.writes, Unknown(reason))
-            case ForwardFailed():
+            case ForwardFailed():  # certainly not executed, so they may be sent again
                 self.writes.put_back(sent.writes)
             case _:
                 assert_never(answer)
@@ -102,7 +102,10 @@ class Forwarding:
                 self.on_located(sent.location)
 
     def disconnected(self, peer: ServerId) -> None:
-        """Fail the writes whose response was lost with the connection to ``peer``."""
+        """Fail the writes whose response was lost with the connection to ``peer``.
+
+        Those with a location need no further response: any leader replicates that entry.
+        """
         for request_id, sent in list(self._sent.items()):
             if sent.leader_id == peer and sent.location is None:
                 del self._sent[request_id]
@@ -110,7 +113,7 @@ class Forwarding:
                 self.writes.fail(sent.writes, Unknown(broken))
 
     def fail_late(self, now: float, unknown: str) -> None:
-        """Fail the writes whose deadline has passed."""
+        """Fail each message's writes together, once the last of their deadlines has passed."""
         for request_id, sent in list(self._sent.items()):
             if all(write.deadline <= now for write in sent.writes):
                 del self._sent[request_id]

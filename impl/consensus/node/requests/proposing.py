@@ -64,6 +64,7 @@ class Proposer:
         if self.core.leads:
             self._propose()
         elif self.core.leader_id is not None:
+            # A ``Forward`` has no term, so the leader takes that of the message before it.
             if self._announced != self.core.server.current_term:
                 self._announced = self.core.server.current_term
                 self.core.handle(self.reads.announcement())
@@ -78,7 +79,7 @@ class Proposer:
         if self.compaction.is_overdue or not self.time.can_stamp(server.configuration):
             return  # until a later turn
         if self.preparation.is_running:
-            return
+            return  # its result is valid only as the next entry
         if self._proposed_in != server.current_term:
             self._proposed_in, self._uncertain = server.current_term, last_index(server.log)
         if (prepared := self.preparation.result(server)) is not None:
@@ -96,13 +97,14 @@ class Proposer:
         server, preparer, now_ms = self.core.server, self.preparation.preparer, self.time.now_ms()
         if _has_conditional(commands):
             self._uncertain = Index(last_index(server.log) + 1)
+        # A condition must see the effects of all earlier entries, committed or not.
         is_applied = self.applying.index == last_index(server.log)
         if is_applied and not (preparer and preparer.is_needed(commands)):
             self._append(writes, now_ms, self._decided(commands, now_ms))
             return
         self.writes.put_back(writes)
         if preparer is None or self.applying.is_restoring:
-            return
+            return  # the writes wait until the whole log is applied
         if (unapplied := unapplied_entries(server.log, self.applying.index)) is not None:
             version, member = self._oldest_recipient()
             draft = Draft(
@@ -121,6 +123,7 @@ class Proposer:
         server = self.core.server
         entries = [command_of(now_ms, commands)]
         if backlog := backlog_of(self.machine):
+            # This entry, and each one that is not applied yet, works off one batch by itself.
             missing = backlog - 1 - (last_index(server.log) - self.applying.index)
             max_ticks = TICKS + len(entries[0].data) // BYTES_PER_TICK
             entries += [command_of(now_ms, ())] * min(missing, max_ticks)
@@ -129,7 +132,7 @@ class Proposer:
                 self.writes.on_accepted(effect, writes)
                 self.preparation.discard()
                 return
-        self.writes.put_back(writes)
+        self.writes.put_back(writes)  # Raft has refused, as it does during a leadership transfer
 
     def _need_decision(self, commands: Sequence[bytes]) -> bool:
         """Return whether one of the commands has a precondition, or they may exceed a quota."""
@@ -137,7 +140,7 @@ class Proposer:
         if self.applying.index < self._uncertain and room != inf:
             room = min(room, UNCERTAIN_ROOM)
         if sum(map(len, commands)) + self.writes.open_bytes > room:
-            return bool(commands)
+            return bool(commands)  # a tick adds no data, and must pass even beyond the quota
         return _has_conditional(commands)
 
     def _oldest_recipient(self) -> tuple[int, int]:

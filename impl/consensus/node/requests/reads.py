@@ -84,6 +84,7 @@ class Reads:
         if waiting and self.may_ask and self._pacer.may_send():
             read_id = self._next_id()
             waiting[0].sent_at = self._pacer.on_sent()
+            # An urgent request is due again at once, so the loop below adds it a second time.
             is_urgent = self.confirming or not self._pacer.is_near
             again_at = now if is_urgent else now + self._retry_s
             self.confirming[read_id] = ReadBatch(list(waiting), again_at)
@@ -153,6 +154,7 @@ class Reads:
         self.confirmed = deque((index, reads) for index, reads in self.confirmed if reads)
         for read in late:
             read.answer(refusal())
+        # ``inf`` means that the node refuses all requests, for a reason that is not a missing tick.
         while self.awaiting_tick and self.awaiting_tick[0][1].deadline <= now:
             self.awaiting_tick.popleft()[1].answer(refusal() if now == inf else NO_TICK)
 

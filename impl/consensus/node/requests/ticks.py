@@ -20,7 +20,10 @@ class Ticks:
     writes: Writes
 
     def append_if_due(self) -> None:
-        """Append an empty, timestamped entry if an expiry is due and no write is queued."""
+        """Append an empty, timestamped entry if an expiry is due and no write is queued.
+
+        The entry of a queued write has a timestamp too, and so does the work of a tick.
+        """
         if (
             self.core.leads
             and self.time.can_stamp(self.core.server.configuration)

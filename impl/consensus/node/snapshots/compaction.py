@@ -151,6 +151,7 @@ class Compaction:
         if server.log.snapshot is not None:
             self._growth = max(1.0, Reference.of(server.log.snapshot.data).size / limits.bytes)
         keys = getattr(self.machine, "key_count", 0)
+        # A large snapshot raises the thresholds, which would keep it long after the data is gone.
         if self._growth > 1 and 2 * keys < self._keys:
             self._keys, self._wanted = 0, applied_index  # over half of the keys are gone
         self._keys = max(keys, self._keys)
@@ -226,7 +227,7 @@ class Compaction:
 
         def run_slice() -> None:
             if self._restoring is not steps:
-                return
+                return  # a later snapshot has replaced this one
             until = self.clock.now() + self.limits.slice_s
             for _ in steps:
                 if self.clock.now() >= until:

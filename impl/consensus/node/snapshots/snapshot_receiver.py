@@ -84,21 +84,21 @@ class SnapshotFetcher:
         snapshot = message.snapshot
         is_late = message.term < server.current_term
         if is_late or snapshot.last_included_index <= server.commit_index:
-            self.install(source, message)
+            self.install(source, message)  # Raft responds to it without reading the file
             return
         fetch = self._fetch
         if fetch is not None and message.term >= fetch.message.term:
             is_same = snapshot.data == fetch.snapshot.data
             fetch.message = message
-            fetch.source = source if is_same else fetch.source
+            fetch.source = source if is_same else fetch.source  # whoever has this very file
             if fetch.is_finishing or self.clock.now() - fetch.heard_at <= fetch.lost_after_s:
-                return
-            if is_same:
+                return  # the transfer makes progress
+            if is_same:  # a stalled transfer has no timer: the leader's repeated message resumes it
                 self._retry(fetch)
                 return
         self._abort()
         if self.clock.now() < self._not_before:
-            return
+            return  # the last download has failed; see ``PAUSE_S``
         try:
             size = Reference.of(snapshot.data).size
             receiver = self.receive(snapshot.data)
