@@ -1,1 +1,9 @@
-"""Benchmarks of the checker and the store, and comparisons with other tools; see README.md."""
+"""The benchmarks; BENCHMARKS.md has their results.
+
+* ``checker``          the model checker, alone and against other checkers
+* ``store``            the key-value server, alone and against etcd and PySyncObj
+* ``embedded``         the library
+* ``simulator``        the simulator of the stateful tests
+* ``compare_commits``  two checkouts, in alternating runs
+* ``common``           what they share
+"""

@@ -18,8 +18,8 @@ from itertools import product
 from pathlib import Path
 from statistics import median
 
-from benchmarks.checker import machine
-from benchmarks.server import CONNECTIONS, ROOT, Served, measure, ours
+from benchmarks.common import ROOT, machine
+from benchmarks.store.server import CONNECTIONS, Served, measure, ours
 
 RUNS = (
     "--servers 3 --terms 3",
@@ -56,7 +56,7 @@ def checker_rows(other: Path) -> Iterator[str]:
 
 
 def server_rows(other: Path) -> Iterator[str]:
-    """Yield a row for each load of ``benchmarks.server``; one cluster idles during the other's."""
+    """Yield a row for each load of ``store.server``; one cluster idles during the other's."""
 
     def rate(served: Served, operation: str, connections: int) -> float:
         return measure(served, operation, connections, LOAD_S).per_second

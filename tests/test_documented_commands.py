@@ -37,11 +37,11 @@ SMALLER = (
     "tests.soak.simulated 1 --only 3,5 --log",
     "benchmarks.checker --quick",
     "benchmarks.embedded --seconds 0.1 --rounds 1",
-    "benchmarks.failover_by_round_trip --trials 1 --round-trip 10",
-    "benchmarks.features --only '--servers 5 --terms 1'",
-    "benchmarks.latency GET",
-    "benchmarks.memory --memory-budget 144M --max-value 256K",
-    "benchmarks.profile_server --clients 1 --rounds 5",
+    "benchmarks.store.failover_by_round_trip --trials 1 --round-trip 10",
+    "benchmarks.checker.features --only '--servers 5 --terms 1'",
+    "benchmarks.store.latency GET",
+    "benchmarks.store.memory --memory-budget 144M --max-value 256K",
+    "benchmarks.store.profile_server --clients 1 --rounds 5",
     "benchmarks.simulator",
 )
 """The words after ``python -m``."""
@@ -74,11 +74,11 @@ OTHERS = {
     "tests.promises.interfaces": "it rewrites what tests/promises compares",
     "tests.promises.record_release": "it rewrites what tests/promises opens",
     "tests.promises.releases": "it rewrites what tests/promises compares",
-    "benchmarks.models": "test_benchmarks.py runs its searches on smaller models",
-    "benchmarks.peers": "test_benchmarks.py runs its searches on smaller models",
+    "benchmarks.checker.models": "test_benchmarks.py runs its searches on smaller models",
+    "benchmarks.checker.peers": "test_benchmarks.py runs its searches on smaller models",
     "benchmarks.compare_commits": "it needs an idle machine, and a second checkout",
-    "benchmarks.failover": "it needs an idle machine",
-    "benchmarks.server": "it needs an idle machine, and etcd",
+    "benchmarks.store.failover": "it needs an idle machine",
+    "benchmarks.store.server": "it needs an idle machine, and etcd",
 }
 """The commands that are not run in one of the three ways, each with the reason."""
 NO_MODE = {"--servers", "--terms", "--log-length", "--seed", "--workers", "--quiet", "--write"}

@@ -51,7 +51,7 @@ class Shares:
 def needed_for(max_value: int) -> int:
     """Return the smallest budget that a node can keep with values of this size.
 
-    ``benchmarks.memory`` measures whether it does.
+    ``benchmarks.store.memory`` measures whether it does.
     """
     return SMALLEST_BUDGET + VALUE_COPIES * max_value
 

@@ -26,7 +26,7 @@ class Bounds(NamedTuple):
 
 
 MEASURED_RUNS = Path(__file__).with_name("measured_runs.json")
-"""What ``python -m benchmarks.features --write`` has recorded."""
+"""What ``python -m benchmarks.checker.features --write`` has recorded."""
 MEASURED = {
     Bounds(**run["bounds"]): int(run["states"])
     for flags, run in json.loads(MEASURED_RUNS.read_text(encoding="utf-8")).items()

@@ -8,7 +8,15 @@ import sys
 
 
 def test_profiler_attributes_time_to_each_stage_of_set_and_get() -> None:
-    command = [sys.executable, "-m", "benchmarks.profile_server", "--clients", "3", "--rounds", "5"]
+    command = [
+        sys.executable,
+        "-m",
+        "benchmarks.store.profile_server",
+        "--clients",
+        "3",
+        "--rounds",
+        "5",
+    ]
     printed = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True).stdout
     rows = re.findall(r"^(\D+?) +([\d.]+) +([\d.]+) +([\d.]+) +([\d.]+)$", printed, re.MULTILINE)
     *stages, together = [(name, *map(float, cells)) for name, *cells in rows]

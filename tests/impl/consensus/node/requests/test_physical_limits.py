@@ -1,10 +1,10 @@
-"""Requests take little longer than the network and the disks need; see ``benchmarks.latency``."""
+"""Requests take little longer than network and disks need; see ``benchmarks.store.latency``."""
 
 from __future__ import annotations
 
 import pytest
 
-from benchmarks.latency import HARDWARE, KINDS, Hardware, lock_hand_over, store_on
+from benchmarks.store.latency import HARDWARE, KINDS, Hardware, lock_hand_over, store_on
 from impl.consensus.transport.wire import Wire
 from spec.messages import AppendEntriesSuccess
 

@@ -7,39 +7,16 @@ its startup. ``--write`` puts the tables into BENCHMARKS.md.
 from __future__ import annotations
 
 import argparse
-import json
 import os
-import platform
-import subprocess
-import sys
-import tempfile
-import time
 from collections.abc import Iterator
-from pathlib import Path
 from statistics import median
-from typing import Any
 
-ROOT = Path(__file__).parent.parent
+from benchmarks.checker.timed_run import run_checker
+from benchmarks.common import machine, replace_between
+
 BEGIN, END = "<!-- begin: make bench -->", "<!-- end: make bench -->"
 MAIN_JOB = "--servers 3 --terms 3"
 RUNS = 3
-
-
-def run_checker(arguments: str, workers: int) -> dict[str, Any]:
-    """Run the checker; return its JSON result with the wall and CPU time of all its processes."""
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder) / "out.json"
-        command = [sys.executable, "-m", "model_check", *arguments.split(), "--quiet"]
-        command += ["--workers", str(workers), "--json", str(path)]
-        began = time.monotonic()
-        process = subprocess.Popen(command, stdout=subprocess.DEVNULL)
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
-        if process.returncode:
-            raise subprocess.CalledProcessError(process.returncode, command)
-        found: dict[str, Any] = json.loads(path.read_text(encoding="utf-8"))
-        cpu_seconds = usage.ru_utime + usage.ru_stime
-        return {**found, "wall_seconds": time.monotonic() - began, "cpu_seconds": cpu_seconds}
 
 
 def tables(runs: int) -> Iterator[str]:
@@ -57,18 +34,6 @@ def tables(runs: int) -> Iterator[str]:
     yield "\n| the searching process of the last run | s |\n|---|---|"
     for activity, seconds in sorted(spent.items(), key=lambda item: -item[1]):
         yield f"| {activity} | {seconds:.1f} |"
-
-
-def machine() -> str:
-    """Describe this machine in one line."""
-    return f"{os.cpu_count()} cores, {platform.machine()}, CPython {platform.python_version()}"
-
-
-def replace_between(begin: str, end: str, text: str, path: Path = Path("BENCHMARKS.md")) -> None:
-    """Write ``text`` between two markers of a document."""
-    before, _, rest = path.read_text(encoding="utf-8").partition(begin)
-    after = rest.partition(end)[2]
-    path.write_text(f"{before}{begin}\n{text}\n{end}{after}", encoding="utf-8")
 
 
 def main() -> None:

@@ -1,6 +1,6 @@
 """Measure the peak memory of three nodes under a heavy load within their limits. Linux only.
 
-The arguments are flags of ``serve``: ``python -m benchmarks.memory --memory-budget 1G``.
+The arguments are flags of ``serve``: ``python -m benchmarks.store.memory --memory-budget 1G``.
 """
 
 from __future__ import annotations

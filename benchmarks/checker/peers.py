@@ -25,24 +25,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from benchmarks.checker import machine, replace_between
-from benchmarks.election import MODEL, Election
+from benchmarks.checker.election import MODEL, Election
+from benchmarks.common import ROOT, NotInstalled, machine, replace_between
 
 BEGIN, END = (
-    "<!-- begin: python -m benchmarks.peers -->",
-    "<!-- end: python -m benchmarks.peers -->",
+    "<!-- begin: python -m benchmarks.checker.peers -->",
+    "<!-- end: python -m benchmarks.checker.peers -->",
 )
-ROOT = Path(__file__).parent.parent
 PROMELA = Path(__file__).with_name("election.pml")
 SPIN_BUILD = "-O2 -DSAFETY -DNOREDUCE -DMEMLIM=8192"
 SPIN_RUN = "-m10000 -w20"
 """A stack far deeper than the search goes, and a hash table with about one slot per state."""
 EVERY_STEP = "-DEVERY_STEP"
-SHELL = "--model benchmarks/election.py:MODEL --reduction none --no-facts"
-
-
-class NotInstalled(Exception):
-    """A checker is missing; the message says how to get it."""
+SHELL = "--model benchmarks/checker/election.py:MODEL --reduction none --no-facts"
 
 
 class Failed(Exception):
@@ -97,10 +92,10 @@ def require(package: str) -> None:
 
 
 def run_python(name: str, election: Election, workers: int = 1) -> Run:
-    """Run a checker of ``benchmarks.run_one_checker`` in a process of its own."""
+    """Run a checker of ``benchmarks.checker.run_one_checker`` in a process of its own."""
     require(name.partition("-")[0])
     bounds = ["--servers", str(len(election.processes)), "--terms", str(election.terms)]
-    command = [sys.executable, "-m", "benchmarks.run_one_checker", name, *bounds]
+    command = [sys.executable, "-m", "benchmarks.checker.run_one_checker", name, *bounds]
     out, _ = run_process([*command, "--workers", str(workers)])
     return Run(**json.loads(out))
 
@@ -292,7 +287,7 @@ def starts(election: Election, scratch: Path) -> str:
 
 def main() -> int:
     """Print the table, and save it with ``--write``."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.peers", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.checker.peers", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()
     cores = os.cpu_count() or 1
@@ -301,7 +296,7 @@ def main() -> int:
             found = measure(rows(MODEL, Path(folder), cores))
             lines = [machine(), "", *table(found, cores), "", starts(MODEL, Path(folder))]
     except Failed as failure:
-        print(f"benchmarks.peers: {failure}", file=sys.stderr)
+        print(f"benchmarks.checker.peers: {failure}", file=sys.stderr)
         return 1
     print("\n".join(lines))
     if options.write:

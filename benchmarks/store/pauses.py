@@ -1,4 +1,4 @@
-"""``python -m benchmarks.pauses``: measure event loop stalls and restart time.
+"""``python -m benchmarks.store.pauses``: measure event loop stalls and restart time.
 
 Three nodes with a store of 100 MB, under load: the longest stall of a node's event loop
 while snapshots are taken, and while one is installed on a node that was down. Then how
@@ -30,6 +30,7 @@ import hiredis
 import msgspec
 import uvloop
 
+from benchmarks.common import ROOT
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.storage.storage import SqliteStorage, open_storage
@@ -65,7 +66,6 @@ from spec.state import (
 
 T = TypeVar("T")
 
-ROOT = Path(__file__).parent.parent
 KEYS = 700_000
 VALUE = b"x" * 128
 ENTRIES = 1_000_000
@@ -180,7 +180,7 @@ class Nodes:
         command = [
             sys.executable,
             "-m",
-            "benchmarks.pauses",
+            "benchmarks.store.pauses",
             "--node",
             json.dumps(flags),
         ]
@@ -251,7 +251,7 @@ def fill(connection: Connection) -> None:
 @contextmanager
 def load(cluster: Nodes, leader: int) -> Iterator[None]:
     """Write on 64 connections in the background."""
-    command = [sys.executable, "-m", "benchmarks.load_generator"]
+    command = [sys.executable, "-m", "benchmarks.store.load_generator"]
     command += [f"127.0.0.1:{cluster.ports[leader].clients}", "--protocol", "resp"]
     command += ["--operation", "set", "--connections", "64", "--seconds", "300"]
     process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL)
@@ -435,7 +435,7 @@ def table(folder: Path) -> list[str]:
 
 def main() -> None:
     """Print the table, or run one node."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.pauses", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.store.pauses", description=__doc__)
     parser.add_argument("--node", help="settings of a node to run, as JSON")
     parser.add_argument("--delays", type=Path, help="file for the node's loop lateness")
     options = parser.parse_args()

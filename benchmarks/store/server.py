@@ -1,8 +1,9 @@
-"""``python -m benchmarks.server``: compare the server with etcd and PySyncObj under the same load.
+"""``python -m benchmarks.store.server``: compare the server with etcd and PySyncObj.
 
 Three nodes and the load share this machine. Every server gets the same closed loop of clients
-(``benchmarks.load_generator``), sent to its leader; ours also gets redis-benchmark. ``--write``
-puts the tables into BENCHMARKS.md. A server that is not installed gets a row that says so.
+(``benchmarks.store.load_generator``), sent to its leader; ours also gets redis-benchmark.
+``--write`` puts the tables into BENCHMARKS.md. A server that is not installed gets a row
+that says so.
 """
 
 from __future__ import annotations
@@ -27,12 +28,10 @@ from pathlib import Path
 
 import hiredis
 
-from benchmarks import bulk_load, pauses, write_outage
-from benchmarks.checker import machine, replace_between
-from benchmarks.peers import NotInstalled
+from benchmarks.common import ROOT, NotInstalled, machine, replace_between
+from benchmarks.store import bulk_load, pauses, write_outage
 from impl.store.cli.local_cluster import LocalCluster, choose_ports
 
-ROOT = Path(__file__).parent.parent
 SCENARIOS = {"failover": write_outage.table, "stalls": pauses.table, "bulk load": bulk_load.table}
 """The further tables of this server, by the names of their markers in BENCHMARKS.md."""
 CONNECTIONS = (1, 16, 64, 256)
@@ -151,7 +150,13 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
     own = [f"127.0.0.1:{p.peers}" for p in ports]
     commands = []
     for i, p in enumerate(ports):
-        command = [sys.executable, "-m", "benchmarks.pysyncobj_server", str(p.clients), own[i]]
+        command = [
+            sys.executable,
+            "-m",
+            "benchmarks.store.pysyncobj_server",
+            str(p.clients),
+            own[i],
+        ]
         command += [address for address in own if address != own[i]]
         commands.append([*command, *(["--journal", str(folder / f"{i}")] if has_journal else [])])
     with processes(commands, folder) as pids:
@@ -198,7 +203,7 @@ def cpu_s(pids: Sequence[int]) -> float:
 
 def measure(served: Served, operation: str, connections: int, seconds: float) -> Cell:
     """Run one load."""
-    command = [sys.executable, "-m", "benchmarks.load_generator", served.leader]
+    command = [sys.executable, "-m", "benchmarks.store.load_generator", served.leader]
     command += ["--protocol", served.protocol, "--operation", operation]
     command += ["--connections", str(connections), "--seconds", str(seconds)]
     before = cpu_s(served.pids)
@@ -268,7 +273,7 @@ def heading(first: str, last: Sequence[str] = ()) -> list[str]:
 
 def main() -> None:
     """Print the tables, and save them with ``--write``."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.server", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.store.server", description=__doc__)
     parser.add_argument("--write", action="store_true", help="write the tables to BENCHMARKS.md")
     parser.add_argument("--seconds", type=float, default=4.0, help="duration of each load")
     parser.add_argument("--only", choices=["ours", "etcd", "pysyncobj"], help="one server")

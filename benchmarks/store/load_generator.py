@@ -1,4 +1,4 @@
-"""``python -m benchmarks.load_generator``: a closed-loop load generator, the same for every server.
+"""``python -m benchmarks.store.load_generator``: a closed-loop load, the same for every server.
 
 Each of N connections sends one request, waits for its answer, and sends the next one. One loop in
 one process speaks both the Redis protocol and etcd's gRPC, so that generating the load costs about
@@ -209,7 +209,7 @@ def percentile(values: list[float], share: float) -> float:
 def main() -> None:
     """Run the load, and print the result as JSON."""
     parser = argparse.ArgumentParser(
-        prog="python -m benchmarks.load_generator", description=__doc__
+        prog="python -m benchmarks.store.load_generator", description=__doc__
     )
     parser.add_argument("address", help="host:port")
     parser.add_argument("--protocol", choices=sorted(PROTOCOLS), default="resp")

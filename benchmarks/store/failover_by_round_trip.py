@@ -1,4 +1,4 @@
-"""``python -m benchmarks.failover_by_round_trip``: failover times on networks of any speed.
+"""``python -m benchmarks.store.failover_by_round_trip``: failover times on networks of any speed.
 
 Five whole servers run in the simulator, so the times are virtual and do not depend on this machine.
 Give ``--round-trip`` and ``--timeouts`` to try your own network and timers.
@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from itertools import permutations
 from pathlib import Path
 
-from benchmarks.checker import replace_between
-from benchmarks.failover import GIVE_UP_S, NODES, Range, plot, row
+from benchmarks.common import replace_between
+from benchmarks.store.failover import GIVE_UP_S, NODES, Range, plot, row
 from impl.testing import Operator, simulate
 from impl.testing.final_checks import agree
 from impl.testing.network import LATENCY_S
@@ -102,7 +102,7 @@ def main() -> None:
         print(lines[-1], flush=True)
     if options.write:
         PLOT.write_text(plot(results), encoding="utf-8")
-        picture = f"![Failover by round trip](benchmarks/{PLOT.name})"
+        picture = f"![Failover by round trip](benchmarks/store/{PLOT.name})"
         replace_between(BEGIN, END, "\n".join([*lines, "", picture]))
 
 

@@ -1,4 +1,4 @@
-"""``python -m benchmarks.pysyncobj_server``: a PySyncObj dictionary behind the Redis protocol.
+"""``python -m benchmarks.store.pysyncobj_server``: a PySyncObj dictionary that speaks RESP.
 
 PySyncObj is a library without a client protocol. To give it the same load as the other servers,
 this module serves SET and GET on PySyncObj's own thread and poller. It uses the fastest mode:
@@ -95,7 +95,7 @@ class Front:
 
 def main() -> None:
     """Run one node."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.pysyncobj_server")
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.store.pysyncobj_server")
     parser.add_argument("port", type=int)
     parser.add_argument("own")
     parser.add_argument("others", nargs="+")

@@ -16,7 +16,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from benchmarks.failover import elections
+from benchmarks.store.failover import elections
 from impl.client import Client, OutcomeUnknown
 from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
 

@@ -1,4 +1,4 @@
-"""``python -m benchmarks.latency``: the latency of each kind of request, beside its physical limit.
+"""``python -m benchmarks.store.latency``: each kind of request, beside its physical limit.
 
 Three whole members run in the simulator. Clients are next to their member and computing takes no
 time, so all that exceeds the limit is waiting. The times are virtual, and the same on any machine.
@@ -18,7 +18,7 @@ from statistics import mean
 from typing import Any
 from unittest.mock import patch
 
-from benchmarks.checker import replace_between
+from benchmarks.common import replace_between
 from checked_raft import command
 from checked_raft.testing import Simulation
 from impl.client.connection import Connection
@@ -281,7 +281,7 @@ def table(word: str, networks: Sequence[Hardware]) -> str:
 
 def main() -> None:
     """Print the table, and write it if asked to."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.latency", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.store.latency", description=__doc__)
     parser.add_argument("word", nargs="?", default="", help="only rows with this in their name")
     parser.add_argument("--ms", type=float, nargs=2, metavar=("ROUND_TRIP", "FSYNC"))
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")

@@ -18,10 +18,10 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from benchmarks.checker import machine, replace_between
-from benchmarks.naive_search import NaiveSearch
-from benchmarks.peers import SPIN_BUILD, Failed, run_process
-from benchmarks.run_one_checker import MOST_STATES
+from benchmarks.checker.naive_search import NaiveSearch
+from benchmarks.checker.peers import SPIN_BUILD, Failed, run_process
+from benchmarks.checker.run_one_checker import MOST_STATES
+from benchmarks.common import machine, replace_between
 from examples.alternating_bit import AlternatingBit
 from examples.filter_lock import Filter
 from examples.mutual_exclusion import MutualExclusion
@@ -35,7 +35,7 @@ from model_check.core.reductions import NONE
 from model_check.model import AnyModel
 
 BEGIN, END = (
-    "<!-- begin: python -m benchmarks.models -->",
+    "<!-- begin: python -m benchmarks.checker.models -->",
     "<!-- end: models -->",
 )
 PROMELA = Path(__file__).with_name("models.pml")
@@ -153,7 +153,9 @@ def in_the_end(processes: int, runs: int) -> str:
 
 def main() -> int:
     """Print the table, and save it with ``--write``."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.models", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.checker.models", description=__doc__
+    )
     parser.add_argument("--write", action="store_true", help="write the table to BENCHMARKS.md")
     options = parser.parse_args()
     check(Ring())  # warm up, so that loading is not timed
@@ -165,7 +167,7 @@ def main() -> int:
             print(lines[-1], flush=True)
         lines += ["", in_the_end(15, runs=3)]
     except Failed as failure:
-        print(f"benchmarks.models: {failure}", file=sys.stderr)
+        print(f"benchmarks.checker.models: {failure}", file=sys.stderr)
         return 1
     print(lines[-1])
     if options.write:

@@ -1,4 +1,4 @@
-"""``python -m benchmarks.bulk_load``: load a million values of 1 kB into three nodes.
+"""``python -m benchmarks.store.bulk_load``: load a million values of 1 kB into three nodes.
 
 The values go to the leader in pipelines of 500. Then one node is killed and restarted, a new
 member is added while a client keeps writing, and all keys are deleted. The bytes that a node writes
@@ -17,7 +17,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from benchmarks.pauses import ROOT, Connection, retry, until
+from benchmarks.common import ROOT
+from benchmarks.store.pauses import Connection, retry, until
 from impl.store.cli.local_cluster import HOST, LocalCluster
 
 VALUES = 1_000_000
@@ -152,7 +153,9 @@ def table(folder: Path, values: int = VALUES) -> list[str]:
 
 def main() -> None:
     """Print the table."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.bulk_load", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.store.bulk_load", description=__doc__
+    )
     parser.add_argument("--values", type=int, default=VALUES, help="number of values")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(dir=ROOT) as folder:

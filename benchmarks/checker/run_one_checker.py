@@ -17,8 +17,8 @@ from functools import partial
 from itertools import combinations, permutations
 from typing import Any
 
-from benchmarks.bitpacked_election import Memo, Packed, Rule
-from benchmarks.election import Election, Message, Server, Step, election_safety
+from benchmarks.checker.bitpacked_election import Memo, Packed, Rule
+from benchmarks.checker.election import Election, Message, Server, Step, election_safety
 from model_check.checker import check
 from model_check.core.reductions import Reductions
 from model_check.reporting.memory import peak_memory_bytes
@@ -226,7 +226,7 @@ CHECKERS: dict[str, Callable[[Election, int], Callable[[], dict[str, Any]]]] = {
 def main() -> None:
     """Run one checker, and print its result, time and memory."""
     parser = argparse.ArgumentParser(
-        prog="python -m benchmarks.run_one_checker", description=__doc__
+        prog="python -m benchmarks.checker.run_one_checker", description=__doc__
     )
     parser.add_argument("checker", choices=CHECKERS)
     parser.add_argument("--servers", type=int, default=3)

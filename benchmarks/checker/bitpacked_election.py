@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import combinations, permutations
 from typing import TypeVar
 
-from benchmarks.election import Election, Message, Server, Step, election_safety
+from benchmarks.checker.election import Election, Message, Server, Step, election_safety
 
 T = TypeVar("T")
 

@@ -16,7 +16,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from benchmarks.checker import ROOT, replace_between, run_checker
+from benchmarks.checker.timed_run import run_checker
+from benchmarks.common import ROOT, replace_between
 from model_check.raft.bounds.sizes import MEASURED_RUNS
 
 BEGIN, END = "<!-- begin: generated -->", "<!-- end: generated -->"
@@ -129,7 +130,9 @@ def record(arguments: str, run: Run) -> None:
 
 def main() -> None:
     """Print the rows, and record them with ``--write``."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.features", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.checker.features", description=__doc__
+    )
     parser.add_argument(
         "--write", action="store_true", help="record the rows, and update the pages"
     )

@@ -1,4 +1,4 @@
-"""``python -m benchmarks.failover``: time the election after a leader crash (§9.3, Figure 16).
+"""``python -m benchmarks.store.failover``: time the election after a crash (§9.3, Figure 16).
 
 Five real processes on this machine. In each trial the leader is killed at a random point in its
 heartbeat interval, the time until another node leads is measured, and the killed node restarts.
@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from math import log
 from pathlib import Path
 
-from benchmarks.checker import machine, replace_between
+from benchmarks.common import machine, replace_between
 from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
 
 BEGIN, END = "<!-- begin: make bench-election -->", "<!-- end: make bench-election -->"
@@ -185,7 +185,7 @@ def main() -> None:
     if options.write:
         PLOT.write_text(plot(results), encoding="utf-8")
         replace_between(
-            BEGIN, END, "\n".join([*lines, "", "![Figure 16](benchmarks/failover.svg)"])
+            BEGIN, END, "\n".join([*lines, "", "![Figure 16](benchmarks/store/failover.svg)"])
         )
 
 

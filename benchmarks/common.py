@@ -1,0 +1,25 @@
+"""What all benchmarks share: the machine's description, and how a table gets into its page."""
+
+from __future__ import annotations
+
+import os
+import platform
+from pathlib import Path
+
+ROOT = Path(__file__).parent.parent
+
+
+class NotInstalled(Exception):
+    """A program to compare with is missing; the message says how to get it."""
+
+
+def machine() -> str:
+    """Describe this machine in one line."""
+    return f"{os.cpu_count()} cores, {platform.machine()}, CPython {platform.python_version()}"
+
+
+def replace_between(begin: str, end: str, text: str, path: Path = Path("BENCHMARKS.md")) -> None:
+    """Write ``text`` between two markers of a document."""
+    before, _, rest = path.read_text(encoding="utf-8").partition(begin)
+    after = rest.partition(end)[2]
+    path.write_text(f"{before}{begin}\n{text}\n{end}{after}", encoding="utf-8")
