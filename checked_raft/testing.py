@@ -2,11 +2,11 @@
 
 from importlib.util import find_spec
 
-from impl.testing.object_simulation import Simulation
+from impl.testing.objects.simulation import Simulation
 
 __all__ = ["ObjectStateMachine", "Simulation", "state_machine"]
 
 if find_spec("hypothesis") is None:
     raise ImportError("checked_raft.testing needs Hypothesis: pip install 'checked-raft[testing]'")
 
-from impl.testing.stateful_user_objects import ObjectStateMachine, state_machine
+from impl.testing.objects.stateful import ObjectStateMachine, state_machine

@@ -15,8 +15,8 @@ from pathlib import Path
 from benchmarks.common import replace_between
 from benchmarks.store.failover import GIVE_UP_S, NODES, Range, plot, row
 from impl.testing import Operator, simulate
-from impl.testing.final_checks import agree
-from impl.testing.network import LATENCY_S
+from impl.testing.checks.recovery import agree
+from impl.testing.simulator.network import LATENCY_S
 
 BEGIN, END = "<!-- begin: failover by round trip -->", "<!-- end: failover by round trip -->"
 PLOT = Path(__file__).with_suffix(".svg")

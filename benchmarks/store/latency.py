@@ -22,8 +22,9 @@ from benchmarks.common import replace_between
 from checked_raft import command
 from checked_raft.testing import Simulation
 from impl.client.connection import Connection
-from impl.testing import Operator, ServerNode, network, simulate
-from impl.testing.clusters import Cluster
+from impl.testing import Operator, ServerNode, simulate
+from impl.testing.simulator import network
+from impl.testing.simulator.clusters import Cluster
 
 BEGIN, END = "<!-- begin: latency -->", "<!-- end: latency -->"
 CLIENTS = (1, 48)

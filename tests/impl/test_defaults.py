@@ -59,7 +59,7 @@ def current_defaults() -> str:
         given = show(f.default) if isinstance(f.default, float) else text(f.default)
         lines.append(f"{f.name} = {'must be given' if f.default is MISSING else given}")
     for module in pkgutil.walk_packages(impl.__path__, "impl."):
-        if not module.name.endswith("__main__"):
+        if not (module.name.endswith("__main__") or module.name.startswith("impl.testing")):
             defaults = list(defaults_of(importlib.import_module(module.name)))
             lines += ["", f"[{module.name}]", *defaults] if defaults else []
     return "\n".join(lines) + "\n"

@@ -15,7 +15,7 @@ from random import Random
 
 import hiredis
 
-from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
+from impl.testing.workloads.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
 from tests.support.redis_commands import encoded
 
 DATABASES = 3

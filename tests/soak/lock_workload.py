@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import count
 from random import Random
 
-from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome
 
 RELEASE = b"""
 if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from random import Random
 
 from impl.testing import FAULTS, Nemesis, Node, Operator, Simulation, agree, simulate
-from impl.testing.fault_report_checks import REPORT_S, REPORTS, check_reported
-from impl.testing.final_checks import check_logs, check_replicas, check_resources
-from impl.testing.properties import Monitor
-from impl.testing.shrinking import minimize, signature
+from impl.testing.checks.fault_reports import REPORT_S, REPORTS, check_reported
+from impl.testing.checks.properties import Monitor
+from impl.testing.checks.recovery import check_logs, check_replicas, check_resources
+from impl.testing.running.shrinking import minimize, signature
 from tests.soak.workload import Clients
 
 FAULTY_S = 10.0

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count
 
-from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome, Words
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome, Words
 
 TTLS_MS = 4_000, 20_000, 600_000
 TOLERANCE_MS = 1_000

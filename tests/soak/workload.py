@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 from random import Random
 
 from impl.client import Client
-from impl.testing.clients import History, LibraryClient, PlainClient, use
-from impl.testing.linearizability import broken_keys
+from impl.testing.checks.linearizability import broken_keys
+from impl.testing.workloads.clients import History, LibraryClient, PlainClient, use
 from tests.soak.connection_state_workload import Sessions
 from tests.soak.history_files_and_watcher import Watcher
 from tests.soak.lock_workload import Lock

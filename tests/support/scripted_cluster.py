@@ -18,9 +18,10 @@ from impl.store.data.limits import StoreLimits
 from impl.store.redis.commands.server import KNOWN
 from impl.store.redis.session import Session
 from impl.store.server.limits import ServerLimits
-from impl.testing import Operator, ServerNode, agree, check_replicas, network, simulate
-from impl.testing.linearizability import NEVER, Operation, broken_keys
-from impl.testing.properties import Monitor
+from impl.testing import Operator, ServerNode, agree, check_replicas, simulate
+from impl.testing.checks.linearizability import NEVER, Operation, broken_keys
+from impl.testing.checks.properties import Monitor
+from impl.testing.simulator import network
 from impl.testing.workloads.pipeline import Pipeline
 
 SETTINGS = {

@@ -12,9 +12,9 @@ from impl.consensus.node.requests.writes import commands_in
 from impl.machine import restore_at_once
 from impl.store.data.limits import StoreLimits
 from impl.store.data.store import KeyValueStore
-from impl.testing.clusters import Operator
-from impl.testing.final_checks import state_of
-from impl.testing.nodes import Node
+from impl.testing.checks.recovery import state_of
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node
 from spec.events import RestoreStateMachine
 from spec.log import entry_at
 from spec.properties.base import Step

@@ -7,7 +7,7 @@ from functools import partial
 
 from impl.consensus.node.requests.pending import Answer, Outcome
 from impl.testing.monitors.taps import tap
-from impl.testing.nodes import Node
+from impl.testing.simulator.nodes import Node
 
 SLACK_S = 0.3
 """A node looks for late requests only at its heartbeats."""

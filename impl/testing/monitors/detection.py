@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from functools import partial
 
 from impl.consensus.transport.wire import FetchSnapshot, ForwardApplied, ForwardFailed, PeerMessage
-from impl.testing.clusters import Operator
+from impl.testing.example.situations import Situation, Situations
 from impl.testing.monitors.taps import tap_messages
-from impl.testing.nodes import Node
-from impl.testing.situations import Situation, Situations
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node
 from spec.events import (
     BecameLeader,
     CommittedUpTo,

@@ -10,9 +10,9 @@ from contextlib import closing
 import apsw
 
 from impl.consensus.storage.snapshots import Reference
-from impl.testing.filesystem import BASE_VFS
 from impl.testing.monitors.taps import tap
-from impl.testing.nodes import Node
+from impl.testing.simulator.filesystem import BASE_VFS
+from impl.testing.simulator.nodes import Node
 from spec.events import Persist, PersistEntries, PersistSnapshot
 from spec.state import Command, Snapshot
 

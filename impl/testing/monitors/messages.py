@@ -6,9 +6,9 @@ from collections.abc import Callable
 from functools import partial
 
 from impl.consensus.transport.wire import Forward, PeerMessage
-from impl.testing.clusters import Operator
 from impl.testing.monitors.taps import tap, tap_messages
-from impl.testing.nodes import Node
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node
 from spec.messages import InstallSnapshot
 from spec.state import ServerId, Term
 

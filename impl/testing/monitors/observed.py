@@ -6,11 +6,11 @@ from typing import Protocol
 
 from impl.consensus.member import Member
 from impl.consensus.node.node import Node
-from impl.testing.virtual_time_loop import Machine
+from impl.testing.simulator.virtual_time_loop import Machine
 
 
 class ObservedNode(Protocol):
-    """A part of ``impl.testing.nodes.Node``."""
+    """A part of ``impl.testing.simulator.nodes.Node``."""
 
     process: Member
     machine: Machine

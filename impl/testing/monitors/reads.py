@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 
 from impl.consensus.node.requests.pending import Answer, Done, Outcome
 from impl.testing.monitors.taps import tap
-from impl.testing.nodes import Node
-from impl.testing.virtual_time_loop import Loop
+from impl.testing.simulator.nodes import Node
+from impl.testing.simulator.virtual_time_loop import Loop
 from spec.events import ReadReady, ReadRequest
 from spec.properties.base import Step
 from spec.state import Index, RequestId

@@ -12,7 +12,7 @@ from math import inf
 
 from impl.consensus.clock.local import Timing
 from impl.testing.monitors.observed import ObservedNode
-from impl.testing.virtual_time_loop import Loop, Machine
+from impl.testing.simulator.virtual_time_loop import Loop, Machine
 from spec.events import ElectionTimeout, HeartbeatTimeout, Receive
 from spec.messages import (
     AppendEntries,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 
 from impl.consensus.transport.wire import PeerMessage
-from impl.testing.nodes import Node
+from impl.testing.simulator.nodes import Node
 
 
 def tap(owner: object, method: str, wrapper: Callable[..., object]) -> None:

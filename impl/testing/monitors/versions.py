@@ -5,9 +5,9 @@ from __future__ import annotations
 from msgspec import Raw, msgpack
 
 from impl.consensus.transport.wire import Frames
-from impl.testing.network import NetworkLoop
-from impl.testing.nodes import Node
-from impl.testing.virtual_time_loop import Machine
+from impl.testing.simulator.network import NetworkLoop
+from impl.testing.simulator.nodes import Node
+from impl.testing.simulator.virtual_time_loop import Machine
 
 RELEASED_MESSAGES = frozenset(
     {

@@ -1,6 +1,7 @@
 """The clients of the stateful tests. Each kind checks the guarantee that it relies on.
 
 ``traffic``    runs all of them, singly or as a steady load; start reading here
+``clients``    plain clients that record a history
 ``sessions``   retries requests, which must execute exactly once
 ``scripts``    reads and writes in Lua scripts, which must be atomic
 ``pipeline``   sends writes without waiting, which must take effect in order

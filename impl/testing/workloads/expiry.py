@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import closing, suppress
 
-from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome
 
 TTL_MS = 40
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from math import inf
 
-from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome
 
 TTL_TOLERANCE_S = 0.5
 """By how much the cluster's time may differ from true time over the life of a lock."""

@@ -9,7 +9,7 @@ from typing import cast
 
 from impl.client.connection import Connection, encode
 from impl.store.redis.execution.fair_scheduling import LARGE
-from impl.testing.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
+from impl.testing.workloads.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
 from impl.testing.workloads.scripts import ContendedCounter, evaluation
 
 PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from contextlib import closing, suppress
 
-from impl.testing.clients import NotExecuted, OutOfMemory, PlainClient, UnknownOutcome
-from impl.testing.situations import Situation, Situations
+from impl.testing.example.situations import Situation, Situations
+from impl.testing.workloads.clients import NotExecuted, OutOfMemory, PlainClient, UnknownOutcome
 
 SHARES = 3
 """So many values fill the quota."""

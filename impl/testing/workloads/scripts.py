@@ -8,8 +8,8 @@ from contextlib import closing, suppress
 from itertools import count
 from random import Random
 
-from impl.testing.clients import NotExecuted, PlainClient, UnknownOutcome, Words, steps
-from impl.testing.situations import Situation, Situations
+from impl.testing.example.situations import Situation, Situations
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome, Words, steps
 
 SCRIPTS = {
     b"GET": b"return redis.call('GET', KEYS[1])",

@@ -11,8 +11,14 @@ from typing import Any
 import hiredis
 
 from impl.client.connection import Connection
-from impl.testing.clients import REPLY_S, NotExecuted, PlainClient, UnknownOutcome, result_of
-from impl.testing.situations import Situation, Situations
+from impl.testing.example.situations import Situation, Situations
+from impl.testing.workloads.clients import (
+    REPLY_S,
+    NotExecuted,
+    PlainClient,
+    UnknownOutcome,
+    result_of,
+)
 
 KEYS = b"watched:a", b"watched:b"
 BLOCK_MS = 300

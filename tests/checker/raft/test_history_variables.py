@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from impl.testing.properties import KINDS, cases
+from impl.testing.checks.properties import KINDS, cases
 from model_check import check
 from model_check.raft.bounds.flags import parse_setup
 from model_check.raft.model.raft_model import RaftModel

@@ -86,7 +86,7 @@ def test_generated_stateful_test_fails_if_a_command_never_succeeds(monkeypatch):
         self.totl += 1
 
     for name in "EXAMPLES", "PLAIN_EXAMPLES":
-        monkeypatch.setattr(f"impl.testing.stateful_user_objects.{name}", 2)
+        monkeypatch.setattr(f"impl.testing.objects.stateful.{name}", 2)
     machine = state_machine(made(method=misspelt))
     with pytest.raises(FailedHealthCheck, match=r"never succeeded .* misspelt"):
         run(machine, 2)

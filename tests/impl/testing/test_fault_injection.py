@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from impl.testing import FAULTS, Operator, ServerNode
-from impl.testing.fault_report_checks import REPORT_S, REPORTS, UNREPORTED, check_reported
-from impl.testing.shrinking import minimize
+from impl.testing.checks.fault_reports import REPORT_S, REPORTS, UNREPORTED, check_reported
+from impl.testing.running.shrinking import minimize
 from tests.soak import simulated
 from tests.soak.simulated import Injection, run_seed
 

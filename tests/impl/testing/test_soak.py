@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from impl.testing.clients import History, NotExecuted, UnknownOutcome, Words
+from impl.testing.workloads.clients import History, NotExecuted, UnknownOutcome, Words
 from tests.soak.history_files_and_watcher import load, save
 from tests.support.processes import ROOT
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.stateful import Bundle, initialize, invariant, multiple, rule
 
-from impl.testing.runner import StateMachine
+from impl.testing.running.runner import StateMachine
 from impl.testing.stateful import check
 
 RUNNERS = pytest.mark.parametrize(

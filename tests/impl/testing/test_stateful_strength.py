@@ -14,10 +14,10 @@ from impl.consensus.node.node import Node
 from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
-from impl.testing.deployment import Deployment
-from impl.testing.repairs import ACCIDENTS
-from impl.testing.runner import run
-from impl.testing.situations import Situation
+from impl.testing.example.deployment import Deployment
+from impl.testing.example.situations import Situation
+from impl.testing.procedures.repairs import ACCIDENTS
+from impl.testing.running.runner import run
 from impl.testing.stateful import StoreMachine, check, replay
 from tests.mutants import ROOT
 from tests.stateful_mutants import written

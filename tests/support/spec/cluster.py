@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Self
 
-from impl.testing.properties import KINDS, SHAPES, Shape, cases
+from impl.testing.checks.properties import KINDS, SHAPES, Shape, cases
 from spec.driver.disk import durable_up_to, writes_to_log
 from spec.events import (
     ChangeLearners,

@@ -19,7 +19,7 @@ from impl.consensus.membership.address_book import (
     save,
 )
 from impl.machine import Result, restore_at_once
-from impl.testing.filesystem import FileSystem
+from impl.testing.simulator.filesystem import FileSystem
 from spec.state import ServerId
 
 

@@ -17,8 +17,10 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, invariant, rule
 
-from impl.testing import Operator, fencing_checks, impostors, simulate
-from impl.testing.runner import StateMachine
+from impl.testing import Operator, simulate
+from impl.testing.checks import fencing
+from impl.testing.faults import impostors
+from impl.testing.running.runner import StateMachine
 from impl.testing.stateful import SEEDS, StoreMachine, check, replay
 
 NODES = st.sampled_from([0, 1, 2])
@@ -80,11 +82,11 @@ class Copies(StateMachine):
 
     @invariant()
     def intact_nodes_are_not_fenced(self) -> None:
-        fencing_checks.check_intact_nodes(self.nodes)
+        fencing.check_intact_nodes(self.nodes)
 
     @invariant()
     def ready_replicas_agree(self) -> None:
-        fencing_checks.check_ready_replicas(self.nodes)
+        fencing.check_ready_replicas(self.nodes)
         replies = {self.run(node.ask("GET", "k")) for node in self.nodes if node.is_ready}
         values = [reply for reply in replies if not isinstance(reply, str)]
         assert len(values) <= 1, f"ready nodes answer differently: {values}"

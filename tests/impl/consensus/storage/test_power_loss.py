@@ -16,7 +16,7 @@ from impl.consensus.storage.files import DiskFull, StorageError
 from impl.consensus.storage.journal import PersistentState
 from impl.consensus.storage.snapshots import SnapshotFiles
 from impl.consensus.storage.storage import SqliteStorage
-from impl.testing.filesystem import FileSystem
+from impl.testing.simulator.filesystem import FileSystem
 from spec.events import Persist, PersistSnapshot
 from tests.impl.consensus.storage.test_storage import (
     entries,

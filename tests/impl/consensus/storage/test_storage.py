@@ -23,7 +23,7 @@ from hypothesis import strategies as st
 from impl.consensus.storage.files import DirectoryInUse, DiskFull, StorageDamaged, StorageError
 from impl.consensus.storage.journal import PersistentState
 from impl.consensus.storage.storage import SqliteStorage, open_storage
-from impl.testing.filesystem import BASE_VFS
+from impl.testing.simulator.filesystem import BASE_VFS
 from spec.driver.disk import Image, stored
 from spec.events import Persist, PersistEntries, PersistSnapshot, PersistTermAndVote
 from spec.state import Command, Configuration, Entry, Index, Log, NoOp, ServerId, Snapshot, Term

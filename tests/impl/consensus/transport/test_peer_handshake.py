@@ -44,9 +44,9 @@ from impl.store.data.store import KeyValueStore
 from impl.store.redis.network.listener import OTHER_FILES, ClientListener, raise_file_limit
 from impl.store.redis.services import ClientLimits
 from impl.store.redis.watching.change_stream import Watchers
-from impl.testing.disk import Disk
-from impl.testing.network import NetworkLoop
-from impl.testing.virtual_time_loop import CURRENT_MACHINE, Machine
+from impl.testing.simulator.disk import Disk
+from impl.testing.simulator.network import NetworkLoop
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
 from spec.messages import AppendEntriesMismatch, TimeoutNow
 from spec.state import Index, ServerId, Term
 from tests.support.processes import free_port

@@ -18,7 +18,7 @@ from impl.store.redis import session
 from impl.store.redis.command_actions import pack
 from impl.store.redis.commands.data import table
 from impl.testing import ServerNode, agree, simulate
-from impl.testing.network import NetworkLoop
+from impl.testing.simulator.network import NetworkLoop
 
 MEMBERS = "1=127.0.0.1:8001,2=127.0.0.1:8002,3=127.0.0.1:8003"
 RELEASED = max(NEWEST, newest_version())

@@ -17,8 +17,8 @@ from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.scripts import entry_preparation
 from impl.store.redis.scripts.prepared_batches import PreparedBatch
-from impl.testing import network
-from impl.testing.nodes import InProcess
+from impl.testing.simulator import network
+from impl.testing.simulator.nodes import InProcess
 from spec.log import last_index
 from tests.support.redis_commands import Server
 

@@ -6,7 +6,7 @@ import asyncio
 import json
 
 from impl.testing import Operator, agree
-from impl.testing.nodes import EPOCH_MS, ServerNode
+from impl.testing.simulator.nodes import EPOCH_MS, ServerNode
 
 
 def addresses_known_to(node: ServerNode) -> str:

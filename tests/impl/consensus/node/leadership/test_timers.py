@@ -9,7 +9,7 @@ from itertools import permutations
 import pytest
 
 from impl.consensus.node.leadership import timers
-from impl.testing.network import LATENCY_S
+from impl.testing.simulator.network import LATENCY_S
 from spec.extensions import check_quorum, pre_vote
 
 TIMERS = {"election_timeout_min": "150ms", "election_timeout_max": "300ms", "heartbeat": "40ms"}

@@ -12,7 +12,7 @@ import pytest
 
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.pending import outcome_of
-from impl.testing.linearizability import NEVER
+from impl.testing.checks.linearizability import NEVER
 from spec.events import ChangeMembership, MembershipChangeAccepted
 from spec.log import last_index
 from spec.membership import is_outside

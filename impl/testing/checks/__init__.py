@@ -1,0 +1,10 @@
+"""Checks of a simulated cluster, between the steps of a test. Each raises ``AssertionError``.
+
+``properties``       the properties of ``spec``, on the steps of real nodes
+``linearizability``  whether a history is linearizable
+``recovery``         convergence, equal replicas and bounded resources, once all faults have ended
+``promptness``       a healthy cluster answers within a few round trips and fsyncs
+``availability``     and so does one in which a follower fails
+``fencing``          no intact node is fenced, and no two ready replicas differ
+``fault_reports``    whether a lasting fault is reported to the operator
+"""

@@ -1,0 +1,89 @@
+"""Check that the others serve while one node fails: at once, or after a failover."""
+
+from __future__ import annotations
+
+import asyncio
+from math import inf
+from random import Random
+
+from impl.testing.checks import promptness
+from impl.testing.checks.promptness import READ, WRITE
+from impl.testing.example.situations import Situation
+from impl.testing.example.system_under_test import System
+from impl.testing.simulator.nodes import ServerNode
+
+FAULTS = [
+    *("crash", "power_loss", "restart", "reset_connections"),
+    *("pause", "isolate", "slow_link", "hung_disk", "full_disk"),
+]
+LEADER_FAULTS = ["crash", "restart", "pause", "isolate", "hung_disk", "hung_disk"]
+FAILOVER_S = 6.0
+"""Long enough to recognize a hung disk, and for several split votes."""
+COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
+"""What each client sends as the fault begins, and again as it ends."""
+
+
+def can_check(system: System) -> bool:
+    """Return whether any one follower can be spared, for commits and for the cluster clock."""
+    return len(system.voters()) >= 3 and not system.injector.wrong_clocks
+
+
+async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
+    """Inject a fault into a follower of a healed cluster. All other nodes must stay prompt."""
+    if not can_check(system):  # a procedure may have changed the members meanwhile
+        return
+    await promptness.check_prompt(system.loop, system.voters())
+    leader, random = system.node("leader"), Random(variant)
+    victim = random.choice([node for node in system.voters() if node is not leader])
+    others = [node for node in system.voters() if node is not victim]
+    term = leader.raft.server.current_term
+    lagging = []
+
+    def note_lagging(situation: Situation, node: object) -> None:
+        if node in others and situation in (Situation.SECOND_PIECE, Situation.INSTALLATION):
+            lagging.append(node)  # with few trailing entries, even a healthy node needs snapshots
+
+    system.situations.listeners.append(note_lagging)
+    system.injector.record(fault, victim)
+    clients = asyncio.create_task(_use(system, others))
+    await asyncio.sleep(random.uniform(0.005, 0.02))
+    async with system.injector.nemesis.inject(fault, victim, random) as description:
+        system.note(description)
+        problem = await clients
+        await asyncio.sleep(lasts_s)
+    system.note(f"ends: {description}")
+    problem = problem or await _use(system, others)
+    system.situations.listeners.remove(note_lagging)
+    assert lagging or not problem, (
+        f"clients notice the fault of another node: {description}, and {problem}"
+    )
+    has_stayed = leader.leads and leader.raft.server.current_term == term
+    assert has_stayed, f"the fault of a follower deposes the leader: {description}"
+    system.situations.reach(Situation.FAULT_MASKED)
+
+
+async def fail_leader(system: System, fault: str, variant: int) -> None:
+    """Inject a fault into the leader of a healed cluster, until the others serve without it."""
+    if not can_check(system):
+        return
+    await promptness.check_prompt(system.loop, system.voters())
+    leader = system.node("leader")
+    others = [node for node in system.voters() if node is not leader]
+    system.injector.record(fault, leader)
+    async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
+        system.note(description)
+        deadline = system.loop.now + FAILOVER_S
+        while not any(node.leads for node in others):
+            assert system.loop.now < deadline, f"a faulty leader is not replaced: {description}"
+            await system.traffic.request(others[0], b"SET", b"failover")
+            await asyncio.sleep(0.2)
+        await promptness.check_prompt(system.loop, others)
+    system.note(f"ends: {description}")
+
+
+async def _use(system: System, nodes: list[ServerNode]) -> str:
+    """Run a client at each node, and describe a request that has failed or was late."""
+    within_s = len(nodes) * promptness.limit_s(system.loop)
+    if "node.compaction.max_bytes" in system.drawn_limits:
+        within_s = inf  # writes wait whenever the log is full
+    return max(await asyncio.gather(*(promptness.probe(n, COMMANDS, within_s) for n in nodes)))

@@ -1,0 +1,67 @@
+"""Check that a healthy majority answers each request within a few round trips and fsyncs.
+
+Timers repair most lost wake-ups and dropped messages, so such a bug shows only as a slow reply, or
+as a needless error.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import closing
+from random import Random
+
+from impl.testing.simulator import disk, network
+from impl.testing.simulator.network import NetworkLoop
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome, Words
+
+ROUND_TRIPS, FSYNCS = 5, 3
+"""A client connects and asks, a follower forwards, and the leader replicates after another entry.
+"""
+BATCHING_S = 0.011
+PAUSES_S = 0.1, 0.3, 0.6, 1, 2, 4, 8, 12
+"""The pauses between attempts, while hung connections and other remains of faults time out."""
+WRITE, READ = (b"SET", b"probe", b"1"), (b"GET", b"probe")
+
+
+def limit_s(loop: NetworkLoop) -> float:
+    """Return how long a request may take in a cluster without faults."""
+    round_trip_s = 2 * network.LATENCY_S[1] + max(loop.distance_s.values(), default=0)
+    return ROUND_TRIPS * round_trip_s + FSYNCS * disk.LATENCY_S[1] + BATCHING_S
+
+
+async def probe(node: ServerNode, commands: Sequence[Words], within_s: float) -> str:
+    """Send commands one by one; describe the first that fails or is late, or return ""."""
+    loop = node.machine.loop
+    with closing(PlainClient([node.clients], Random(0))) as client:
+        for words in commands:
+            began, request = loop.now, f"{words[0].decode()} at {node}"
+            try:
+                await client.send([words])
+            except NotExecuted:
+                return f"{request} is refused"
+            except UnknownOutcome:
+                return f"{request} has an unknown outcome"
+            if loop.now - began > within_s:
+                return f"{request} takes {loop.now - began:.3f} s, more than {within_s:.3f} s"
+    return ""
+
+
+async def check_prompt(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
+    """Check that a healed cluster becomes prompt: for one client, and for one at every node."""
+    problem = await _first_problem(nodes, limit_s(loop))
+    for pause_s in PAUSES_S:
+        if not problem:
+            return
+        await asyncio.sleep(pause_s)
+        problem = await _first_problem(nodes, limit_s(loop))
+    assert not problem, f"a healthy cluster is not prompt: {problem}"
+
+
+async def _first_problem(nodes: Sequence[ServerNode], within_s: float) -> str:
+    for node in nodes:
+        if problem := await probe(node, [WRITE, WRITE, READ], within_s):
+            return problem
+    together = [probe(node, [WRITE, READ], len(nodes) * within_s) for node in nodes]
+    return max(await asyncio.gather(*together))

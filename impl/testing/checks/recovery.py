@@ -1,0 +1,231 @@
+"""Checks of the nodes that must pass once all faults have healed. Each raises AssertionError."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator, Mapping, Sequence, Set
+from itertools import compress
+from pathlib import Path
+
+from impl.consensus.membership import address_book
+from impl.consensus.node.snapshots.compaction import CompactionLimits
+from impl.consensus.storage.files import locked_descriptors
+from impl.consensus.storage.snapshots import Reference
+from impl.consensus.storage.storage import WAL_BYTES
+from impl.testing.simulator.background import until
+from impl.testing.simulator.disk import LATENCY_S
+from impl.testing.simulator.log_capture import Log
+from impl.testing.simulator.network import NetworkLoop
+from impl.testing.simulator.nodes import Node, ServerNode
+
+RECOVERY_S = 25.0
+"""The longest that recovery may take: two connections may hang one after the other."""
+AFTERMATH_S = 0.7
+"""Long enough to reconnect, and for the messages that were held up to have their effect."""
+MAX_JOURNAL_BYTES = 3 * WAL_BYTES
+"""For a log that is compacted often."""
+MAX_SNAPSHOTS = 3
+"""The latest one, one that is being written, and one that is being received."""
+SPARE_ENTRIES = 60
+"""A log may keep these for a peer's snapshot transfer, whose end is not worth waiting for."""
+PROTOCOL_ERROR = "an impossible message"
+DATA_LOSS = "has lost entries", "older copy", "leads without"
+LOCAL_ATTRIBUTES = {
+    "on_change": "a node's own listeners",
+    "clock_ms": "the time of this node's last query",
+    "number": "0 before each command; a database's number is also its position",
+    "gone": "memory that is still to be freed",
+    "limits": "settings of this node",
+    "quota": "a setting of this node",
+    "_sorted_keys": "an index for this node's watchers",
+    "_quiet": "belongs to this node's watchers",
+    "_skipped": "spares this node's watchers a TRIMMED after a restore",
+    "_own": "depends on the copies that this node has made",
+    "_family": "the copies that this node has made",
+}
+"""The attributes of the key-value store that are not replicated, each with the reason."""
+
+
+async def agree(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Wait until the nodes follow one leader and have applied the same entries."""
+    deadline = loop.time() + RECOVERY_S
+    while True:
+        await asyncio.sleep(0.05)
+        loop.raise_errors()
+        views = [(n.raft.leader, n.raft.applied_index) if n.task else None for n in nodes]
+        if len(set(views)) == 1 and views[0] and views[0][0]:
+            return
+        by_node = dict(zip(map(str, nodes), views, strict=True))
+        assert loop.time() < deadline, f"the nodes do not converge; (leader, applied): {by_node}"
+
+
+async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Wait until the nodes are all connected, and no past fault holds up data or disk jobs."""
+
+    def unrest() -> str:
+        for node in nodes:
+            failures = node.process.peers.failures()
+            if any(other.member in failures for other in nodes):
+                return f"{node} cannot reach {failures}"
+            if node.machine.jobs_due_at > loop.now + LATENCY_S[1] or node.raft.snapshot_failure:
+                return f"{node} waits for its disk"
+        machines = {node.machine for node in nodes}
+        ends = [end for end in loop.connections if {end.machine, end.other.machine} <= machines]
+        return "a connection hangs" if any(end.is_held_up for end in ends) else ""
+
+    if unrest():
+        assert await until(loop, lambda: not unrest(), RECOVERY_S), f"a fault lasts: {unrest()}"
+        await asyncio.sleep(AFTERMATH_S)
+        await agree(loop, nodes)
+
+
+def check_replicas(nodes: Sequence[Node]) -> None:
+    """Check that the nodes' state machines are equal, attribute by attribute."""
+    books = [node.server.machine.book for node in nodes if isinstance(node, ServerNode)]
+    assert all(book == books[0] for book in books), f"the address books differ: {books}"
+    ignored = LOCAL_ATTRIBUTES.keys() if books else frozenset()
+    first, *others = [state_of(node.state_machine, ignored) for node in nodes]
+    for node, other in zip(nodes[1:], others, strict=True):
+        paths = sorted(p for p in first.keys() | other.keys() if first.get(p) != other.get(p))
+        assert not paths, f"the replicas differ: {nodes[0]} and {node} in {paths[:9]}"
+
+
+def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> dict[str, object]:
+    """Return every value in an object by its path, except those that are empty or 0."""
+    seen: set[int] = set()
+
+    def walk(value: object, path: str) -> Iterator[tuple[str, object]]:
+        match value:
+            case bool() | int() | float() | str() | bytes() | None:
+                if value:
+                    yield path, (type(value).__name__, value)
+            case Mapping():
+                items = [(key, item) for key, item in value.items() if not callable(item)]
+                if items:
+                    yield path, [key for key, _ in items]  # the order can decide what is evicted
+                for key, item in items:
+                    yield from walk(item, f"{path}[{key!r}]")
+            case Sequence() | Set():
+                ordered = sorted(value, key=repr) if isinstance(value, Set) else value
+                for position, item in compress(enumerate(ordered), ordered):
+                    yield from walk(item, f"{path}[{position}]")
+            case _ if not callable(value) and id(value) not in seen:
+                seen.add(id(value))
+                for kind in ("__struct_fields__", "__slots__", "__dict__"):
+                    for name in getattr(value, kind, ()):
+                        if name not in ignored:
+                            yield from walk(getattr(value, name, None), f"{path}.{name}")
+
+    return dict(walk(machine, ""))
+
+
+def check_resources(nodes: Sequence[ServerNode]) -> None:
+    """Check that nothing is kept for clients that have gone, and no file that is not needed."""
+    for node in nodes:
+        status = node.server.status()
+        assert not status.clients + status.queued, f"{node} keeps clients that have gone"
+        assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
+        snapshots = [path.name for path in (node.data / "snapshots").iterdir()]
+        assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
+
+
+async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
+    """Check that the status of each node lists no missing peer, now that all members run."""
+
+    def missing() -> list[str]:
+        return [
+            f"{node} misses n{peer.member}"
+            for node in nodes
+            for peer in node.server.status().peers
+            if not peer.connected
+        ]
+
+    await until(loop, lambda: not missing(), RECOVERY_S)
+    assert not missing(), f"a status lists a missing peer: {', '.join(missing())}"
+
+
+async def check_queues(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Check that nodes without clients count no queued requests, which would slow later ones."""
+
+    def busy() -> list[str]:
+        return [str(node) for node in nodes if node.raft.queued or node.raft.queued_bytes]
+
+    await until(loop, lambda: not busy(), RECOVERY_S)
+    assert not busy(), f"requests stay queued without any client: at {busy()}"
+
+
+async def check_compacted(
+    loop: NetworkLoop, nodes: Sequence[ServerNode], limits: CompactionLimits
+) -> None:
+    """Check that no log stays much longer than the length at which a snapshot is due."""
+
+    def is_long(node: Node) -> bool:
+        log = node.raft.server.log
+        snapshot_bytes = Reference.of(log.snapshot.data).size if log.snapshot else 0
+        due = limits.entries * max(1, snapshot_bytes / limits.bytes)
+        return len(log.entries) > due + limits.trailing_entries + SPARE_ENTRIES
+
+    def long_logs() -> list[str]:
+        return [str(node) for node in nodes if is_long(node)]
+
+    deadline = loop.now + RECOVERY_S
+    while long_logs():
+        assert loop.now < deadline, f"a log is not compacted: at {long_logs()}"
+        await nodes[0].ask("SET", "probe", "1")  # a snapshot is used once some entries follow it
+        await asyncio.sleep(0.1)
+
+
+async def check_metadata_stored(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
+    """Check that the files which are written in the background catch up with the nodes."""
+    committed = {node: node.raft.server.commit_index for node in nodes}
+
+    def outdated() -> Iterator[str]:
+        for node in nodes:
+            if address_book.load(node.data) != node.server.machine.book:
+                yield f"the address book of {node}"
+            evidence = json.loads(node.process.storage.read_marks() or "{}").get("evidence") or {}
+            if not any(index >= committed[node] for index, _ in evidence.get("history", ())):
+                yield f"the marks of {node}"
+
+    await until(loop, lambda: not any(outdated()), RECOVERY_S)
+    assert not any(outdated()), f"a file stays outdated: {', '.join(outdated())}"
+
+
+async def check_descriptors(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Check that each node locks its directory, and keeps two connections per peer at most."""
+    locked = {Path(f"/proc/self/fd/{descriptor}").resolve() for descriptor in locked_descriptors()}
+    for node in nodes:
+        assert node.data / "lock" in locked, f"a directory is not locked: that of {node}"
+
+    def leaking() -> list[str]:
+        peers = {str(node): node.process.peers for node in nodes}
+        return [name for name, its in peers.items() if len(its.descriptors()) > 2 * len(its.links)]
+
+    await until(loop, lambda: not leaking(), RECOVERY_S)
+    assert not leaking(), f"unused connections between peers stay open: at {leaking()}"
+
+
+async def check_closed_connections(loop: NetworkLoop) -> None:
+    """Check that the connections that are closed by now get freed without the cycle collector.
+
+    A server hardly ever runs a full collection, so a connection in a cycle would stay for good.
+    """
+    closed = loop.closed.copy()
+
+    def alive() -> list[str]:
+        return [
+            f"{type(protocol).__name__} at {machine.name}"
+            for protocol, machine in closed.items()
+            if not machine.is_dead
+        ]
+
+    await until(loop, lambda: not alive(), RECOVERY_S)
+    assert not alive(), f"closed connections stay in memory: {alive()}"
+
+
+def check_logs(log: Log, *, allow_data_loss: bool = False) -> None:
+    """Check that no node has logged an impossible message or, unless allowed, lost data."""
+    forbidden = (PROTOCOL_ERROR,) if allow_data_loss else (PROTOCOL_ERROR, *DATA_LOSS)
+    for line in log.lines:
+        assert not any(text in line.text for text in forbidden), f"unexpected log line: {line}"

@@ -1,0 +1,8 @@
+"""One example of the stateful tests: a cluster, and what is drawn and recorded for it.
+
+``system_under_test``  assembles the example, and checks that it recovers; start reading here
+``deployment``         how its cluster is installed and created
+``small_limits``       limits that a few dozen requests reach
+``situations``         the rare situations that examples should reach
+``timeline``           what a failure prints
+"""

@@ -1,0 +1,132 @@
+"""How the cluster of an example is installed and created. Each example draws one way."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from contextlib import closing
+from dataclasses import dataclass, fields
+from random import Random
+
+from impl.consensus.member import open_directory
+from impl.consensus.membership.invitation import show_cluster
+from impl.store.config.sources import configure
+from impl.testing.checks.recovery import RECOVERY_S, agree
+from impl.testing.monitors.versions import EarlierVersions
+from impl.testing.simulator.background import until
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node, ServerNode
+from impl.testing.simulator.simulation import Simulation
+from spec.events import PersistEntries, PersistTermAndVote
+from spec.state import Entry, Index, NoOp, Term
+
+STARTS_UNTIL_UPGRADE = 2
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Deployment:
+    """The choices of an operator that select different code. The defaults are the plainest."""
+
+    creation: str = "bootstrap"
+    """Or "init"; "late member"; or "upgrade", from directories without a cluster ID."""
+    invitation: str = "members"
+    """How an empty node knows its cluster; or "cluster ID"; or "none", to join any caller."""
+    tls: bool = False
+    host_names: bool = False
+    wire_version: int | None = None
+    """An earlier version, which some initial members speak until a restart upgrades them."""
+    real_threads: bool = False
+    fsync: str = "Linux"
+    """Or "macOS", where only F_FULLFSYNC is durable; or "macOS share", which rejects it."""
+
+    @classmethod
+    def draw(cls, random: Random) -> Deployment:
+        """Choose each aspect independently."""
+        return cls(
+            creation=random.choice([*3 * ["bootstrap"], "init", "init", "late member", "upgrade"]),
+            invitation=random.choice(["members", "members", "cluster ID", "none"]),
+            tls=random.random() < 0.15,
+            host_names=random.random() < 0.3,
+            wire_version=random.choice([*6 * [None], 6, 7]),
+            real_threads=random.random() < 0.1,
+            fsync=random.choice([*6 * ["Linux"], "macOS", "macOS share"]),
+        )
+
+    def __str__(self) -> str:
+        return ", ".join(f"{each.name}={getattr(self, each.name)}" for each in fields(self))
+
+
+class Installer:
+    """Applies a deployment to the present and future nodes of a cluster."""
+
+    def __init__(self, deployment: Deployment, simulation: Simulation, operator: Operator) -> None:
+        self._deployment, self._operator, self._loop = deployment, operator, simulation.loop
+        self._cluster_id = ""
+        """The ID of the first cluster. A restored one has another name, and is not pinned."""
+        self._versions = EarlierVersions(self._loop)
+        self._earlier_starts = Counter(dict.fromkeys(operator.nodes[::2], STARTS_UNTIL_UPGRADE))
+        if deployment.host_names:
+            operator.use_host_names()
+        if deployment.real_threads:
+            self._loop.use_real_threads()
+        if deployment.fsync != "Linux":
+            simulation.disks.imitate_macos(has_full_fsync=deployment.fsync == "macOS")
+        operator.for_each_node(self._install)
+
+    def _install(self, node: ServerNode) -> None:
+        node.authority = "authority" if self._deployment.tls else None
+        node.before_start.append(self._pin_cluster_id)
+        node.on_start.append(lambda _: self._choose_version(node))
+        if self._deployment.invitation == "none" and node.flags["join"] == "true":
+            node.flags["members"] = node.flags["members"].split(",")[-1]
+
+    def _pin_cluster_id(self, node: Node) -> None:
+        if self._cluster_id and "cluster" not in node.flags and node in self._operator.nodes:
+            node.flags.setdefault("cluster_id", self._cluster_id)
+        elif node.flags.get("cluster_id") == self._cluster_id:
+            del node.flags["cluster_id"]
+
+    def _choose_version(self, node: ServerNode) -> None:
+        is_earlier = self._earlier_starts[node] > 0
+        self._earlier_starts[node] -= 1
+        self._versions.add(node, self._deployment.wire_version if is_earlier else None)
+
+    async def create_cluster(self) -> None:
+        """Start the initial members, and wait until all are ready and have the cluster ID."""
+        nodes = self._operator.nodes
+        match self._deployment.creation:
+            case "init":
+                await self._initialize()
+            case "late member" if len(nodes) >= 3:
+                for node in nodes[:-1]:
+                    node.start()
+                await agree(self._loop, nodes[:-1])
+            case "upgrade":
+                for node in nodes:
+                    _write_directory_without_id(node)
+        await self._operator.start()
+
+        def is_created() -> bool:
+            return all(node.process.admission.identity.cluster and node.is_ready for node in nodes)
+
+        assert await until(self._loop, is_created, RECOVERY_S), "a new cluster is not ready"
+        if self._deployment.invitation == "cluster ID":
+            self._cluster_id = show_cluster(nodes[0].process.admission.identity.cluster)
+
+    async def _initialize(self) -> None:
+        for node in self._operator.nodes:
+            node.flags["bootstrap"] = "false"
+            node.start()
+        await asyncio.sleep(0.01)
+        reply = await self._operator.nodes[0].ask("RAFT", "INIT")
+        assert isinstance(reply, bytes), f"init fails: {reply}"
+
+
+def _write_directory_without_id(node: Node) -> None:
+    """Create a directory of format 2, as releases before 0.4 leave it after their first term."""
+    settings = configure(node.flags, {}, None).settings
+    term = PersistTermAndVote(current_term=Term(1), voted_for=settings.members[0][0])
+    entry = PersistEntries(first_index=Index(1), entries=(Entry(term=Term(1), payload=NoOp()),))
+    with closing(open_directory(settings, wal_bytes=0)) as storage:
+        storage.load()
+        storage.write([term, entry])

@@ -1,0 +1,71 @@
+"""The situations that bugs need. A test that never reaches one says nothing about its code."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import StrEnum
+
+from impl.testing.simulator.nodes import Node
+
+
+class Situation(StrEnum):
+    """Something rare that has happened in an example."""
+
+    VOTE = "vote granted"
+    ELECTION = "leader elected"
+    TWO_LEADERS = "two nodes consider themselves leader"
+    APPEND = "entries appended"
+    COMMIT = "entries committed"
+    JOINT_CONFIGURATION = "joint configuration appended"
+    TRUNCATION = "log truncated"
+    OWN_ENTRY_REPLACED = "former leader's own entry replaced"
+
+    COMPACTION = "log compacted"
+    SECOND_PIECE = "snapshot sent in several pieces"
+    TRANSFER_RETRY = "snapshot transfer retried"
+    INSTALLATION = "snapshot installed"
+    RESTART_FROM_SNAPSHOT = "restart from a snapshot"
+    EMPTY_START = "start with an empty directory"
+
+    CRASH_WITH_PENDING_WRITE = "crash lost a pending write"
+    CRASH_IN_DISK_JOB = "crash inside a disk job"
+    WRITE_FAILED = "disk write failed"
+    DAMAGE_REFUSED = "corrupt directory refused"
+    DAMAGE_REPAIRED = "lost file rewritten by its node"
+
+    READ_WAITED = "read waited for apply"
+    FORWARD_REFUSED = "forwarded write refused"
+    FORWARD_UNKNOWN = "forwarded write with unknown outcome"
+    FORWARD_LOCATED = "forwarded write answered by log position"
+    FAULT_MASKED = "follower failed unnoticed by other nodes' clients"
+
+    SESSION_RETRY = "session retried a request"
+    SESSION_EXPIRED = "session evicted"
+    SCRIPT = "script wrote"
+    WATCHER_RESUMED = "watcher resumed at another node"
+    WATCHER_TRIMMED = "watcher fell behind the history"
+    CACHE_INVALIDATED = "cache invalidated"
+    QUOTA = "quota refused a write"
+    LOCK_EXPIRED = "lock expired and taken again"
+
+    GRACEFUL_STOP = "graceful stop"
+    COMMAND_REFUSED = "wrong administrative commands refused"
+    NEW_DISK = "node rejoined with an empty disk"
+    BACKUP = "backup saved"
+    RESTORE = "cluster restored from a backup"
+
+
+class Situations:
+    """The situations that one example has reached."""
+
+    def __init__(self) -> None:
+        self.reached: set[Situation] = set()
+        self.listeners: list[Callable[[Situation, Node], None]] = []
+        """Called whenever a node gets into a situation."""
+
+    def reach(self, situation: Situation, node: Node | None = None) -> None:
+        """Record that a node, or a client, is in a situation now."""
+        self.reached.add(situation)
+        if node is not None:
+            for listener in list(self.listeners):
+                listener(situation, node)

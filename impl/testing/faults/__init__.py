@@ -1,0 +1,9 @@
+"""What goes wrong in a simulation, and when.
+
+``catalog``            the faults of processes, clocks, disks and networks, and the nemesis
+``injection``          when the faults of an example begin and end
+``corruption``         corrupt files
+``stray_connections``  wrong programs at the peer port
+``stale_leader``       a request that would overwrite a committed entry
+``impostors``          stale copies, duplicates and strangers amid other faults
+"""

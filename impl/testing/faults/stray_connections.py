@@ -1,0 +1,113 @@
+"""Wrong programs at either end of a simulated connection between peers. Nodes must drop them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from random import Random
+from typing import Any
+
+from msgspec import msgpack
+
+from impl.consensus.transport.legacy import TIME_BIT
+from impl.consensus.transport.wire import (
+    HANDSHAKE,
+    LENGTH,
+    PEER,
+    ForwardDone,
+    ForwardFailed,
+    Hello,
+    Offer,
+)
+from impl.testing.simulator.disk import Disk
+from impl.testing.simulator.nodes import Node
+from impl.testing.simulator.virtual_time_loop import Machine
+from spec.messages import StaleTerm
+from spec.recovery.identity import Identity, Introduction
+from spec.state import Index, ServerId, Term
+
+PATIENCE_S = 0.1
+CONNECTIONS = 16
+"""Together with those of the members, they exceed the limit of some examples."""
+
+
+async def connect(node: Node, peer: Node, random: Random) -> None:
+    """Send a node the first bytes of several wrong programs; some pose as ``peer``."""
+    if node.task is None:
+        return
+    address = node.process.settings.peer_address
+    hello = replace(node.process.peers.hello, sender=ServerId(peer.member), address="")
+
+    context = node.process.peers.security.connecting()  # its certificate does not name the peer
+    must_be_ignored = context is not None and peer is not node
+
+    async def send(data: bytes) -> None:
+        with suppress(OSError):
+            async with asyncio.timeout(PATIENCE_S):
+                reader, writer = await asyncio.open_connection(
+                    address.host, address.port, ssl=context
+                )
+                try:
+                    writer.write(data)
+                    if await reader.read(1) and data.startswith(HANDSHAKE.frame(hello)):
+                        assert not must_be_ignored, f"a wrong certificate is accepted: by {node}"
+                    await reader.read()
+                finally:
+                    writer.transport.abort()
+
+    await asyncio.gather(*map(send, random.choices(_openings(hello, random), k=CONNECTIONS)))
+
+
+@asynccontextmanager
+async def listen_in_place_of(node: Node, random: Random) -> AsyncIterator[None]:
+    """Answer the connections to a stopped node as wrong programs would, during the block."""
+    loop, address = node.machine.loop, node.process.settings.peer_address
+    machine = Machine("another program", loop, Disk(random))
+
+    class Listener(asyncio.Protocol):
+        def connection_made(self, transport: Any) -> None:
+            hello = replace(node.process.peers.hello, receiver=ServerId(random.randint(1, 3)))
+            message = HANDSHAKE.frame(hello) + PEER.frame(StaleTerm(term=Term(1)))
+            transport.write(random.choice([message, *_openings(hello, random)]))
+            transport.close()
+
+    listening = loop.create_server(Listener, address.host, address.port)
+    server = await loop.create_task(listening, context=machine.context())
+
+    def give_way(_node: Node) -> None:
+        node.before_start = [each for each in node.before_start if each is not give_way]
+        server.close()
+
+    node.before_start.append(give_way)  # the end of another fault may start the node early
+    yield
+    if give_way in node.before_start:
+        give_way(node)
+
+
+def _openings(hello: Hello, random: Random) -> list[bytes]:
+    def framed(body: bytes) -> bytes:
+        return LENGTH.pack(len(body)) + body
+
+    greeting, unknown = HANDSHAKE.frame(hello), ServerId(99)
+    bad_offer = ForwardFailed(request_id=0, unknown=False, reason="speaks 6 {")
+    stranger = Introduction(identity=Identity(incarnation=unknown), has_entries=False)
+    return [
+        b"GET / HTTP/1.1\r\n\r\n",
+        b"\x16\x03\x01\x02\x00",  # TLS
+        framed(random.randbytes(20)),
+        HANDSHAKE.frame(replace(hello, version=99)),
+        HANDSHAKE.frame(replace(hello, cluster_id="another")),
+        HANDSHAKE.frame(replace(hello, receiver=unknown)),
+        HANDSHAKE.frame(replace(hello, sender=unknown)),
+        HANDSHAKE.frame(replace(hello, sender=unknown, address="no address")),
+        greeting + framed(b"") + framed(random.randbytes(20)),
+        greeting + framed(msgpack.encode(["OfALaterVersion", []])),
+        greeting + framed(msgpack.encode(["RequestVote", []])),
+        greeting + PEER.frame(bad_offer),
+        greeting + PEER.frame(replace(bad_offer, reason="speaks 4")),  # release 0.2
+        greeting + PEER.frame(ForwardDone(request_id=TIME_BIT, index=Index(0), results=())),  # 0.1
+        greeting + PEER.frame(replace(bad_offer, request_id=TIME_BIT)),
+        greeting + PEER.frame(Offer(introduction=stranger)),
+    ]

@@ -1,0 +1,61 @@
+"""A user's object without a cluster: the fast form of its tests, and their reference."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache
+from typing import Any
+
+from impl.embedding.classes import result_encoding
+from impl.embedding.classes.commands import NOW_MS
+from impl.embedding.classes.schema import Schema
+from impl.machine import restore_at_once
+from impl.testing.objects.misuse_detection import StrictMachine
+from impl.testing.simulator.nodes import EPOCH_MS
+
+schema_of = cache(Schema)
+
+
+class PlainObject:
+    """One copy, on which each call runs once. A mistake of a command raises ``AssertionError``."""
+
+    def __init__(self, kind: type) -> None:
+        self.time_ms = EPOCH_MS
+        """What ``now()`` returns."""
+        self._mistakes: list[str] = []
+        self._machine = self._create(kind)
+
+    def _create(self, kind: type) -> StrictMachine:
+        machine = StrictMachine(schema_of(kind))
+        machine.report = self._mistakes.append
+        return machine
+
+    @property
+    def state(self) -> Any:
+        return self._machine.state
+
+    def call(
+        self, method: Callable[..., Any], args: tuple[Any, ...], named: Mapping[str, Any]
+    ) -> Any:
+        """Return the result of a command, or raise its exception, as a member would."""
+        machine, schema = self._machine, self._machine.schema
+        names = [name for name in schema.commands if getattr(schema.kind, name) is method]
+        name = names[0] if names else getattr(method, "__name__", "")  # of another version
+        if (command := schema.commands.get(name)) is None:
+            raise TypeError(f"{method!r} is not a @command of {schema.name}")
+        _, form, data = command.encode(args, dict(named))
+
+        def invoke() -> bytes:
+            NOW_MS.set(self.time_ms)
+            return machine.invoke(command, machine.state, form, data)
+
+        reply = machine.environment.run(invoke)
+        if self._mistakes:
+            raise AssertionError(self._mistakes[0])
+        return result_encoding.unpack(command, form, reply)
+
+    def upgrade(self, kind: type) -> None:
+        """Continue with another version of the class, from a snapshot."""
+        self._machine.time_ms = self.time_ms
+        chunks, self._machine = self._machine.snapshot(), self._create(kind)
+        restore_at_once(self._machine, chunks)

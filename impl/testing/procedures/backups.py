@@ -1,0 +1,89 @@
+"""Save backups of a simulated cluster, check them, and restore the cluster from one."""
+
+from __future__ import annotations
+
+import asyncio
+
+import msgspec
+
+from impl.consensus.backup.restore import stopped
+from impl.consensus.backup.saved_snapshots import SnapshotMetadata, VerifiedSnapshot, head, verify
+from impl.consensus.config.address import parse_members
+from impl.store.server.offline_backup import restore
+from impl.testing.example.situations import Situation
+from impl.testing.example.system_under_test import System
+from impl.testing.simulator.nodes import ServerNode
+from spec.state import ServerId
+
+
+async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
+    """Download a backup, and check that it has all earlier writes; ``None`` if the node fails."""
+    log, committed = system.committed_log, system.committed_log.commit_index
+    metadata = await node.ask("RAFT", "SNAPSHOT", "TAKE")
+    if not isinstance(metadata, bytes):
+        return None
+    about, contents = msgspec.json.decode(metadata, type=SnapshotMetadata), b""
+    while len(contents) < about.size:
+        piece = await node.ask("RAFT", "SNAPSHOT", "READ", about.sha256, len(contents))
+        if not isinstance(piece, bytes):
+            return None
+        assert piece, f"a backup of {node} ends after {len(contents)} of {about.size} bytes"
+        contents += piece
+    file = node.place.with_name(f"{about.sha256}.backup")
+    file.write_bytes(head(about) + contents)
+    saved = verify(file)
+    assert about.index >= committed, f"a backup is stale: {about.index} of {committed} entries"
+    log.check(f"the backup of {node}", log.load(saved.chunks()), about.index)
+    system.note(f"{node} has saved a backup up to index {about.index}")
+    system.situations.reach(Situation.BACKUP)
+    return saved
+
+
+async def restore_cluster(system: System, source: ServerNode, loses_disk: bool = False) -> None:
+    """Replace all directories of an idle cluster by a fresh backup. Its clients notice no loss."""
+    saved, operator = await save(system, source), system.operator
+    if saved is None:
+        return
+    name = f"restored-{saved.about.index}"
+    system.note(f"all nodes are restored from that backup, as the cluster {name}")
+    operator.settings["cluster"] = name
+    operator.joining.clear()
+    for node in operator.nodes:
+        node.kill()
+        node.wipe()
+        node.flags |= {"cluster": name, "members": operator.members(), "join": "false"}
+    restore(
+        saved,
+        cluster=name,
+        members=dict(parse_members(operator.members())),
+        directories={ServerId(node.member): node.data for node in operator.nodes},
+    )
+    with stopped(source.data) as (_, storage):
+        snapshot = storage.load().snapshot
+        assert snapshot is not None, "a restored directory has a snapshot"
+        chunks = list(storage.snapshot_chunks(snapshot.data))
+    system.expect_new_cluster(snapshot.last_included_index, chunks)
+    if loses_disk and len(operator.nodes) >= 3:
+        await _lose_disk_before_all_have_run(system)
+    await operator.start()
+    await system.heal()
+    system.situations.reach(Situation.RESTORE)
+
+
+async def _lose_disk_before_all_have_run(system: System) -> None:
+    """Let a bare majority write and go down. One of them then restarts empty, with the others."""
+    nodes = system.operator.nodes
+    majority = len(nodes) // 2 + 1
+    early, late = nodes[:majority], nodes[majority:]
+    for node in early:
+        node.start()
+    await system.traffic.insist(early[0], b"SET", b"t1")
+    for node in early:
+        node.kill()
+    system.note(f"{early[0]} loses its disk, and restarts with the nodes that have not run yet")
+    early[0].wipe()
+    for node in (early[0], *late):
+        node.start()
+    await asyncio.sleep(1.5)
+    await system.traffic.request(late[0], b"GET", b"t1")
+    system.history.check()

@@ -1,0 +1,137 @@
+"""An operator's mistakes that a healthy cluster must survive without losing a write.
+
+Each begins with a healed cluster, since a copy is detected only while a peer that saw its newer
+state is up. ``impl.testing.faults.impostors`` has what may happen amid other faults.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from pathlib import Path
+
+from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
+from impl.testing.checks import fencing
+from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.procedures import members
+from impl.testing.simulator.nodes import ServerNode
+from spec.log import last_index
+from spec.recovery.replacement import is_voter
+
+CONTACT_S = 1.5
+"""Long enough for nodes to connect, and to exchange their evidence."""
+
+
+def copy_directory(system: System, node: ServerNode) -> None:
+    """Take a volume snapshot of a voter, in place of its earlier one."""
+    if node.task is None or node.may_fail:
+        return
+    if is_voter(node.raft.server) and node.raft.is_term_durable:  # or the copy may be the newer one
+        system.note(f"the directory of {node} is copied")
+        shutil.rmtree(copy_of(node), ignore_errors=True)
+        shutil.copytree(node.place, copy_of(node))
+
+
+def copy_of(node: ServerNode) -> Path:
+    """Return where ``copy_directory`` keeps the copy of a node."""
+    return node.place.with_suffix(f".copy-in-{node.process.settings.cluster}")
+
+
+async def start_stale_copy(
+    system: System, selector: NodeSelector, was_alone: bool, is_isolated: bool
+) -> None:
+    """Start a node on its copy; if ``was_alone``, on one from when it was the only member."""
+    operator, node = system.operator, system.node(selector)
+    await _grow_to(system, 1)
+    for other in operator.others(node) if was_alone else ():
+        await operator.remove(other)
+    await system.heal()
+    if was_alone or not copy_of(node).exists():
+        copy_directory(system, node)
+    await _grow_to(system, 3)
+    await system.heal()
+    await asyncio.sleep(CONTACT_S)
+    if not copy_of(node).exists():
+        return
+
+    system.note(f"{node} restarts on its copy")
+    system.may_report_data_loss = True
+    node.kill()
+    node.restore(copy_of(node))
+    clients = node.flags["listen_clients"]
+    node.flags["listen_clients"] = f"127.0.0.1:{5000 + node.member}"  # alone, it serves old data
+    links = {(str(node), str(other)) for other in operator.others(node) if is_isolated}
+    with system.injector.nemesis.partition(links | {(to, source) for source, to in links}):
+        node.start()
+        await asyncio.sleep(BOOTSTRAP_WAIT_S + 1 if is_isolated else 0)
+    await asyncio.sleep(2 * CONTACT_S)
+    fencing.check_intact_nodes(operator.nodes)
+    fencing.check_ready_replicas(operator.nodes)
+    assert node.process.health.is_stopped, f"a stale copy is not fenced: {node}"
+    node.flags["listen_clients"] = clients
+    await members.rejoin(system, node)
+
+
+async def _grow_to(system: System, size: int) -> None:
+    """Promote any learner, and add voters until there are at least ``size``."""
+    while system.operator.joining or len(system.voters()) < size:
+        await members.grow(system, as_learner=False)
+
+
+async def start_duplicate(system: System, selector: NodeSelector, is_copy: bool) -> None:
+    """Run a second machine with a member's number, and with a copy of its directory or none."""
+    if len(system.voters()) < 2:
+        return
+    await asyncio.sleep(CONTACT_S)
+    node = system.node(selector)
+    duplicate = system.operator.twin(node)
+    system.note(f"a second machine runs as {node}, {'on a copy' if is_copy else 'empty'}")
+    if is_copy:
+        system.may_report_data_loss = True
+        duplicate.restore(node.copy())
+    duplicate.start()
+    system.traffic.keep_busy(0.3)
+    await asyncio.sleep(CONTACT_S)
+    assert not duplicate.is_ready, f"a duplicate is ready: {node}"
+    duplicate.kill()
+
+
+async def start_stranger(system: System, selector: NodeSelector) -> None:
+    """While a member reboots, give its address to an empty node of a cluster that is yet to be."""
+    node = system.node(selector)
+    stranger = system.operator.twin(node)
+    address = node.process.settings.peer_address
+    stranger.flags["members"] = f"{node.member}={address},{node.member + 1}=127.0.0.1:8999"
+    system.note(f"a stranger runs at the address of {node}")
+    await node.stop()
+    stranger.start()
+    await asyncio.sleep(CONTACT_S)
+    assert not last_index(stranger.raft.server.log), f"a stranger gets the data of {node}"
+    stranger.kill()
+    node.start()
+    await system.heal()
+
+
+async def add_stuck_node(system: System, selector: NodeSelector) -> None:
+    """Replace a disk while a new node cannot catch up, and then cancel that node's addition."""
+    await _grow_to(system, 3)
+    operator, node = system.operator, system.node(selector)
+    new = operator.prepare(max(each.member for each in (*operator.nodes, *operator.removed)) + 1)
+    operator.joining.add(new)
+    operator.ports.append(new.clients)
+    new.flags["members"] = operator.members()  # so that it has an identity before its disk is full
+    new.start()
+    await asyncio.sleep(CONTACT_S)
+    system.note(f"{new} is added with a full disk")
+    new.disk.is_full = True
+    place = f"{new.member}={new.process.settings.peer_address}"
+    adding = asyncio.create_task(system.node("leader").ask("RAFT", "MEMBER", "ADD", place))
+    await asyncio.sleep(0.5)
+    await members.replace_disk(system, operator.nodes.index(node) + 1, 0)
+    await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
+    await asyncio.wait([adding], timeout=CONTACT_S)
+    assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"
+    new.kill()
+    new.disk.is_full = False
+    operator.joining.remove(new)
+    await operator.remove(new)

@@ -1,0 +1,50 @@
+"""Administrative commands that a healthy cluster must refuse, or that must change nothing."""
+
+from __future__ import annotations
+
+import asyncio
+
+from impl.testing.example.situations import Situation
+from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.simulator.nodes import ServerNode
+
+REFUSALS = "REFUSED", "NOTLEADER", "NOLEADER", "ERR"
+
+
+async def send_all(system: System, selector: NodeSelector) -> None:
+    """Send the commands to a node and to the leader. The members must stay the same."""
+    node, leader = system.node(selector), system.node("leader")
+    voters = {voter.member for voter in system.voters()}
+    system.note(f"wrong commands are sent to {node} and {leader}")
+    for target in dict.fromkeys([node, leader]):
+        await asyncio.gather(*(expect_refusal(target, each) for each in _invalid(system, target)))
+    await leader.ask("RAFT", "MEMBER", "REMOVE", node.member, "DRYRUN")
+    for learner in system.operator.joining:
+        await leader.ask("RAFT", "MEMBER", "PROMOTE", learner.member, "DRYRUN")
+        await leader.ask("RAFT", "MEMBER", "LEARN", _place_of(learner), "DRYRUN")
+    now = set(system.operator.voters()) or voters
+    assert now == voters, f"a refused command or a dry run changes the voters: to {now}"
+    system.situations.reach(Situation.COMMAND_REFUSED)
+
+
+async def expect_refusal(node: ServerNode, command: str) -> None:
+    """Check that a node refuses a ``RAFT`` command."""
+    reply = await node.ask("RAFT", *command.split())
+    is_refused = isinstance(reply, str) and reply.startswith(REFUSALS)
+    assert is_refused, f"a wrong command is not refused: {command} at {node} gives {reply!r}"
+
+
+def _place_of(node: ServerNode) -> str:
+    return f"{node.member}={node.process.settings.peer_address}"
+
+
+def _invalid(system: System, target: ServerNode) -> list[str]:
+    voter, *others = system.voters()
+    commands = [
+        *("INIT", "ACCEPT-ROLLBACK", "TRANSFER 99", "MEMBER RENAME 1"),
+        *("MEMBER REMOVE 99", "MEMBER PROMOTE 99", f"MEMBER PROMOTE {voter.member}"),
+        *(f"MEMBER ADD {_place_of(voter)}", f"MEMBER LEARN {_place_of(voter)}"),
+        *("MEMBER ADD 99=0.0.0.0:8099", "MEMBER ADD 98=127.0.0.1:8098,99=127.0.0.1:8099"),
+        f"MEMBER TAKEOVER {target.member}",
+    ]
+    return commands if others else [*commands, f"MEMBER REMOVE {voter.member}"]

@@ -1,0 +1,6 @@
+"""Run a Hypothesis state machine whose examples are expensive, and shrink its failures.
+
+``runner``     runs a state machine, for ``check`` and for its ``TestCase``
+``recording``  records the calls of rules, and prints them as a test
+``shrinking``  delta debugging
+"""

@@ -1,0 +1,73 @@
+"""The disk of one machine: its latency, and whether it hangs, is full or fails."""
+
+from __future__ import annotations
+
+import resource
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from random import Random
+
+from impl.testing.simulator.filesystem import DurableFile
+
+LATENCY_S = 0.001, 0.004
+"""The range of the latency of one job, such as a write with its fsync."""
+
+
+@dataclass(eq=False)
+class Disk:
+    """The disk of one node. It outlives the node's processes."""
+
+    random: Random
+    takes_s: tuple[float, float] = LATENCY_S
+    hangs: bool = False
+    is_full: bool = False
+    """Even overwrites fail then, as on a copy-on-write file system."""
+    frees: int = 0
+    """While it is full, other programs free up to this many pages now and then."""
+    free_pages: int = 0
+    """How many pages are free now."""
+    on_failure: Callable[[], None] | None = None
+    """If set, fsync fails for some files, and this is called each time."""
+    bad_share: float = 0.5
+    """The share of files that lie on a bad part of the disk."""
+    tested: set[DurableFile] = field(default_factory=set)
+    failed_fsyncs: int = 0
+    crash: Callable[[str], bool] | None = None
+    """If set, it gets the path of each file operation, and says if the process ends before it."""
+
+    def while_full(self, call: Callable[[], object]) -> None:
+        """Run a callback as on a full disk, with a small random number of pages left to write."""
+        self.free_pages = self.random.randint(0, self.frees)
+        if not self.free_pages:
+            with reject_writes():
+                call()
+        else:
+            call()
+
+    def take_page(self) -> bool:
+        """Use up one free page of the simulated disk, and return whether the write fits."""
+        self.free_pages -= 1
+        return not self.is_full or self.free_pages >= 0
+
+    def fails(self, stored: DurableFile) -> bool:
+        """Return whether to fail this fsync. Like a remapped sector, a file fails only once."""
+        if self.on_failure is None or stored in self.tested:
+            return False
+        self.tested.add(stored)
+        is_bad = self.random.random() < self.bad_share
+        if is_bad:
+            self.failed_fsyncs += 1
+            self.on_failure()
+        return is_bad
+
+
+@contextmanager
+def reject_writes() -> Iterator[None]:
+    """Make the kernel refuse all that this process writes to files."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (0, hard))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))

@@ -1,0 +1,99 @@
+"""Set up one simulation in this process, and restore the process afterwards."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import io
+import logging
+import random
+import warnings
+from collections.abc import Awaitable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple, TypeVar
+
+from impl.testing.simulator.disks import Disks
+from impl.testing.simulator.network import NetworkLoop
+
+T = TypeVar("T")
+
+MEMORY = Path("/dev/shm")
+"""Where the nodes' files are kept, if this directory exists."""
+
+
+class Simulation(NamedTuple):
+    """The virtual time, network and disks of one run."""
+
+    loop: NetworkLoop
+    disks: Disks
+
+    def run(self, work: Awaitable[T], timeout_s: float = 900) -> T:
+        """Advance virtual time until ``work`` is done, and return its result.
+
+        Raises ``AssertionError`` if a node has failed in a way that no fault explains, or has
+        violated a property, and ``TimeoutError`` after ``timeout_s`` virtual seconds.
+        """
+        try:
+            return self.loop.run_until_complete(asyncio.wait_for(work, timeout_s))
+        finally:
+            self.loop.raise_errors()  # they are the likely cause of any other exception
+
+
+@contextmanager
+def simulate(seed: int = 0) -> Iterator[Simulation]:
+    """Open a simulation, which owns the process until the block ends.
+
+    Meanwhile ``os.fsync``, ``Path.rename``, ``Path.unlink``, ``mmap.mmap`` and SQLite's default VFS
+    are replaced, ``random`` is seeded, the logger ``impl`` is captured, and the cycle collector is
+    off. So do not run two simulations at once, or other threads that write files.
+    """
+    with ExitStack() as stack:
+        stack.enter_context(warnings.catch_warnings())
+        warnings.simplefilter("ignore", ResourceWarning)  # crashed processes close no files
+        stack.callback(random.setstate, random.getstate())
+        random.seed(seed)  # for RANDOMKEY, and the backoff of impl.client
+        directory = stack.enter_context(TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None))
+        disks = stack.enter_context(closing(Disks(Path(directory).resolve())))
+        stack.enter_context(_deferred_collection(disks.root))
+        loop = NetworkLoop(random.Random(seed))
+        stack.enter_context(_captured(logging.getLogger("impl"), loop.log))
+        stack.callback(loop.close)
+        # Closing drops the tasks that crashed processes had not begun, with their arguments.
+        stack.callback(warnings.filterwarnings, "ignore", "coroutine .* was never awaited")
+        yield Simulation(loop, disks)
+
+
+@contextmanager
+def _deferred_collection(root: Path) -> Iterator[None]:
+    """Collect garbage only at the end, since finalizers must not run at arbitrary moments."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        # All objects of the simulation are still in the youngest generation.
+        for file in [each for each in gc.get_objects(0) if type(each) is io.FileIO]:
+            if not file.closed and _path_of(file).is_relative_to(root):
+                file.close()  # the caller may still refer to a process that has left it open
+        gc.collect(0)
+        if was_enabled:
+            gc.enable()
+
+
+def _path_of(file: io.FileIO) -> Path:
+    """Return where an open file is, even if it is a temporary one without a name."""
+    return Path(f"/proc/self/fd/{file.fileno()}").resolve()
+
+
+@contextmanager
+def _captured(logger: logging.Logger, handler: logging.Handler) -> Iterator[None]:
+    level, handlers, propagate = logger.level, logger.handlers, logger.propagate
+    logger.setLevel(logging.INFO)
+    logger.handlers, logger.propagate = [handler], False
+    try:
+        yield
+    finally:
+        logger.setLevel(level)
+        logger.handlers, logger.propagate = handlers, propagate
