@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from tests import mutants
-from tests.mutants import ROOT, apply, find, names, run_mutant
+from tests.mutants import FOUND_AT_RANDOM, KILLED_BY_A_TEST, ROOT, apply, find, names, run_mutant
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("name", names())
+@pytest.mark.parametrize("name", [*names(KILLED_BY_A_TEST), *names(FOUND_AT_RANDOM)])
 def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path: Path) -> None:
     mutant = find(name)
     assert mutant.patches
@@ -22,8 +22,9 @@ def test_a_mutant_applies_to_the_sources_and_its_test_exists(name: str, tmp_path
     apply(mutant.patches, tmp_path)
     for file in tmp_path.rglob("*.py"):
         compile(file.read_bytes(), file, "exec")
-    file, *_, test = mutant.noticed_by.partition("[")[0].split("::")
-    assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
+    if name in names(KILLED_BY_A_TEST):
+        file, *_, test = mutant.noticed_by.partition("[")[0].split("::")
+        assert f"def {test}(" in (ROOT / file).read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize(
@@ -44,7 +45,8 @@ def test_a_mutant_is_killed_only_by_a_test_that_passes_without_it(
         "def test_nothing(): assert TWO\n"
         "def test_never_green(): assert not TWO\n"
     )
-    (tmp_path / "bad.toml").write_text(
+    (tmp_path / KILLED_BY_A_TEST).mkdir()
+    (tmp_path / KILLED_BY_A_TEST / "bad.toml").write_text(
         f'title = "two is three"\nnoticed_by = "test_it.py::{test}"\n'
         '[[patch]]\nfile = "it.py"\nold = "2"\nnew = "3"\n'
     )

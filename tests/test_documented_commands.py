@@ -46,8 +46,8 @@ SMALLER = (
 )
 """The words after ``python -m``."""
 SMALLER_MEASUREMENTS = {
-    "tests.stateful_mutants --generate 1 --seeds 1 --seconds 1": r"[01] of 1 found",
-    "tests.stateful_mutants.branches --examples 1": r"\d+ of \d+ branches",
+    "tests.mutants.random_search --generate 1 --seeds 1 --seconds 1": r"[01] of 1 found",
+    "tests.mutants.branches --examples 1": r"\d+ of \d+ branches",
 }
 """Commands that exit with 1 if so short a run falls short of their goal, with what they print."""
 WITH_SMALLER_CONSTANTS = {

@@ -1,13 +1,17 @@
-"""Mutation testing of the checker and the store: each mutant names the test that kills it.
+"""Mutation testing of the checker and the store.
 
-Each mutant is a TOML file in this directory:
+Each mutant is a TOML file, with a ``title`` that names the bug and any number of ``[[patch]]``: in
+``file``, ``new`` replaces ``old``, which must occur exactly once.
 
-* ``title``: the injected bug;
-* ``noticed_by``: the pytest ID of the test that must fail;
-* any number of ``[[patch]]``: in ``file``, ``new`` replaces ``old``, which must occur exactly once.
+``killed_by_a_test/``  mutants whose ``noticed_by`` is the pytest ID of a test that must fail;
+                       ``python -m tests.mutants`` runs all of them, or those that are named
+``found_at_random/``   realistic bugs that the stateful tests must find
+``random_search``      runs the stateful tests on those: ``make stateful-mutants``
+``until_failure``      the part of that which runs in the patched copy
+``generated``          makes further mutants mechanically
+``branches``           measures the branch coverage of the stateful tests
 
-``python -m tests.mutants`` runs all of them, or those named as arguments. The mutants of
-the specification are in ``model_check/raft/mutants``.
+The mutants of the specification are in ``model_check/raft/mutants``.
 """
 
 from __future__ import annotations
@@ -18,12 +22,15 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
 
 ROOT = Path(__file__).parent.parent.parent
 FILES = Path(__file__).parent
+KILLED_BY_A_TEST, FOUND_AT_RANDOM = "killed_by_a_test", "found_at_random"
 NOT_COPIED = shutil.ignore_patterns(".git", ".venv", ".hypothesis", ".*_cache", "__pycache__")
 TIMEOUT_S = 600
 
@@ -40,18 +47,21 @@ class Mutant(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One mutant, as its file describes it."""
 
     title: str
-    noticed_by: str
     patches: tuple[Patch, ...] = msgspec.field(name="patch")
+    noticed_by: str = ""
 
 
-def names() -> list[str]:
-    """Return the names of all mutants, sorted."""
-    return sorted(path.stem for path in FILES.glob("*.toml"))
+def names(folder: str) -> list[str]:
+    """Return the names of the mutants in a folder, sorted."""
+    return sorted(path.stem for path in (FILES / folder).glob("*.toml"))
 
 
 def find(name: str) -> Mutant:
     """Load the mutant with this name."""
-    return msgspec.toml.decode((FILES / f"{name}.toml").read_bytes(), type=Mutant)
+    files = list(FILES.glob(f"*/{name}.toml"))
+    if len(files) != 1:
+        raise SystemExit(f"there are {len(files)} mutants named {name}")
+    return msgspec.toml.decode(files[0].read_bytes(), type=Mutant)
 
 
 def apply(patches: tuple[Patch, ...], root: Path) -> None:
@@ -63,13 +73,21 @@ def apply(patches: tuple[Patch, ...], root: Path) -> None:
         (root / patch.file).write_text(source.replace(patch.old, patch.new), encoding="utf-8")
 
 
+@contextmanager
+def patched_copy(patches: tuple[Patch, ...], folders: tuple[str, ...] = (".",)) -> Iterator[Path]:
+    """Yield the root of a patched copy of the tree, or of some of its folders."""
+    with tempfile.TemporaryDirectory() as temporary:
+        root = Path(temporary, "copy")
+        for folder in folders:
+            shutil.copytree(ROOT / folder, root / folder, ignore=NOT_COPIED)
+        apply(patches, root)
+        yield root
+
+
 @functools.cache
 def outcome(test: str, patches: tuple[Patch, ...] = ()) -> tuple[int, str]:
     """Run a test in a patched copy of the tree; return pytest's exit code and summary line."""
-    with tempfile.TemporaryDirectory() as folder:
-        root = Path(folder, "copy")
-        shutil.copytree(ROOT, root, ignore=NOT_COPIED)
-        apply(patches, root)
+    with patched_copy(patches) as root:
         # Without PYTHONPATH, tests that change directory would import the installed package.
         environment = {**os.environ, "PYTHONPATH": str(root), "COLUMNS": "200"}
         if any(

@@ -38,9 +38,13 @@ def test_soak_history_round_trips_through_a_file(tmp_path: Path) -> None:
 
 
 SYMPTOMS = {
-    "AppliesTwice": ["ran twice"],
-    "ReadsWithoutConfirming": ["are not linearizable"],
-    "SendsBeforeDurable": ["has lost entries", "lacks acknowledged writes", "are not linearizable"],
+    "entry-applied-twice": ["ran twice"],
+    "any-node-reads-locally": ["are not linearizable"],
+    "write-counts-before-it-begins": [
+        "has lost entries",
+        "lacks acknowledged writes",
+        "are not linearizable",
+    ],
 }
 
 

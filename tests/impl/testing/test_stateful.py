@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
+import sys
 
 import pytest
 from click.testing import CliRunner
@@ -11,7 +14,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from impl.testing.__main__ import main
 from impl.testing.stateful import StoreMachine, check, replay
-from tests.support.mutant_server import AppliesTwice, install
+from tests.mutants import find, patched_copy
 from tests.support.processes import ROOT
 
 
@@ -25,18 +28,22 @@ def test_store_passes_seeded_stateful_runs(seed) -> None:
     check(examples=5, seed=seed)
 
 
-def test_stateful_failure_prints_a_short_reproducer_and_the_keys_history(monkeypatch) -> None:
-    with monkeypatch.context() as patch:
-        install(AppliesTwice, patch.setattr)
-        with pytest.raises(AssertionError, match="not linearizable") as failure:
-            check(steps=8, seed=1)
-        assert re.search(r" s  (APPEND|INCR|SET) .* -> ", str(failure.value))
-        program = failure.value.__notes__[-1].partition("To reproduce it:")[2]
+@pytest.mark.slow
+def test_stateful_failure_prints_a_short_reproducer_and_the_requests(tmp_path) -> None:
+    def python(root, *words):
+        environment = os.environ | {"PYTHONPATH": str(root)}
+        command = [sys.executable, *words]
+        return subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True)
+
+    with patched_copy(find("entry-applied-twice").patches, ("impl", "spec")) as root:
+        failure = python(root, "-m", "impl.testing", "--steps", "8", "--seed", "1").stderr
+        assert "not linearizable" in failure
+        assert re.search(r" s  .*(APPEND|INCR|SET) .* -> ", failure)
+        program = failure.partition("To reproduce it:")[2].rpartition("failed with")[0]
         assert program.count("state.") <= 3
-        exec(program, pasted := {})
-        with pytest.raises(AssertionError, match="not linearizable"):
-            pasted["test_failure"]()
-    pasted["test_failure"]()
+        (pasted := tmp_path / "pasted.py").write_text(f"{program}\ntest_failure()\n")
+        assert "not linearizable" in python(root, pasted).stderr
+    assert python(ROOT, pasted).returncode == 0
 
 
 class Toy(RuleBasedStateMachine):

@@ -19,10 +19,9 @@ from impl.testing.example.situations import Situation
 from impl.testing.procedures.repairs import ACCIDENTS
 from impl.testing.running.runner import run
 from impl.testing.stateful import StoreMachine, check, replay
-from tests.mutants import ROOT
-from tests.stateful_mutants import written
-from tests.stateful_mutants.__main__ import search
-from tests.stateful_mutants.generated import generated
+from tests.mutants import ROOT, find
+from tests.mutants.generated import generated
+from tests.mutants.random_search import search
 
 
 @pytest.mark.slow
@@ -61,12 +60,12 @@ def test_a_thorough_run_fails_if_it_misses_a_situation(monkeypatch):
     ],
 )
 def test_a_monitor_names_the_contract_that_a_bug_breaks(name, violation):
-    assert re.match(f"found .*{violation}", search(written()[name], seed=1, seconds=60))
+    assert re.match(f"found .*{violation}", search(find(name), seed=1, seconds=60))
 
 
 @pytest.mark.slow
-def test_written_and_generated_bugs_apply_to_the_sources():
-    for name, bug in (written() | generated(40, seed=1)).items():
+def test_generated_bugs_apply_to_the_sources():
+    for name, bug in generated(40, seed=1).items():
         for patch in bug.patches:
             source = (ROOT / patch.file).read_text(encoding="utf-8")
             assert source.count(patch.old) == 1, name

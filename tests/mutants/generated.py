@@ -6,8 +6,7 @@ import ast
 from collections.abc import Iterator
 from random import Random
 
-from tests.mutants import ROOT, Patch
-from tests.stateful_mutants import Bug
+from tests.mutants import ROOT, Mutant, Patch
 
 FOLDERS = "impl/consensus/node", "impl/consensus/storage", "impl/consensus/membership"
 PAIRS = (ast.Lt, ast.LtE), (ast.Gt, ast.GtE), (ast.Eq, ast.NotEq), (ast.Add, ast.Sub)
@@ -30,7 +29,7 @@ def changes_of(node: ast.AST) -> Iterator[tuple[ast.AST, ast.AST]]:
                 yield node, ast.Pass()
 
 
-def generated(count: int, seed: int) -> dict[str, Bug]:
+def generated(count: int, seed: int) -> dict[str, Mutant]:
     """Return random mutants by their place. Constructors are left out: all of those die at once."""
     places = {}
     for file in sorted(file for folder in FOLDERS for file in (ROOT / folder).rglob("*.py")):
@@ -42,7 +41,7 @@ def generated(count: int, seed: int) -> dict[str, Bug]:
     return dict(bug_of(*place) for place in Random(seed).sample(list(places.values()), count))
 
 
-def bug_of(file, old, new) -> tuple[str, Bug]:
+def bug_of(file, old, new) -> tuple[str, Mutant]:
     source, name = file.read_bytes(), str(file.relative_to(ROOT))
     lines = source.splitlines(keepends=True)
     start = len(b"".join(lines[: old.lineno - 1])) + old.col_offset
@@ -51,4 +50,4 @@ def bug_of(file, old, new) -> tuple[str, Bug]:
     changed = source[:start] + text.encode() + source[end:]
     patch = Patch(name, source.decode(), changed.decode())
     place = f"{name}:{old.lineno}:{old.col_offset}:{type(new).__name__}"
-    return place, Bug(f"{ast.unparse(old)} -> {text}", (patch,))
+    return place, Mutant(f"{ast.unparse(old)} -> {text}", (patch,))

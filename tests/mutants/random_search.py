@@ -1,0 +1,52 @@
+"""Run the stateful tests on each bug. Exit with 1 unless most of the seeds find each one."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.mutants import FOUND_AT_RANDOM, Mutant, find, names, patched_copy
+from tests.mutants.generated import generated
+
+
+def search(bug: Mutant, seed: int, seconds: int) -> str:
+    """Return a line that begins with "found" or "survived"."""
+    with patched_copy(bug.patches, ("impl", "spec")) as root:
+        script = shutil.copy(Path(__file__).with_name("until_failure.py"), root)
+        command = [sys.executable, script, str(seed), str(seconds)]
+        environment = os.environ | {"PYTHONPATH": str(root)}
+        return subprocess.check_output(command, cwd=root, env=environment, text=True).strip()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog=f"python -m {__spec__.name}", description=__doc__)
+    parser.add_argument("names", nargs="*", help="the bugs to try; by default all")
+    parser.add_argument("--seeds", type=int, nargs="+", default=[7000])
+    parser.add_argument("--seconds", type=int, default=100, help="CPU time for each bug and seed")
+    parser.add_argument("--generate", type=int, metavar="N", help="try N mechanical mutants")
+    parser.add_argument("--workers", type=int, default=os.cpu_count())
+    options = parser.parse_args()
+    if options.generate:
+        bugs = generated(options.generate, options.seeds[0])
+    else:
+        bugs = {name: find(name) for name in options.names or names(FOUND_AT_RANDOM)}
+
+    def outcomes_of(bug: Mutant) -> list[str]:
+        return [search(bug, seed, options.seconds) for seed in options.seeds]
+
+    found = 0
+    with ThreadPoolExecutor(options.workers) as pool:
+        for name, outcomes in zip(bugs, pool.map(outcomes_of, bugs.values()), strict=True):
+            print(f"{name}: {bugs[name].title}", *outcomes, sep="\n  ", flush=True)
+            found += 2 * sum(outcome.startswith("found") for outcome in outcomes) > len(outcomes)
+    print(f"{found} of {len(bugs)} found")
+    sys.exit(found < len(bugs))
+
+
+if __name__ == "__main__":
+    main()
