@@ -53,10 +53,10 @@ SMALLER_MEASUREMENTS = {
 WITH_SMALLER_CONSTANTS = {
     "prove --code --mutants": {"model_check.cli.prove.code.every": lambda: [find("B01")]},
     "prove --mutants": {
-        "model_check.cli.prove.command.PARTS": [
+        "model_check.cli.prove.protocol.PARTS": [
             replace(STATIC, axioms=(), layers=[STATIC.layers[0][:1]])
         ],
-        "model_check.cli.prove.command.guards": lambda theory: list(guards(theory))[:1],
+        "model_check.cli.prove.protocol.guards": lambda theory: list(guards(theory))[:1],
     },
     "prove --states": {
         "model_check.cli.prove.evaluate_lemmas.EXHAUSTED": ["--servers 2 --terms 1 --log-length 1"],

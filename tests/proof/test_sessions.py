@@ -9,6 +9,7 @@ import sys
 from itertools import count
 
 import pytest
+import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -29,7 +30,19 @@ def test_the_session_table_is_proved(tmp_path, capsys) -> None:
 def test_an_export_writes_the_queries_and_claims_no_proof(tmp_path, capsys) -> None:
     assert main(["prove", "--sessions", "--export", str(tmp_path)]) == 0
     assert "proved" not in capsys.readouterr().out
-    assert len(list(tmp_path.rglob("*.smt2"))) == len(explore().obligations)
+    scripts = {file: file.read_text(encoding="utf-8") for file in tmp_path.rglob("*.smt2")}
+    assert len(scripts) == len(explore().obligations)
+    assert {answer_to(z3.parse_smt2_string(text)) for text in scripts.values()} == {z3.unsat}
+
+    # The last assertion denies the goal. Without it, some path must be possible.
+    of_theorem = (text for file, text in scripts.items() if "at most once" in file.parent.name)
+    assert z3.sat in [answer_to([*z3.parse_smt2_string(text)][:-1]) for text in of_theorem]
+
+
+def answer_to(assertions):
+    solver = z3.SimpleSolver()
+    solver.add(*assertions)
+    return solver.check()
 
 
 @pytest.fixture

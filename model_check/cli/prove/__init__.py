@@ -1,6 +1,10 @@
 """``python -m model_check prove``.
 
-``command`` has the flags, and the proof of the abstract protocol. ``code``, ``timing`` and
-``sessions`` are the flags of these names, and ``evaluate_lemmas`` is ``--states``.
-``theorem_report`` formats the results of ``--timing`` and ``--sessions``.
+``command`` has the flags, and chooses a prover. Each prover ends with a ``report``.
+
+* ``protocol``              the inductive invariant of the abstract protocol
+* ``code``                  ``--code``: ``spec`` refines that protocol
+* ``timing``, ``sessions``  the ``theorems`` beyond safety
+
+``evaluate_lemmas`` is ``--states``, which tests the lemmas and proves nothing.
 """

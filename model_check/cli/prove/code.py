@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import json
+import argparse
 import os
 from collections import Counter
 from collections.abc import Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
-from pathlib import Path
 from textwrap import fill
 
+from model_check.cli.prove.report import Report
 from model_check.cli.raft.advice import command
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.model.property_tiers import TIERS
 from model_check.raft.mutants import every, find
-from model_check.raft.proof.prover import solver_version
 from model_check.raft.proof.symbolic.coverage.covered_events import (
     ALL,
     NEW_EVENTS,
@@ -53,26 +52,51 @@ EVIDENCE = {
 }
 
 
-def run(subject: Subject, only: Sequence[str], json_path: str | None, *, quiet: bool) -> int:
-    """Prove the steps of all events, or of those that use some rule; return the exit code.
+def subject_of(options: argparse.Namespace) -> Subject:
+    """Return the rules and the solver that the flags select."""
+    return Subject(
+        profile=options.profile or "server",
+        mutant=options.mutant,
+        seed=options.seed,
+        limit_s=options.limit,
+        solver=options.solver,
+        export=options.export or None,
+    )
+
+
+def run(subject: Subject, only: Sequence[str], *, quiet: bool) -> Report:
+    """Prove the steps of all events, or of those that use some rule.
 
     For a mutant, prove only the events that use the patched code, and stop at the first refutation.
     """
     if gaps := report_gaps(subject):
-        events, found = list(ALL), [Found(event, open=gaps) for event in ALL]
-    else:
-        events = chosen(subject, only)
-        found = attempt(subject, events, quiet=quiet)
-    print(scope(subject, quiet=quiet))
-    if any(event.doubts for event in found):
-        print(meaning_of_failure(subject, found))
-    print(verdict(subject, events, found))
-    if json_path is not None:
-        Path(json_path).write_text(to_json(subject, found), encoding="utf-8")
-    if any(event.refuted for event in found):
-        return EXIT_VIOLATED
-    proved = sum(event.status == "proved" for event in found)
-    return EXIT_OK if proved == len(events) else EXIT_STOPPED
+        return report_of(subject, list(ALL), [Found(event, open=gaps) for event in ALL])
+    events = chosen(subject, only)
+    return report_of(subject, events, attempt(subject, events, quiet=quiet))
+
+
+def report_of(subject: Subject, events: Sequence[str], found: Sequence[Found]) -> Report:
+    """Return the report on these events. One without a result is open."""
+    results = {each.event: each.status for each in found}
+    statuses = [results.get(event, "unknown") for event in events]
+    count = f"{statuses.count('proved')} of {len(events)} events"
+    paths = sum(each.paths for each in found)
+    rules = f"--profile {subject.profile}" + f" --mutant {subject.mutant}" * bool(subject.mutant)
+    options = ", ".join(f"{name}={value}" for name, value in options_of(subject).items())
+    left = len(untried(found))
+    partial = f"a partial proof: {left} of all {len(ALL)} events were not tried"
+    has_failed = any(each.doubts for each in found) and not subject.export
+    return Report(
+        statuses=statuses,
+        proved=f"{count} proved, {paths:,} paths, with {rules},",
+        exported=f"{statuses.count('exported')} of all {len(ALL)} events",
+        remarks=[partial] if left and not subject.export else [],
+        seconds=sum(each.seconds for each in found),
+        context=[f"options: {options}"],
+        limits=LIMITS,
+        explanation=[meaning_of_failure(subject, found)] if has_failed else [],
+        fields=json_fields(subject, found),
+    )
 
 
 def meaning_of_failure(subject: Subject, found: Sequence[Found]) -> str:
@@ -99,27 +123,9 @@ def attempt(subject: Subject, events: Sequence[str], *, quiet: bool) -> list[Fou
         elif event.doubts:
             print(f"{status_of(event)}: {event.event}")
         print_doubts(event)
-        if subject.mutant and event.refuted:
+        if subject.mutant and event.status == "refuted":
             break
     return found
-
-
-def export(subject: Subject, only: Sequence[str]) -> int:
-    """Write the queries of each event to a folder of ``subject.export``; return the exit code."""
-    if report_gaps(subject):
-        return EXIT_STOPPED
-    events = chosen(subject, only)
-    found = list(prove(subject, events, os.cpu_count() or 1))
-    incomplete = [event for event in found if event.doubts]
-    for event in incomplete:
-        print(f"open: {event.event}")
-        print_doubts(event)
-    print(scope(subject, quiet=True))
-    print(
-        f"the queries of {len(found) - len(incomplete)} of all {len(ALL)} events are written to "
-        f"{subject.export}; every answer must be unsat"
-    )
-    return EXIT_STOPPED if incomplete else EXIT_OK
 
 
 def report_gaps(subject: Subject) -> list[str]:
@@ -197,32 +203,6 @@ def format_row(event: Found) -> str:
     return f"{event.event:<24}{event.paths:>7,}{event.queries:>9,}{event.seconds:>9.1f}  {status}"
 
 
-def scope(subject: Subject, *, quiet: bool) -> str:
-    """Format the options of a proof, and what it excludes or assumes."""
-    options = [f"{name}={value}" for name, value in options_of(subject).items()]
-    lines = [f"options: {', '.join(options)}"]
-    if quiet:
-        lines.append(f"excluded or assumed: {', '.join(limit.name for limit in LIMITS)}")
-    else:
-        lines += ["excluded or assumed:", *(f"  {each.name}: {each.statement}" for each in LIMITS)]
-    wrapped = [fill(line, 100, subsequent_indent="    ", break_on_hyphens=False) for line in lines]
-    return "\n".join(wrapped)
-
-
-def verdict(subject: Subject, events: Sequence[str], found: Sequence[Found]) -> str:
-    """Say what is proved, of which rules, and with how many paths, which solver and what time."""
-    proved = sum(event.status == "proved" for event in found)
-    paths, seconds = sum(e.paths for e in found), sum(e.seconds for e in found)
-    rules = f"--profile {subject.profile}" + f" --mutant {subject.mutant}" * bool(subject.mutant)
-    left = len(untried(found))
-    return (
-        f"{proved} of {len(events)} events proved, {paths:,} paths, with {rules}, "
-        f"by {solver_version(subject.solver)}, seed {subject.seed}, in {seconds:.1f} s of CPU time"
-        + f"; a partial proof: {left} of all {len(ALL)} events were not tried"
-        * bool(left)
-    )
-
-
 def untried(found: Sequence[Found]) -> list[str]:
     """Return the events without a result."""
     return [event for event in ALL if event not in {each.event for each in found}]
@@ -235,8 +215,8 @@ def options_of(subject: Subject) -> dict[str, object]:
     return {name: FIXED.get((Options, name), "any") for name in declared(Options)}
 
 
-def to_json(subject: Subject, found: Sequence[Found]) -> str:
-    """Format every event with its figures and open obligations as JSON."""
+def json_fields(subject: Subject, found: Sequence[Found]) -> dict[str, object]:
+    """Return what the proof covers, and every event with its figures and open obligations."""
     events = [
         {
             "event": event.event,
@@ -248,13 +228,12 @@ def to_json(subject: Subject, found: Sequence[Found]) -> str:
         }
         for event in found
     ]
-    header = {"profile": subject.profile, "mutant": subject.mutant, "seed": subject.seed}
-    covered = {
-        "solver": solver_version(subject.solver),
+    return {
+        "profile": subject.profile,
+        "mutant": subject.mutant,
         "complete": not untried(found) and all(event.status == "proved" for event in found),
         "not_tried": untried(found),
         "gaps": gaps_of(subject),
         "options": options_of(subject),
-        "limits": {limit.name: limit.statement for limit in LIMITS},
+        "events": events,
     }
-    return json.dumps({**header, **covered, "events": events}, indent=2, default=str) + "\n"

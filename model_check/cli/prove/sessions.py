@@ -5,16 +5,18 @@ from __future__ import annotations
 import argparse
 import time
 
-from model_check.cli.prove.theorem_report import Report, Verdict
+from model_check.cli.prove.report import Report
+from model_check.cli.prove.theorems import Verdict, conclude
 from model_check.raft.proof.prover import Solver
 from model_check.raft.proof.sessions.at_most_once import LIMITS, NAME, STATEMENT, Explored, explore
 
 
-def run(options: argparse.Namespace, solve: Solver) -> int:
-    """Prove the theorem of the server's session table, and return the exit code."""
+def run(options: argparse.Namespace, solve: Solver) -> Report:
+    """Prove the theorem of the server's session table."""
     begun, explored = time.process_time(), explore()
     verdict = verdict_of(explored, solve)
-    return Report([verdict], LIMITS, explored.paths, time.process_time() - begun).publish(options)
+    seconds = time.process_time() - begun
+    return conclude([verdict], options, limits=LIMITS, paths=explored.paths, seconds=seconds)
 
 
 def verdict_of(explored: Explored, solve: Solver) -> Verdict:

@@ -5,49 +5,43 @@ from __future__ import annotations
 import argparse
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from model_check.cli.prove import code as prove_code
-from model_check.cli.prove.theorem_report import Report, Verdict
+from model_check.cli.prove.report import Report, is_brief
+from model_check.cli.prove.theorems import Verdict, conclude
 from model_check.diagnostics.usage import UsageError
 from model_check.raft.proof.prover import Solver
-from model_check.raft.proof.symbolic.prove_refinement import Found, Subject
+from model_check.raft.proof.symbolic.prove_refinement import Found
 from model_check.raft.proof.timing.catalog import LIMITS, SYMBOLS, THEOREMS, cases_of
 from model_check.raft.proof.timing.refinement import TARGETS, TimingProof
 from model_check.raft.proof.timing.small_models import why_no_model
 from model_check.raft.proof.timing.theorem import Theorem
 
 
-def run(options: argparse.Namespace, solve: Solver) -> int:
-    """Prove the steps of ``spec`` and then the theorems, and return the exit code."""
+def run(options: argparse.Namespace, solve: Solver) -> Report:
+    """Prove the steps of ``spec`` and then the theorems."""
     for name in options.only:
         if name not in TARGETS:
             raise UsageError(f"--only {name}: choose from the events {', '.join(TARGETS)}")
     events = [name for name in TARGETS if name in options.only or not options.only]
-    subject = Subject(
-        profile="server",
-        mutant=options.mutant,
-        seed=options.seed,
-        limit_s=options.limit,
-        solver=options.solver,
-        export=options.export,
-        proof=TimingProof,
-    )
-    found = prove_code.attempt(subject, events, quiet=bool(options.quiet or options.export))
+    subject = replace(prove_code.subject_of(options), proof=TimingProof)
+    found = prove_code.attempt(subject, events, quiet=is_brief(options))
 
     begun, verdicts = time.process_time(), []
     for theorem in THEOREMS:
         verdict = verdict_of(theorem, solve, options.limit)
         verdict.doubts += unproved_steps(theorem, found)
         verdicts.append(verdict)
-    report = Report(
+    return conclude(
         verdicts,
-        LIMITS,
+        options,
+        limits=LIMITS,
         paths=sum(event.paths for event in found),
         seconds=time.process_time() - begun + sum(event.seconds for event in found),
         symbols=SYMBOLS,
         not_tried=[name for name in TARGETS if name not in events],
     )
-    return report.publish(options)
 
 
 def verdict_of(theorem: Theorem, solve: Solver, limit_s: float) -> Verdict:

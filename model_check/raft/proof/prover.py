@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
+from pathlib import Path
 from typing import Any, Literal, TypeAlias
 
 import z3
@@ -26,7 +27,8 @@ from model_check.raft.proof.protocol.lemmas import Lemma, Triggers, quorums_meet
 from model_check.raft.proof.protocol.theory import Theory, variables, vocabulary
 from model_check.raft.proof.smt_lib import ask_cvc5, script
 
-Status: TypeAlias = Literal["proved", "refuted", "unknown"]
+Status: TypeAlias = Literal["proved", "refuted", "unknown", "exported"]
+"""The last means that the query was written to a file, and no solver has seen it."""
 Named: TypeAlias = tuple[str, Any]
 
 INITIALLY = "(first state)"
@@ -351,6 +353,18 @@ def with_cvc5(seed: int = 0, limit_s: float = 60.0) -> Solver:
         return Answer(status, time.process_time() - start)
 
     return answer
+
+
+def exporting(directory: str) -> Solver:
+    """Return a stand-in for a solver, which writes each query to a file below ``directory``."""
+
+    def write(obligation: Obligation) -> Answer:
+        file = Path(directory) / f"{obligation.name}.smt2"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(smt_lib(obligation), encoding="utf-8")
+        return Answer("exported", 0.0)
+
+    return write
 
 
 def solver_version(name: str) -> str:

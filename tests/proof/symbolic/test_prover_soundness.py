@@ -155,7 +155,7 @@ def test_several_processes_check_all_paths(monkeypatch) -> None:
 
 def test_an_event_that_was_not_tried_is_not_proved(monkeypatch) -> None:
     monkeypatch.setattr(prove_code, "prove", lambda *_: iter(()))
-    assert prove_code.run(SERVER, ["StaleTerm"], None, quiet=True) == EXIT_STOPPED
+    assert prove_code.run(SERVER, ["StaleTerm"], quiet=True).exit_code == EXIT_STOPPED
 
 
 def test_contradictory_hypotheses_prove_nothing(monkeypatch) -> None:

@@ -17,7 +17,7 @@ import z3
 
 from model_check.raft.bounds.setup import PROFILES
 from model_check.raft.mutants import find, modules
-from model_check.raft.proof.prover import triggered
+from model_check.raft.proof.prover import Status, triggered
 from model_check.raft.proof.refinement import action_mapping as refinement_mapping
 from model_check.raft.proof.refinement import read_mapping as read_refinement
 from model_check.raft.proof.smt_lib import ask_cvc5, script
@@ -108,7 +108,7 @@ class Subject:
     solver: str = "z3"
     """The solver that proves the obligations and the pruned branches. z3 always finds the paths."""
     export: str | None = None
-    """A directory to which the queries are written instead. They then count as proved."""
+    """A directory to which the queries are written instead of being solved."""
     proof: type[Proof] | None = None
     """A subclass with other obligations, to prove those instead of safety."""
 
@@ -133,6 +133,8 @@ class Found:
 
     happens: bool = False
     """Whether the assumptions allow any step. If not, the proof is vacuous."""
+    is_exported: bool = False
+    """Whether the queries were only written to files."""
 
     @property
     def doubts(self) -> list[str]:
@@ -143,8 +145,10 @@ class Found:
         return self.open or missing or ["vacuous: no such step is feasible"] * (not self.happens)
 
     @property
-    def status(self) -> str:
-        """Return "proved", "refuted" or "unknown"."""
+    def status(self) -> Status:
+        """Return the status of the event. An export neither proves nor refutes it."""
+        if self.is_exported:
+            return "unknown" if self.doubts else "exported"
         return "refuted" if self.refuted else "unknown" if self.doubts else "proved"
 
     @property
@@ -308,7 +312,7 @@ class Proof:
         folder = Path(subject.export, self.event)
         folder.mkdir(parents=True, exist_ok=True)
         (folder / f"{sha256(text.encode()).hexdigest()[:16]}.smt2").write_text(text, "utf-8")
-        return UNSAT
+        return UNSAT  # so that the later queries of the path are written, too
 
     def may_happen(self, ended: CompletedPath) -> bool:
         """Return whether a path has a result, and z3 finds no contradiction in its condition."""
@@ -395,7 +399,7 @@ def first_refused(subject: Subject, events: Sequence[str]) -> Found | None:
 
 def prove(subject: Subject, events: Sequence[str], processes: int) -> Iterator[Found]:
     """Prove every step for these events, and yield each event's result when it is complete."""
-    found = {event: Found(event) for event in events}
+    found = {event: Found(event, is_exported=subject.export is not None) for event in events}
     pending: dict[Future[tuple[Found, list[Decisions]]], str] = {}
     pool = ProcessPoolExecutor(processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,))
 

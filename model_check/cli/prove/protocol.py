@@ -1,0 +1,201 @@
+"""``python -m model_check prove``: prove the inductive invariant of the abstract protocol."""
+
+from __future__ import annotations
+
+import argparse
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain
+from string import ascii_lowercase
+
+from model_check.cli.prove.report import Report, is_brief
+from model_check.cli.report import StatusLine
+from model_check.diagnostics.usage import UsageError
+from model_check.raft.proof import counterexample, quorums, reductions, rounds
+from model_check.raft.proof.protocol import lemmas, membership, reads, snapshots
+from model_check.raft.proof.protocol.lemmas import Lemma
+from model_check.raft.proof.protocol.theory import (
+    PARTS,
+    THEORIES,
+    Theory,
+    without_guard,
+    without_lemma,
+)
+from model_check.raft.proof.prover import (
+    Answer,
+    Obligation,
+    Solver,
+    guards,
+    obligations,
+)
+from model_check.reporting.result import EXIT_OK, EXIT_VIOLATED
+
+GENERIC_PROOFS: dict[str, tuple[str, Callable[[], Iterator[Obligation]]]] = {
+    "quorums": ("quorums of finite sets intersect", quorums.obligations),
+    "reductions": (
+        "dropping and merging messages, and sorting steps by round, are sound",
+        lambda: chain(reductions.obligations(), rounds.obligations()),
+    ),
+}
+"""Proofs that are independent of any protocol. They are selected like theories."""
+THEORY_NAMES = (*THEORIES, *GENERIC_PROOFS)
+
+Answered = list[tuple[Obligation, Answer]]
+
+
+def selected(theory: str, only: Sequence[str]) -> list[Obligation]:
+    """Return the obligations of a theory whose name (theory/lemma/action) has all these parts."""
+    all_ = (
+        GENERIC_PROOFS[theory][1]() if theory in GENERIC_PROOFS else obligations(THEORIES[theory])
+    )
+    return [o for o in all_ if all(part in o.name for part in only)]
+
+
+def run(options: argparse.Namespace, solve: Solver) -> Report:
+    """Try the selected obligations, and print a line for each theory."""
+    chosen = {name: selected(name, options.only) for name in options.theory or THEORY_NAMES}
+    if not any(chosen.values()):
+        raise UsageError(f"--only {' --only '.join(options.only)}: no obligation has such a name")
+    started = time.process_time()
+    line = StatusLine()
+    total = sum(map(len, chosen.values()))
+    answered: Answered = []
+    for theory, obligations_ in chosen.items():
+        found: Answered = []
+        for obligation in obligations_:
+            found.append((obligation, answer(obligation, solve, options.limit)))
+            if not is_brief(options) and line.is_due():
+                open_ = sum(a.status != "proved" for _, a in (*answered, *found))
+                left = f", {open_} open" if open_ else ""
+                done = len(answered) + len(found)
+                line.show(f"{theory}: {done} of {total} obligations{left}")
+        line.close()
+        if not is_brief(options) and found:
+            print(summary_line(theory, found))
+            if options.details:
+                print(f"\n{table(found)}\n")
+        answered += found
+    return report_of(answered, time.process_time() - started)
+
+
+def summary_line(theory: str, found: Answered) -> str:
+    """Format a line for one inductive proof: its name, its proved obligations, and its title."""
+    proved = sum(answer.status == "proved" for _, answer in found)
+    title = GENERIC_PROOFS[theory][0] if theory in GENERIC_PROOFS else THEORIES[theory].title
+    return f"{theory:<12} {proved:>4} of {len(found):<4} {title}"
+
+
+def answer(obligation: Obligation, solve: Solver, limit_s: float) -> Answer:
+    """Run the solver. If it gives up, search for a small state that refutes the obligation."""
+    result = solve(obligation)
+    if result.status != "unknown" or obligation.theory not in THEORIES:
+        return result
+    found = counterexample.find(THEORIES[obligation.theory], obligation, limit_s)
+    return (
+        result if found is None else replace(result, status="refuted", counterexample=tuple(found))
+    )
+
+
+def table(answered: Answered) -> str:
+    """Format a table of milliseconds, with a row per lemma and a column per action."""
+    columns = list(dict.fromkeys(obligation.action for obligation, _ in answered))
+    rows = list(dict.fromkeys(obligation.lemma for obligation, _ in answered))
+    cells = {(o.lemma, o.action): _cell(a) for o, a in answered}
+    width = max(len(row) for row in rows)
+    named = [*zip(ascii_lowercase, columns, strict=False)]
+    lines = [*(f"{letter}  {action}" for letter, action in named), ""]
+    lines.append(" " * width + "".join(f"{letter:>5}" for letter, _ in named))
+    lines += [
+        row.ljust(width) + "".join(f"{cells.get((row, c), ''):>5}" for c in columns) for row in rows
+    ]
+    return "\n".join([*lines, "(milliseconds; ? open, X refuted)"])
+
+
+def _cell(answer: Answer) -> str:
+    marks = {"unknown": "?", "refuted": "X"}
+    return marks.get(answer.status, f"{1000 * answer.seconds:.0f}")
+
+
+def report_of(answered: Answered, seconds: float) -> Report:
+    """Return the report, which lists every obligation that a solver has failed to prove."""
+    statuses = [answer.status for _, answer in answered]
+    failed = [(o, a) for o, a in answered if a.status in ("refuted", "unknown")]
+    slowest = f"the slowest took {max(a.seconds for _, a in answered):.2f} s"
+    asked = [
+        {name: getattr(o, name) for name in ("theory", "lemma", "action")}
+        | {"status": a.status, "seconds": round(a.seconds, 4)}
+        for o, a in answered
+    ]
+    return Report(
+        statuses=statuses,
+        proved=f"{statuses.count('proved')} of {len(statuses)} obligations proved",
+        exported=f"{len(statuses)} obligations",
+        remarks=[] if "exported" in statuses else [slowest],
+        seconds=seconds,
+        explanation=[
+            "\n    ".join([f"{a.status}: {o.name}", *a.counterexample]) for o, a in failed
+        ],
+        fields={"seconds": round(seconds, 3), "obligations": asked},
+    )
+
+
+# --- The list of lemmas -------------------------------------------------------------------------
+
+GROUPS: dict[str, Sequence[Lemma]] = {
+    "axioms, proved for finite sets": [*lemmas.AXIOMS, *membership.AXIOMS],
+    "basic Raft": lemmas.LEMMAS,
+    "reads and membership": [*lemmas.FOR_READS, *lemmas.FOR_MEMBERSHIP],
+    "snapshots": snapshots.LEMMAS,
+    "membership": [*membership.ORIGINS, *membership.SPANS],
+    "reads": [*reads.LEMMAS, *reads.FOR_MEMBERSHIP],
+    "consequences": [*membership.with_steps(lemmas.CONSEQUENCES), *reads.CONSEQUENCES],
+}
+
+
+def list_lemmas() -> str:
+    """Format a table of every lemma with its statement and source, by group."""
+    rows = ["| group | lemma | statement | paper |", "|---|---|---|---|"]
+    rows += [
+        f"| {group} | `{lemma.name}` | {lemma.sentence} | {lemma.paper} |"
+        for group, members in GROUPS.items()
+        for lemma in members
+    ]
+    return "\n".join(rows)
+
+
+# --- Mutation testing of the proof --------------------------------------------------------------
+
+
+def first_unproved(theory: Theory, action: str | None, solve: Solver) -> str | None:
+    """Return the first obligation that is not proved, of one action or of all."""
+    lost = (o for o in obligations(theory, action) if solve(o).status != "proved")
+    return next((f"{o.lemma}, {o.action}" for o in lost), None)
+
+
+def run_mutants(options: argparse.Namespace, solve: Solver) -> int:
+    """Delete each guard and lemma in turn, and print the obligation that then fails.
+
+    Every deletion must break one. Each query has ample time, so that none fails merely because the
+    machine is busy.
+    """
+    print("| proof | deleted | no longer proved, among others |\n|---|---|---|")
+    survived = 0
+    chosen = [THEORIES[name] for name in options.theory if name in THEORIES]
+    for theory in chosen if options.theory else PARTS:
+        deletions: list[tuple[str, Theory, str | None]] = [
+            (f"{action}: {guard}", without_guard(theory, action, guard), action)
+            for action, guard in guards(theory)
+        ]
+        deletions += [
+            (f"lemma {lemma.name}", without_lemma(theory, lemma.name), None)
+            for lemma in (*theory.axioms, *theory.lemmas)
+        ]
+        for deleted, weak, action in deletions:
+            lost = first_unproved(weak, action, solve)
+            survived += lost is None
+            print(
+                f"| {theory.name} | {deleted} | {f'`{lost}`' if lost else '**none**'} |", flush=True
+            )
+    print(f"\n{survived} could be deleted without breaking the proof")
+    return EXIT_VIOLATED if survived else EXIT_OK

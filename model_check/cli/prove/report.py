@@ -1,0 +1,77 @@
+"""How every prover ends: its scope, its verdict, its JSON and its exit code."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from textwrap import fill
+
+from model_check.cli.result_files import save_json
+from model_check.raft.proof.prover import Status, solver_version
+from model_check.raft.proof.symbolic.scope import Limit
+from model_check.reporting.result import EXIT_OK, EXIT_STOPPED, EXIT_VIOLATED
+
+
+@dataclass(frozen=True, kw_only=True)
+class Report:
+    """The result of a proof, or of its export."""
+
+    statuses: Sequence[Status]
+    """The status of each obligation, event or theorem that was asked for."""
+    proved: str
+    """How the verdict begins, such as "3 of 4 events proved"."""
+    exported: str
+    """Whose queries an export has written, such as "3 of 4 events"."""
+    remarks: Sequence[str] = ()
+    """The further clauses of the verdict."""
+    seconds: float
+    """CPU time."""
+    context: Sequence[str] = ()
+    """The lines before the limits: the options of the rules, or the symbols of the theorems."""
+    limits: Sequence[Limit] = ()
+    explanation: Sequence[str] = ()
+    """The lines before the verdict, about what is not proved."""
+    fields: Mapping[str, object]
+    """The fields of the JSON, besides the solver, the seed and the limits."""
+
+    @property
+    def exit_code(self) -> int:
+        """Return 12 if anything is refuted, else 3 if anything stays open, else 0."""
+        if "refuted" in self.statuses:
+            return EXIT_VIOLATED
+        return EXIT_STOPPED if "unknown" in self.statuses else EXIT_OK
+
+    def publish(self, options: argparse.Namespace) -> int:
+        """Print the report, write the JSON if it is wanted, and return the exit code."""
+        scope = self._scope(brief=is_brief(options))
+        print(*scope, *self.explanation, self._verdict(options), sep="\n")
+        if options.json is not None:
+            header = {"solver": solver_version(options.solver), "seed": options.seed}
+            if self.limits:
+                header["limits"] = {limit.name: limit.statement for limit in self.limits}
+            save_json({**header, **self.fields}, options.json)
+        return self.exit_code
+
+    def _scope(self, *, brief: bool) -> list[str]:
+        """Format the context, and what the proof excludes or assumes."""
+        lines = [*self.context]
+        if self.limits and brief:
+            lines.append(f"excluded or assumed: {', '.join(each.name for each in self.limits)}")
+        elif self.limits:
+            lines.append("excluded or assumed:")
+            lines += [f"  {each.name}: {each.statement}" for each in self.limits]
+        return [fill(line, 100, subsequent_indent="    ", break_on_hyphens=False) for line in lines]
+
+    def _verdict(self, options: argparse.Namespace) -> str:
+        if options.export:
+            written = f"the queries of {self.exported} are written to {options.export}"
+            return "; ".join([written, "every answer must be unsat", *self.remarks])
+        how = f"by {solver_version(options.solver)}, seed {options.seed}"
+        cost = f"in {self.seconds:.1f} s of CPU time"
+        return "; ".join([f"{self.proved} {how}, {cost}", *self.remarks])
+
+
+def is_brief(options: argparse.Namespace) -> bool:
+    """Return whether to print only failures and the verdict. An export has no more to show."""
+    return bool(options.quiet or options.export)
