@@ -265,12 +265,14 @@ class Proof:
             return [replace(NEVER, name="a pruned branch may be feasible")]
         if ended.error is not None:
             raised = f"{type(ended.error).__name__}: {ended.error}"
+            # A rule may raise on a path that cannot happen. A failure of the executor stays open.
             if not is_unsupported(ended.error) and self.proves(ended, NEVER):
                 return []
             return [replace(NEVER, name=raised)]
         step: SymbolicStep = ended.result
         if not step.lemmas:
             return self.not_proved(ended, [*step.guards, *step.obligations])
+        # The lemmas may be assumed only after the guards are proved without them.
         return self.not_proved(ended, step.guards) or self.not_proved(
             ended, step.obligations, *step.lemmas
         )
@@ -288,7 +290,7 @@ class Proof:
         obligations = [obligation for obligation in obligations if not obligation.is_trivial]
         if not obligations or self.proves(ended, *obligations, known=known):
             return []
-        return [
+        return [  # one query for all is enough, unless the failed ones have to be named
             obligation
             for obligation in obligations
             if not self.proves(ended, obligation, known=known)

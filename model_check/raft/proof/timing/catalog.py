@@ -94,7 +94,13 @@ def action_of(theorem: Theorem, event: Kind | Local) -> Action:
 
 
 def leads_to(first: Theorem, action: Action, condition: Formula, second: Theorem) -> Case:
-    """Return the case that an action which ends one theorem gives a first state of another."""
+    """Return the case that an action which ends one theorem gives a first state of another.
+
+    A theorem says nothing about the state after its last action, so its own cases do not show this.
+    Its invariant still holds before that action, and is assumed with the action's guards.
+    ``condition`` says which such action is meant, and identifies the constants of the two theorems.
+    The assumptions of ``second`` are no goals here; they remain conditions of that theorem.
+    """
     known = quantified([*first.assumptions(), *first.invariant(first.state).values(), condition])
     goals = {f"start {number}": goal for number, goal in enumerate(second.start(action.after), 1)}
     return Case(second.name, f"after {first.name}", [*known, *action.guards], goals)

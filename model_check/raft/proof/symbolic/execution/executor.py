@@ -94,6 +94,7 @@ class Path:
         condition = z3.simplify(condition) if z3.is_expr(condition) else z3.BoolVal(bool(condition))
         if z3.is_true(condition) or z3.is_false(condition):
             return bool(z3.is_true(condition))
+        # A condition and its negation share one entry, so that neither is decided twice.
         is_denied = bool(z3.is_not(condition))
         plain = condition.arg(0) if is_denied else condition
         if plain.get_id() in self.known:
@@ -101,6 +102,7 @@ class Path:
         if len(self.taken) < len(self.prefix):
             truth = self.prefix[len(self.taken)]
         else:
+            # This is a new decision. Prefer true, and queue false if that is feasible too.
             truth = self._possible(condition)
             if truth and self._possible(z3.Not(condition)):
                 self.pending.append((*self.taken, False))
@@ -154,6 +156,7 @@ class Path:
         return self.decide(self.fresh(name, z3.BoolSort()))
 
     def _possible(self, condition: Any) -> bool:
+        """Return false only if z3 refutes the condition; where it gives up, the branch stays."""
         self.solver.push()
         self.solver.add(condition)
         answer = self.solver.check()
@@ -194,7 +197,7 @@ class Path:
                 result = function()
                 found.append((z3.And(inner.facts), result))
             except Infeasible:
-                inner.record_pruning(z3.BoolVal(False))
+                inner.record_pruning(z3.BoolVal(False))  # the caller must prove it infeasible
             except (*RULE_ERRORS, Unmerged):
                 return None
             finally:

@@ -46,7 +46,7 @@ def merge_numbers(outcomes: Outcomes) -> Any:
 
 def extreme_of_two(choose: Rule, a: Any, b: Any) -> Any:
     """Return ``min`` or ``max`` of two numbers, if possible without a decision."""
-    if path().outer is not None or Num not in (type(a), type(b)):
+    if path().outer is not None or Num not in (type(a), type(b)):  # see merged_number
         return choose(a, b)
     is_first = z(a) <= z(b) if choose is min else z(a) >= z(b)
     known = path().settled(is_first)
@@ -98,6 +98,8 @@ def merged_number(rule: Rule) -> Rule:
 
     @wraps(rule)
     def number(*arguments: Any, **named: Any) -> Any:
+        # merge_numbers assumes facts about a fresh symbol. Inside another merge, these would
+        # become part of the condition of a result.
         return (merged if path().outer is None else rule)(*arguments, **named)
 
     return number

@@ -184,7 +184,7 @@ class Many(tuple[Any, ...]):
 def has_same_structure(one: Any, other: Any) -> bool:
     """Return whether two sequences were built by the same operations on the same operands."""
     parts = getattr(one, "made_of", ()), getattr(other, "made_of", ())
-    if not all(parts):
+    if not all(parts):  # one of them is an operand or a bound, which has no parts
         return one is other or (z3.is_expr(one) and z3.eq(one, other))
     return len(parts[0]) == len(parts[1]) and all(map(has_same_structure, *parts))
 
@@ -196,7 +196,7 @@ def for_all(variable: Term, low: Term, high: Term, body: Term) -> Term:
     gives z3 a usable trigger.
     """
     asked = [part for part, _ in _asked(variable, body)]
-    if not asked:
+    if not asked:  # there is no trigger; the formula is only assumed, so less is safe
         return z3.BoolVal(True)
     zero, one = (z3.simplify(z3.substitute(asked[0], (variable, z3.IntVal(n)))) for n in (0, 1))
     at = z3.Int("at")

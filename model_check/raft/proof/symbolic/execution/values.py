@@ -268,6 +268,7 @@ class Set:
         """Convert a collection of servers to a symbolic set."""
         if type(servers) is Set:
             return servers
+        # A loop has run only for the representative, so a set of its items would lack all others.
         if any(type(k) is Id and z3.eq(k.term, each) for k in servers for each in FOR_ALL):
             instead = "combine sets with | & and -"
             raise Unsupported("a symbolic set of servers is built one by one", instead)

@@ -100,6 +100,7 @@ class Requests:
 
     def __sub__(self, less: Any) -> Requests:
         less = Requests.of(less)
+        # Whether untracked reads remain is unknown, unless nothing is taken away.
         left = path().fresh("others are left", z3.BoolSort())
         some = z3.And(self.some, z3.Or(left, z3.Not(less.some)))
         return Requests(z3.And(self.has_it, z3.Not(less.has_it)), some)

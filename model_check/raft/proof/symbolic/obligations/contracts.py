@@ -193,7 +193,7 @@ def proved_separately(rule: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a helper function of ``spec`` so that it is proved once, and skipped in its callers.
 
     The rule is proved for every server that meets its precondition. It must be the caller's last
-    change to the server; ``obligations.execute_step`` rejects a caller that changes more.
+    change to the server; ``step.execute_step`` rejects a caller that changes more.
     """
 
     def called(*arguments: Any, **named: Any) -> Any:

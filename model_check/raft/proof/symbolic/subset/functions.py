@@ -82,6 +82,7 @@ def length(collection: Any) -> Any:
         return Num(collection.count)
     if kind in SEQUENCES or (kind in WRITTEN_SETS and len(collection) <= 1):
         return len(collection)
+    # The listed items of a larger set may be equal, so z3 has to count them.
     if kind in WRITTEN_SETS or kind is Set:
         return Num(size(as_servers(collection).term))
     if kind is Table:
@@ -197,7 +198,7 @@ def in_order(iterable: Any, *, key: Any = None, reverse: Any = False) -> Any:
     if type(items) is Many:
         collect(mapped(items, partial(check_key, key_of)))
         return Many(items, items.unseen, has_items=items.has_items).of_class(list)
-    comparable = cmp_to_key(lambda a, b: -1 if is_less(a, b) else 0)
+    comparable = cmp_to_key(lambda a, b: -1 if is_less(a, b) else 0)  # sorting asks only for <
     return sorted(items, key=lambda item: comparable(key_of(item)), reverse=is_reversed)
 
 
@@ -225,12 +226,14 @@ def constant_range(*bounds: Any) -> range:
 def has_verdict(verdict: bool, iterable: Any) -> bool:
     """Return whether some item has this truth value; an item that is not seen may have it."""
     generated = opened(mapped(iterable, is_true))
+    # One arbitrary item stands for the sequence. If any has the verdict, so does one on some path.
     if type(generated.source) is Items:
         index = path().fresh("place", INT)
         item = (generated.source.at(index),) if path().decide(generated.source.has(index)) else ()
         generated = Generator(item, generated.body, generated.filters, generated.is_nested)
     verdicts = collect(reopened(generated), until=lambda found: found is verdict)
     unseen = unseen_in(verdicts)
+    # What is seen of an untracked read is made up, so its verdict settles nothing.
     if Unseen.READS not in unseen and verdict in verdicts:
         return True
     return bool(unseen) and not path().either("all others, too")
@@ -323,7 +326,8 @@ def extreme_of_all(choose: Any, generated: Generator) -> Any:
             refuse(f"{choose.__name__}() of a collection of unknown size, with {{}}", result)
     has, value = results.has, results.value(lambda result: z(number_of(result)))
     each = results.variable
-    known = (ME, ANY_SERVER) if each.sort() == SERVER else ()  # no trigger may match these
+    is_over_servers = each.sort() == SERVER
+    known = (ME, ANY_SERVER) if is_over_servers else ()  # no trigger may match these
     if now.either("it is empty"):
         now.define(z3.ForAll([each], z3.Not(has(each))))
         now.assume(*(z3.Not(has(server)) for server in known))
@@ -339,7 +343,7 @@ def extreme_of_all(choose: Any, generated: Generator) -> Any:
     now.assume(has(best), *map(is_no_better, known))
     now.check_feasible()
     are_servers = all(results.is_variable(result) for _, result in results.cases)
-    return Id(best) if are_servers and known else Num(value(best))
+    return Id(best) if is_over_servers and are_servers else Num(value(best))
 
 
 # --- Other functions ----------------------------------------------------------------------------

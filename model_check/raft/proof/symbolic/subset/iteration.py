@@ -92,6 +92,7 @@ def opened(iterable: Any) -> Generator:
         return iterable  # type: ignore[no-any-return]
     if kind in SEQUENCES or kind is range or (kind in WRITTEN_SETS and len(iterable) <= 1):
         return Generator(tuple(iterable))
+    # A larger set is not run item by item: its order is unknown, and two items may be equal.
     if kind in WRITTEN_SETS:
         return Generator(as_reads(iterable) if has_reads(iterable) else as_servers(iterable))
     if kind in (Many, Set, Requests, Earlier):
@@ -157,6 +158,7 @@ def collect(iterable: Any, until: Callable[[Any], bool] | None = None) -> tuple[
         for item in source:
             results = generated.body(item)
             parts += map(collect, results) if generated.is_nested else [tuple(results)]
+            # In a Many, an unseen item may come first, so only a tuple can be left early.
             if until and type(source) is tuple and parts and any(map(until, parts[-1])):
                 break
     whole = joined(parts)

@@ -46,6 +46,11 @@ def refuse(operation: str, *operands: Any, instead: str = "") -> NoReturn:
     raise Unsupported(operation.format(*map(describe, operands)), instead)
 
 
+def refuse_operands(symbol: str, a: Any, b: Any) -> NoReturn:
+    """Raise ``Unsupported`` for a binary operator."""
+    raise Unsupported(f"{symbol} between {describe(a)} and {describe(b)}")
+
+
 def describe(value: Any) -> str:
     """Name the kind of a value, for an error message."""
     kind = value.kind if type(value) is Record else type(value)
@@ -69,6 +74,11 @@ def collection_class(value: Any) -> type | None:
 
 def is_set(value: Any) -> bool:
     return collection_class(value) in WRITTEN_SETS
+
+
+def is_written_empty(value: Any) -> bool:
+    """Return whether a value is ``set()`` or ``frozenset()``, which takes no decision to see."""
+    return type(value) in WRITTEN_SETS and not value
 
 
 def has_reads(value: Any) -> bool:

@@ -27,9 +27,11 @@ from model_check.raft.proof.symbolic.subset.operands import (
     field_names,
     has_reads,
     is_set,
+    is_written_empty,
     number_of,
     record_class,
     refuse,
+    refuse_operands,
 )
 from spec.state import Configuration, Entry, NoOp, Read, RequestId
 
@@ -47,6 +49,7 @@ def is_true(value: Any) -> bool:
     if kind is Id:
         return bool(value.number)
     if kind is Many:
+        # Seeing no item does not make it empty, so both answers are explored.
         return bool(value.has_items) or path().either("it has unseen items")
     if kind is Earlier:
         return path().decide(value.some)
@@ -72,6 +75,7 @@ def is_equal(a: Any, b: Any) -> bool:
     if kinds <= NUMBERS:
         return path().decide(z(number_of(a)) == z(number_of(b)))
     if kinds <= SEQUENCES:
+        # A tuple never equals a list.
         return len(kinds) == 1 and len(a) == len(b) and all(map(is_equal, a, b))
     if kinds <= {Seq, tuple} and are_entries(a) and are_entries(b):
         return bool(Seq.of(a) == b)
@@ -79,7 +83,7 @@ def is_equal(a: Any, b: Any) -> bool:
         return are_equal_sets(a, b)
     if is_record(a) and is_record(b):
         return are_equal_records(a, b)
-    refuse("== between {} and {}", a, b)
+    refuse_operands("==", a, b)
 
 
 def is_unequal(a: Any, b: Any) -> bool:
@@ -89,6 +93,7 @@ def is_unequal(a: Any, b: Any) -> bool:
 
 def are_entries(sequence: Any) -> bool:
     """Return whether a tuple or a ``Seq`` has only log entries."""
+    # All items of a Seq have the same class, so its first tells.
     items = sequence if type(sequence) is tuple else [sequence.item(z3.IntVal(0))]
     return all(type(item) is Entry and is_record(item) for item in items)
 
@@ -96,7 +101,7 @@ def are_entries(sequence: Any) -> bool:
 def are_equal_sets(a: Any, b: Any) -> bool:
     """Compare two sets; reads can be compared only with the empty set."""
     for one, other in (a, b), (b, a):
-        if type(one) in WRITTEN_SETS and not one:
+        if is_written_empty(one):
             return not other
     return as_servers(a) == as_servers(b)
 
@@ -107,15 +112,16 @@ def are_equal_records(a: Any, b: Any) -> bool:
         if type(one) is Payload and type(other) in (Payload, Members, Configuration, NoOp):
             return path().decide(one.same_as(other))
     if Payload in (type(a), type(b)):
-        refuse("== between {} and {}", a, b)
+        refuse_operands("==", a, b)
     kind = record_class(a)
     if kind is None or kind is not record_class(b):
         return False
     if Members in (type(a), type(b)):
+        # Members must be on the left: only its == compares the z3 terms of the two.
         return bool(a == b if type(a) is Members else b == a)
     if kind is RequestId:  # the executor's IDs only say which read the proof tracks
         return a is b or path().either("the request IDs are equal")
-    names = sorted(field_names(kind) or ())
+    names = sorted(field_names(kind) or ())  # each replay must decide in the same order
     return all(is_equal(getattr(a, name), getattr(b, name)) for name in names)
 
 
@@ -135,9 +141,10 @@ def ordered(compare: Callable[[Any, Any], Any], symbol: str) -> Callable[[Any, A
             return bool(compare(len(a), len(b)))
         if is_set(a) and is_set(b):
             a, b = as_servers(a), as_servers(b)
-            smaller, larger = (a, b) if "<" in symbol else (b, a)
-            return not smaller - larger and ("=" in symbol or bool(larger - smaller))
-        refuse(f"{symbol} between {{}} and {{}}", a, b)
+            smaller, larger = (a, b) if symbol in ("<", "<=") else (b, a)
+            is_subset, may_be_equal = not smaller - larger, symbol in ("<=", ">=")
+            return is_subset and (may_be_equal or bool(larger - smaller))
+        refuse_operands(symbol, a, b)
 
     return holds
 
@@ -151,7 +158,7 @@ def is_in(item: Any, collection: Any) -> bool:
     kind = type(collection)
     if kind in SEQUENCES or (kind in WRITTEN_SETS and may_be_in_a_set(item)):
         return any(is_equal(each, item) for each in in_fixed_order(collection))
-    if kind in (Set, Table) and item is None:
+    if kind in (Set, Table) and item is None:  # such as a voted_for that names no server
         return False
     if kind in (Set, Table) and type(item) in NUMBERS:
         return Id.of(item) in collection
@@ -176,7 +183,7 @@ def in_fixed_order(items: Any) -> Any:
 def arithmetic(calculate: Callable[[Any, Any], Any], symbol: str, a: Any, b: Any) -> Any:
     """Apply an operator to two numbers."""
     if type(a) not in NUMBERS or type(b) not in NUMBERS:
-        refuse(f"{symbol} between {{}} and {{}}", a, b)
+        refuse_operands(symbol, a, b)
     a, b = number_of(a), number_of(b)
     return Num(calculate(z(a), z(b))) if Num in (type(a), type(b)) else calculate(a, b)
 
@@ -206,6 +213,7 @@ def divide(a: Any, b: Any) -> Any:
     """Implement ``//`` by a positive constant, where z3 rounds as Python does."""
     if type(b) is not int or b <= 0:
         refuse("division by {} that is not a positive constant", b)
+    # z3 spells the division of integers as /.
     return arithmetic(operator.floordiv if type(a) in CONSTANTS else operator.truediv, "//", a, b)
 
 
@@ -220,8 +228,8 @@ def union(a: Any, b: Any) -> Any:
         return a | b
     if is_set(a):
         return of_sets(operator.or_, "|", a, b)
-    if tuple in (type(a), type(b)):
-        refuse("| between {} and {}", a, b)
+    if tuple in (type(a), type(b)):  # classes_in takes tuples, but Python's | does not
+        refuse_operands("|", a, b)
     return Classes(classes_in((a, type(None) if b is None else b)))
 
 
@@ -236,15 +244,22 @@ def symmetric_difference(a: Any, b: Any) -> Any:
 
 
 def of_sets(combine: Callable[[Any, Any], Any], symbol: str, a: Any, b: Any) -> Any:
-    """Apply an operator to two sets. The result has the class of the first."""
+    """Apply an operator to two sets of servers, or of reads. The result has the first's class."""
     kind = collection_class(a)
     if kind is None or not (is_set(a) and is_set(b)):
-        refuse(f"{symbol} between {{}} and {{}}", a, b)
-    if type(a) in WRITTEN_SETS and not a and symbol in "-&":
+        refuse_operands(symbol, a, b)
+    if is_written_empty(a) and symbol in ("-", "&"):
+        # The result is empty whatever b is. Left as it is written, it can still be used as a set of
+        # servers or as one of reads; a symbolic empty set would be only one of the two.
         return a
-    if not (has_reads(a) or has_reads(b)):
-        return combine(as_servers(a), as_servers(b)).of_class(kind)
-    if symbol not in "|-" or kind is not frozenset:
+    if has_reads(a) or has_reads(b):
+        return of_reads(combine, symbol, a, b)
+    return combine(as_servers(a), as_servers(b)).of_class(kind)
+
+
+def of_reads(combine: Callable[[Any, Any], Any], symbol: str, a: Any, b: Any) -> Any:
+    """Apply an operator to sets of reads. ``Requests`` has only two, and is always a frozenset."""
+    if symbol not in ("|", "-") or collection_class(a) is not frozenset:
         refuse(f"{symbol} on a set of reads", instead="use | and - on frozensets")
     return combine(as_reads(a), as_reads(b))
 
@@ -296,6 +311,7 @@ def item_at(collection: Any, index: Any) -> Any:
         if kind in (Seq, Numbers):
             return collection[number_of(index)]
         if kind in SEQUENCES:
+            # Try each valid index in turn. If none is equal, len() raises Python's IndexError.
             places = range(-len(collection), len(collection))
             return collection[next((i for i in places if is_equal(index, i)), len(collection))]
         if kind is Many and type(index) is int and 0 <= index < collection.placed:

@@ -142,6 +142,7 @@ class Translator:
                 )
             ] if owner == item != total:
                 united = call("union_of_field", load(total), items, ast.Constant(field))
+                # Python leaves the last item in the loop's variable. Which one is not known here.
                 return [assign(target, united), assign(node.target, load("$UNKNOWN"))]
             case _:
                 item = self.temporary()
@@ -171,6 +172,7 @@ class Translator:
                 new = ast.MatchAs(self.pattern(inner, before, is_tuple=is_tuple), name)
             case ast.MatchOr(patterns=choices):
                 new = ast.MatchOr([self.pattern(p, before, is_tuple=is_tuple) for p in choices])
+            # Of another subject, such as a Many, Python would match only the items that are seen.
             case ast.MatchSequence(patterns=items) if is_tuple:
                 new = ast.MatchSequence([self.pattern(item, before) for item in items])
             case ast.MatchValue(value=value):
