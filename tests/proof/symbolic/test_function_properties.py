@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -12,20 +13,44 @@ import z3
 from model_check.raft.proof.protocol import actions
 from model_check.raft.proof.protocol.theory import STATIC
 from model_check.raft.proof.prover import symbolic_state
+from model_check.raft.proof.symbolic.execution.executor import Explorer
+from model_check.raft.proof.symbolic.execution.values import Num
+from model_check.raft.proof.symbolic.execution.values import z as as_term
 from spec.log import first_conflict, is_up_to_date
 from spec.messages import AppendEntries
 from spec.quorum import agreed_index
 from spec.raft import PAPER, commit_up_to, store_entries, update_term
 from spec.state import Configuration, Entry, Index, Log, NoOp, ServerId, Term
-from tests.support.proof.symbolic_execution import as_formula, as_term, is_valid, number, paths
 from tests.support.spec.cluster import S1, follower
+
+
+def number(name: str) -> Any:
+    """Return a symbolic integer."""
+    return Num(z3.Int(name))
+
+
+def is_valid(formula: Any) -> bool:
+    """Return whether a formula holds for all integers."""
+    solver = z3.Solver()
+    solver.add(z3.Not(formula))
+    return solver.check() == z3.unsat
+
+
+def paths(run: Callable[[], Any]) -> list[tuple[Any, Any]]:
+    """Return the condition and result of every path. Together they must cover all integers."""
+    completed = list(Explorer(run).paths([()]))
+    assert [ended.error for ended in completed if ended.error] == []
+    found = [(z3.And(ended.path.facts), ended.result) for ended in completed]
+    assert is_valid(z3.Or([condition for condition, _ in found]))
+    return found
+
 
 A, B, C = ((number(f"{x}_term"), number(f"{x}_index")) for x in "abc")
 
 
 def up_to_date(a: Any, b: Any) -> Any:
     """Return the comparison of §5.4.1 as a formula."""
-    return as_formula(lambda: is_up_to_date(a, b))
+    return z3.Or([condition for condition, holds in paths(lambda: is_up_to_date(a, b)) if holds])
 
 
 def test_up_to_date_is_a_total_preorder() -> None:
