@@ -21,5 +21,7 @@ def machine() -> str:
 def replace_between(begin: str, end: str, text: str, path: Path = Path("BENCHMARKS.md")) -> None:
     """Write ``text`` between two markers of a document."""
     before, _, rest = path.read_text(encoding="utf-8").partition(begin)
-    after = rest.partition(end)[2]
+    _, found, after = rest.partition(end)
+    if not found:  # the rest of the page would be lost
+        raise LookupError(f"{path} has no {begin} with a following {end}")
     path.write_text(f"{before}{begin}\n{text}\n{end}{after}", encoding="utf-8")

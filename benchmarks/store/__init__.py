@@ -5,4 +5,6 @@
 * ``failover`` times elections of real processes, and ``failover_by_round_trip`` of simulated ones.
 * ``latency`` sets each kind of request beside its physical limit.
 * ``memory`` measures the peak memory, and ``profile_server`` the CPU time of each stage.
+
+``cluster`` has what they share: a client, a polling loop, and the start and end of processes.
 """

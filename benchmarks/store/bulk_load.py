@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from benchmarks.common import ROOT
-from benchmarks.store.pauses import Connection, retry, until
+from benchmarks.store.cluster import Connection, ask, crash, leader_of, processes, running, wait_for
 from impl.store.cli.local_cluster import HOST, LocalCluster
 
 VALUES = 1_000_000
@@ -82,9 +82,7 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     """Yield each table row as soon as it is measured."""
     ports = {i: ports.clients for i, ports in nodes.ports.items()}
     pids = {i: process.pid for i, process in nodes.processes.items()}
-    address = retry(lambda: Connection(ports[1]).call(b"RAFT", b"LEADER") or int("none yet"))
-    assert isinstance(address, bytes)
-    port = int(address.rpartition(b":")[2])
+    port = ports[leader_of(nodes)]
     connection = Connection(port)
     tenth, seconds, errors = values // 10, [], 0
     for first in range(0, values, tenth):
@@ -101,12 +99,11 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     yield f"| node disk usage | {max(on_disk(nodes.directory / f'n{i}') for i in pids):,.0f} MB |"
 
     away = next(i for i in ports if ports[i] != port)
-    nodes.kill_node(away)
-    nodes.processes[away].wait()
+    crash(nodes, away)
     began = time.monotonic()
     nodes.restart_node(away)
     last = KEY % (values - 1)
-    until(lambda: retry(lambda: Connection(ports[away])).call(b"GET", last) == VALUE, PATIENCE_S)
+    wait_for(lambda: ask(ports[away], "GET", last) == VALUE, "the restarted node", PATIENCE_S)
     yield f"| restart of a killed node, until it serves reads | {time.monotonic() - began:.1f} s |"
 
     new, free = 4, 30104
@@ -114,22 +111,17 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
     flags += ["--members", f"1={HOST}:{nodes.ports[1].peers},{new}={HOST}:{free + 1000}"]
     flags += ["--data-dir", str(nodes.directory / "n4"), "--listen-clients", f"{HOST}:{free}"]
     command = [sys.executable, "-m", "impl"]
-    with (nodes.directory / "n4.log").open("wb") as log, writing(port) as waits:
-        added = subprocess.Popen([*command, "serve", *flags], cwd=ROOT, stdout=log, stderr=log)
-        try:
-            retry(lambda: Connection(free))
-            began = time.monotonic()
-            add = [*command, "member", "add", f"{new}={HOST}:{free + 1000}"]
-            add += ["--endpoints", f"{HOST}:{port}", "--timeout", f"{PATIENCE_S}"]
-            subprocess.run(add, cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
-            until(lambda: Connection(free).call(b"GET", last) == VALUE, PATIENCE_S)
-            took_s = time.monotonic() - began
-        finally:
-            added.kill()
-            added.wait()
+    with writing(port) as waits, processes([[*command, "serve", *flags]], nodes.directory):
+        wait_for(lambda: ask(free, "PING"), "the new node to listen")
+        began = time.monotonic()
+        add = [*command, "member", "add", f"{new}={HOST}:{free + 1000}"]
+        add += ["--endpoints", f"{HOST}:{port}", "--timeout", f"{PATIENCE_S}"]
+        subprocess.run(add, cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
+        wait_for(lambda: ask(free, "GET", last) == VALUE, "the new member", PATIENCE_S)
+        took_s = time.monotonic() - began
     yield f"| adding a member, until it serves reads | {took_s:.1f} s |"
     yield f"| longest latency of a write pipeline meanwhile | {max(waits):.1f} s |"
-    assert Connection(port).call(b"FLUSHALL") == b"OK"
+    assert ask(port, "FLUSHALL") == b"OK"
     time.sleep(RESTS_S)
     pids = {i: process.pid for i, process in nodes.processes.items()}
     left = max(megabytes(pid, "VmRSS") for pid in pids.values())
@@ -138,16 +130,11 @@ def measure(nodes: LocalCluster, values: int) -> Iterator[str]:
 
 def table(folder: Path, values: int = VALUES) -> list[str]:
     """Run the benchmark, and return the lines of its table."""
-    nodes = LocalCluster.open(folder, size=3, port=30100)
     lines = [f"| {values:,} values of 1 kB in three nodes | |", "|---|---|"]
-    try:
-        for _ in nodes.start():
-            pass
+    with running(LocalCluster.open(folder, size=3, port=30100)) as nodes:
         for line in measure(nodes, values):
             print(line, file=sys.stderr)
             lines.append(line)
-    finally:
-        nodes.stop()
     return lines
 
 

@@ -12,7 +12,6 @@ import datetime
 import os
 import random
 import re
-import signal
 import statistics
 import tempfile
 import time
@@ -23,7 +22,8 @@ from math import log
 from pathlib import Path
 
 from benchmarks.common import machine, replace_between
-from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
+from benchmarks.store.cluster import crash, restart, running
+from impl.store.cli.local_cluster import LocalCluster
 
 BEGIN, END = "<!-- begin: make bench-election -->", "<!-- end: make bench-election -->"
 PLOT = Path(__file__).parent / "failover.svg"
@@ -70,13 +70,10 @@ def cluster(timeouts: Range) -> Iterator[LocalCluster]:
     }
     os.environ.update(settings)
     with tempfile.TemporaryDirectory() as directory:
-        nodes = LocalCluster.open(Path(directory), size=NODES, port=23001)
         try:
-            for _ in nodes.start():
-                pass
-            yield nodes
+            with running(LocalCluster.open(Path(directory), size=NODES, port=23001)) as nodes:
+                yield nodes
         finally:
-            nodes.stop()
             for name in settings:
                 del os.environ[name]
 
@@ -111,12 +108,9 @@ def trial(nodes: LocalCluster, timeouts: Range) -> float:
     _, leader = elections(nodes)[-1]
     # Log timestamps are truncated to milliseconds, so truncate this time too.
     crashed_at = int(1000 * time.time()) / 1000
-    process = nodes.processes[leader]
-    process.send_signal(signal.SIGKILL)
-    process.wait()
+    crash(nodes, leader)
     following = leader_since(nodes, crashed_at)
-    nodes.start_node(leader)
-    wait_until_listening(nodes.processes[leader], nodes.ports[leader].clients)
+    restart(nodes, leader)
     return GIVE_UP_S if following is None else following[0] - crashed_at
 
 

@@ -14,28 +14,35 @@ from __future__ import annotations
 import argparse
 import asyncio
 import json
-import socket
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
-import hiredis
 import msgspec
 import uvloop
 
 from benchmarks.common import ROOT
+from benchmarks.store.cluster import (
+    Connection,
+    ask,
+    crash,
+    leader_of,
+    processes,
+    restart,
+    running,
+    wait_for,
+)
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.node.requests.writes import command_of
 from impl.consensus.storage.storage import SqliteStorage, open_storage
 from impl.store.cli.host_commands import prepare_process
-from impl.store.cli.local_cluster import choose_ports
+from impl.store.cli.local_cluster import HOST, LocalCluster, choose_http_port, choose_ports
 from impl.store.config.settings import StoreSettings
 from impl.store.config.sources import configure
 from impl.store.data.store import KeyValueStore
@@ -64,12 +71,9 @@ from spec.state import (
     Term,
 )
 
-T = TypeVar("T")
-
 KEYS = 700_000
 VALUE = b"x" * 128
 ENTRIES = 1_000_000
-PATIENCE_S = 60.0
 TRAILING = 50_000
 ALONE = ServerId(1)
 ONE = Configuration(old=frozenset({ALONE}))
@@ -113,127 +117,42 @@ def run_node(flags: dict[str, str], file: Path) -> None:
 # --- The cluster and its load -------------------------------------------------------------------
 
 
-class Connection:
-    """A blocking Redis client."""
+class MonitoredCluster(LocalCluster):
+    """A cluster whose nodes are processes of ``run_node``, and take snapshots often."""
 
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
-        self.reader = hiredis.Reader()
-
-    def call(self, *words: bytes) -> object:
-        """Send one command, and return its reply."""
-        return self.pipeline([words])[0]
-
-    def pipeline(self, commands: Sequence[Sequence[bytes]]) -> list[object]:
-        """Send commands in one write, and return their replies."""
-        self.socket.sendall(b"".join(pack(words) for words in commands))
-        replies: list[object] = []
-        while len(replies) < len(commands):
-            reply = self.reader.gets()
-            if reply is False:
-                self.reader.feed(self.socket.recv(1 << 16))
-            else:
-                replies.append(reply)
-        return replies
-
-    def about(self) -> dict[str, str]:
-        """Return the fields of INFO."""
-        text = self.call(b"INFO")
-        assert isinstance(text, bytes)
-        return dict(line.split(":", 1) for line in text.decode().splitlines() if ":" in line)
-
-
-@contextmanager
-def nodes(folder: Path, size: int, **settings: str) -> Iterator[Nodes]:
-    """Run a cluster of monitored nodes."""
-    cluster = Nodes(folder, size, settings)
-    try:
-        for i in cluster.ports:
-            cluster.start(i)
-        yield cluster
-    finally:
-        for process in cluster.processes.values():
-            process.kill()
-            process.wait()
-
-
-class Nodes:
-    """Processes of ``run_node``."""
-
-    def __init__(self, folder: Path, size: int, settings: dict[str, str]) -> None:
-        self.folder = folder
-        self.ports = dict(enumerate(choose_ports(size, 18100), start=1))
-        self.settings = settings
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
-
-    def start(self, i: int) -> None:
-        """Start one node."""
-        members = ",".join(f"{j}=127.0.0.1:{p.peers}" for j, p in self.ports.items())
+    def start_node(self, i: int) -> None:
+        self.http[i] = choose_http_port(self.ports[i])
         flags = {
             "member": str(i),
-            "members": members,
-            "cluster": "pauses",
-            "data_dir": str(self.folder / f"n{i}"),
-            "listen_clients": f"127.0.0.1:{self.ports[i].clients}",
-            **self.settings,
+            "members": ",".join(f"{j}={HOST}:{ports.peers}" for j, ports in self.ports.items()),
+            "cluster": self.cluster_id,
+            "data_dir": str(self.directory / f"n{i}"),
+            "listen_clients": f"{HOST}:{self.ports[i].clients}",
+            "listen_http": f"{HOST}:{self.http[i]}",
+            "snapshot_entries": "300",
         }
-        command = [
-            sys.executable,
-            "-m",
-            "benchmarks.store.pauses",
-            "--node",
-            json.dumps(flags),
-        ]
-        with (self.folder / f"n{i}.log").open("ab") as log:
-            self.processes[i] = subprocess.Popen(
-                [*command, "--delays", str(self.folder / f"n{i}.txt")],
-                cwd=ROOT,
-                stdout=log,
-                stderr=log,
-            )
-
-    def kill(self, i: int) -> None:
-        """Kill one node."""
-        self.processes[i].kill()
-        self.processes[i].wait()
-
-    def connect(self, i: int) -> Connection:
-        """Connect to a node as soon as it listens."""
-        return retry(lambda: Connection(self.ports[i].clients))
-
-    def status(self, i: int) -> dict[str, int]:
-        """Return the node's ``RAFT STATUS``."""
-        text = self.connect(i).call(b"RAFT", b"STATUS")
-        assert isinstance(text, bytes)
-        found: dict[str, int] = json.loads(text)
-        return found
-
-    def longest(self, members: Sequence[int], since: float) -> tuple[float, float]:
-        """Return the longest delay and the longest CPU use of these nodes' loops (ms)."""
-        late = worked = 0.0
-        for i in members:
-            for line in (self.folder / f"n{i}.txt").read_text(encoding="ascii").splitlines():
-                at, *found = map(float, line.split())
-                if at > since + 0.5:
-                    late, worked = max(late, found[0]), max(worked, found[1])
-        return late, worked
+        command = [sys.executable, "-m", "benchmarks.store.pauses", "--node", json.dumps(flags)]
+        command += ["--delays", str(self.directory / f"n{i}.txt")]
+        with (self.directory / f"n{i}.log").open("ab") as log:
+            self.processes[i] = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log)
 
 
-def pack(words: Sequence[bytes]) -> bytes:
-    """Encode one command in RESP."""
-    return b"*%d\r\n%b" % (len(words), b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in words))
+def index_of(nodes: LocalCluster, member: int, name: str) -> int:
+    """Return one of the indices in a node's ``RAFT STATUS``."""
+    text = ask(nodes.ports[member].clients, "RAFT", "STATUS")
+    assert isinstance(text, bytes)
+    return int(json.loads(text)[name])
 
 
-def retry(what: Callable[[], T]) -> T:
-    """Retry ``what`` until it succeeds, and return its result."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            return what()
-        except (OSError, ValueError, hiredis.HiredisError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.02)
+def longest(nodes: LocalCluster, members: Sequence[int], since: float) -> tuple[float, float]:
+    """Return the longest delay and the longest CPU use of these nodes' loops (ms)."""
+    late = worked = 0.0
+    for i in members:
+        for line in (nodes.directory / f"n{i}.txt").read_text(encoding="ascii").splitlines():
+            at, *found = map(float, line.split())
+            if at > since + 0.5:
+                late, worked = max(late, found[0]), max(worked, found[1])
+    return late, worked
 
 
 def fill(connection: Connection) -> None:
@@ -248,62 +167,44 @@ def fill(connection: Connection) -> None:
         assert set(connection.pipeline(batches)) == {b"OK"}
 
 
-@contextmanager
-def load(cluster: Nodes, leader: int) -> Iterator[None]:
+def load(port: int, logs: Path) -> AbstractContextManager[object]:
     """Write on 64 connections in the background."""
-    command = [sys.executable, "-m", "benchmarks.store.load_generator"]
-    command += [f"127.0.0.1:{cluster.ports[leader].clients}", "--protocol", "resp"]
-    command += ["--operation", "set", "--connections", "64", "--seconds", "300"]
-    process = subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL)
-    try:
-        yield
-    finally:
-        process.kill()
-        process.wait()
+    command = [sys.executable, "-m", "benchmarks.store.load_generator", f"{HOST}:{port}"]
+    command += ["--protocol", "resp", "--operation", "set", "--connections", "64"]
+    return processes([[*command, "--seconds", "300"]], logs)
 
 
-def until(what: Callable[[], bool], patience_s: float = PATIENCE_S) -> None:
-    """Wait until ``what`` returns true."""
-    deadline = time.monotonic() + patience_s
-    while not what():
-        if time.monotonic() > deadline:
-            raise TimeoutError("the condition did not become true in time")
-        time.sleep(0.1)
+def pauses(folder: Path) -> Iterator[str]:
+    """Measure the longest pauses, and yield them as table rows."""
 
+    def wait_beyond(index: int, member: int, name: str) -> None:
+        wait_for(lambda: index_of(nodes, member, name) > index, f"the {name} of n{member}")
 
-def pauses(folder: Path) -> list[str]:
-    """Measure the longest pauses, and return them as table rows."""
-    rows = []
-    with nodes(folder, 3, snapshot_entries="300") as cluster:
-        leader = retry(lambda: cluster.status(1)["leader"] or int("no leader yet"))
-        everyone = list(cluster.ports)
-        away = next(i for i in everyone if i != leader)
-        fill(cluster.connect(leader))
-        until(lambda: len({cluster.status(i)["applied_index"] for i in everyone}) == 1)
-        with load(cluster, leader):
+    def is_applied_everywhere() -> bool:
+        return len({index_of(nodes, i, "applied_index") for i in nodes.ports}) == 1
+
+    with running(MonitoredCluster.open(folder, size=3, port=18100)) as nodes:
+        leader, everyone = leader_of(nodes), list(nodes.ports)
+        away, port = next(i for i in everyone if i != leader), nodes.ports[leader].clients
+        fill(Connection(port))
+        wait_for(is_applied_everywhere, "all nodes to apply the keys")
+        with load(port, folder):
             time.sleep(1.5)
             began = time.time()
-            first = cluster.status(leader)["snapshot_index"]
-            until(lambda: cluster.status(leader)["snapshot_index"] > first)
-            second = cluster.status(leader)["snapshot_index"]
-            until(lambda: cluster.status(leader)["snapshot_index"] > second)
-            rows.append(
-                row("while snapshots of 100 MB are taken", *cluster.longest(everyone, began))
-            )
-            end = cluster.status(leader)["last_index"]
-            cluster.kill(away)
-            until(lambda: cluster.status(leader)["snapshot_index"] > end)
-            cluster.start(away)
-            cluster.connect(away)
+            for _ in range(2):
+                wait_beyond(index_of(nodes, leader, "snapshot_index"), leader, "snapshot_index")
+            yield row("while snapshots of 100 MB are taken", *longest(nodes, everyone, began))
+
+            end = index_of(nodes, leader, "last_index")
+            crash(nodes, away)
+            wait_beyond(end, leader, "snapshot_index")
+            restart(nodes, away)
             began = time.time()
-            until(lambda: cluster.status(away)["snapshot_index"] > end)
-            until(lambda: cluster.status(away)["applied_index"] > end)
+            wait_beyond(end, away, "snapshot_index")
+            wait_beyond(end, away, "applied_index")
             time.sleep(1.0)
-            rows.append(row("while a snapshot is sent", *cluster.longest([leader], began)))
-            rows.append(
-                row("while a snapshot is received and installed", *cluster.longest([away], began))
-            )
-    return rows
+            yield row("while a snapshot is sent", *longest(nodes, [leader], began))
+            yield row("while a snapshot is received and installed", *longest(nodes, [away], began))
 
 
 def row(what: str, late: float, worked: float) -> str:
@@ -360,17 +261,10 @@ def start_s(folder: Path) -> float:
     command += ["--members", f"1=127.0.0.1:{ports.peers}", "--data-dir", str(folder)]
     command += ["--listen-clients", f"127.0.0.1:{ports.clients}"]
     began = time.monotonic()
-    process = subprocess.Popen(
-        command, cwd=ROOT, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
-    )
-    try:
-        connection = retry(lambda: Connection(ports.clients))
-        while connection.call(b"GET", b"key:%012d" % (ENTRIES % KEYS)) != VALUE:
-            time.sleep(0.01)
+    with processes([command], folder.parent):
+        last = b"key:%012d" % (ENTRIES % KEYS)
+        wait_for(lambda: ask(ports.clients, "GET", last) == VALUE, "the node to serve reads")
         return time.monotonic() - began
-    finally:
-        process.kill()
-        process.wait()
 
 
 def starts(folder: Path) -> list[str]:

@@ -20,6 +20,7 @@ from types import SimpleNamespace
 from typing import Any, TypeAlias, cast
 
 import impl.consensus.node.core
+from impl.client.connection import encode
 from impl.consensus.clock.local import Timing
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.node import Node
@@ -210,7 +211,7 @@ class Cluster:
 def command(name: str, random: Random) -> bytes:
     """Encode a command on a random key."""
     words = [name.encode(), b"key:%012d" % random.randrange(KEYS), *([VALUE] * (name == "SET"))]
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(w), w) for w in words)
+    return encode(words)
 
 
 async def profile(name: str, clients: int, rounds: int, watch: Stopwatch) -> Spent:

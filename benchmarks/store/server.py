@@ -14,7 +14,6 @@ import importlib.util
 import json
 import os
 import shutil
-import socket
 import statistics
 import subprocess
 import sys
@@ -22,20 +21,18 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import hiredis
-
 from benchmarks.common import ROOT, NotInstalled, machine, replace_between
 from benchmarks.store import bulk_load, pauses, write_outage
-from impl.store.cli.local_cluster import LocalCluster, choose_ports
+from benchmarks.store.cluster import ask, leader_of, processes, running, wait_for
+from impl.store.cli.local_cluster import HOST, LocalCluster, choose_ports
 
 SCENARIOS = {"failover": write_outage.table, "stalls": pauses.table, "bulk load": bulk_load.table}
 """The further tables of this server, by the names of their markers in BENCHMARKS.md."""
 CONNECTIONS = (1, 16, 64, 256)
-START_S = 20.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,62 +44,12 @@ class Served:
     pids: Sequence[int]
 
 
-def wait_for(what: Callable[[], str | None], name: str) -> str:
-    """Poll ``what`` until it returns a value other than ``None``, and return that."""
-    deadline = time.monotonic() + START_S
-    while time.monotonic() < deadline:
-        with suppress(OSError, ValueError, LookupError):
-            if (found := what()) is not None:
-                return found
-        time.sleep(0.05)
-    raise TimeoutError(f"{name} has no leader after {START_S:.0f} s")
-
-
-def ask(port: int, *words: str) -> object:
-    """Send one Redis command, and return the reply."""
-    with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
-        parts = [b"$%d\r\n%b\r\n" % (len(w), w.encode()) for w in words]
-        connection.sendall(b"*%d\r\n%b" % (len(words), b"".join(parts)))
-        reader = hiredis.Reader()
-        while (reply := reader.gets()) is False:
-            reader.feed(connection.recv(4096))
-        return reply
-
-
 @contextmanager
 def ours(folder: Path) -> Iterator[Served]:
     """Run three nodes of this server with the default settings."""
-    cluster = LocalCluster.open(folder, size=3, port=17000)
-    try:
-        for _ in cluster.start():
-            pass
-        ports = [ports.clients for ports in cluster.ports.values()]
-
-        def leader() -> str | None:
-            found = [ask(port, "RAFT", "LEADER") for port in ports]
-            address = found[0]
-            return address.decode() if isinstance(address, bytes) and len({*found}) == 1 else None
-
-        address = wait_for(leader, "the cluster")
-        yield Served(address, "resp", [p.pid for p in cluster.processes.values()])
-    finally:
-        cluster.stop()
-
-
-@contextmanager
-def processes(commands: Sequence[Sequence[str]], folder: Path) -> Iterator[list[int]]:
-    """Start processes, and kill them on exit."""
-    running: list[subprocess.Popen[bytes]] = []
-    try:
-        for number, command in enumerate(commands):
-            with (folder / f"{number}.log").open("wb") as log:
-                running.append(subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log))
-        yield [process.pid for process in running]
-    finally:
-        for process in running:
-            process.kill()
-        for process in running:
-            process.wait()
+    with running(LocalCluster.open(folder, size=3, port=17000)) as nodes:
+        address = f"{HOST}:{nodes.ports[leader_of(nodes)].clients}"
+        yield Served(address, "resp", [process.pid for process in nodes.processes.values()])
 
 
 @contextmanager
@@ -138,7 +85,7 @@ def etcd(folder: Path) -> Iterator[Served]:
                     return f"127.0.0.1:{p.clients}"
             return None
 
-        yield Served(wait_for(leader, "etcd"), "grpc", pids)
+        yield Served(wait_for(leader, "a leader of etcd"), "grpc", pids)
 
 
 @contextmanager
@@ -168,7 +115,7 @@ def pysyncobj(folder: Path, *, has_journal: bool) -> Iterator[Served]:
                     return f"127.0.0.1:{p.clients}"
             return None
 
-        yield Served(wait_for(leader, "PySyncObj"), "resp", pids)
+        yield Served(wait_for(leader, "a leader of PySyncObj"), "resp", pids)
 
 
 # --- Measuring ----------------------------------------------------------------------------------

@@ -10,15 +10,15 @@ from __future__ import annotations
 
 import asyncio
 import random
-import signal
 import statistics
 import time
 from collections.abc import Sequence
 from pathlib import Path
 
+from benchmarks.store.cluster import crash, restart, running
 from benchmarks.store.failover import elections
 from impl.client import Client, OutcomeUnknown
-from impl.store.cli.local_cluster import LocalCluster, wait_until_listening
+from impl.store.cli.local_cluster import LocalCluster
 
 TRIALS = 15
 CLIENTS = 16
@@ -49,16 +49,8 @@ class CounterClient:
 def kill_leader(nodes: LocalCluster) -> int:
     """Kill the most recently elected leader, and return its number."""
     _, leader = elections(nodes)[-1]
-    process = nodes.processes[leader]
-    process.send_signal(signal.SIGKILL)
-    process.wait()
+    crash(nodes, leader)
     return leader
-
-
-def restart_node(nodes: LocalCluster, member: int) -> None:
-    """Restart a node, and wait until it listens."""
-    nodes.start_node(member)
-    wait_until_listening(nodes.processes[member], nodes.ports[member].clients)
 
 
 async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
@@ -76,7 +68,7 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
             began = time.perf_counter()
             await probe.set("probe", trial)
             found.append(time.perf_counter() - began)
-            await asyncio.to_thread(restart_node, nodes, killed)
+            await asyncio.to_thread(restart, nodes, killed)
         ended.set()
         await asyncio.gather(*running)
         wrong = sum([await each.lost() for each in counting])
@@ -85,13 +77,8 @@ async def outages(nodes: LocalCluster) -> tuple[list[float], int]:
 
 def table(folder: Path) -> list[str]:
     """Run the benchmark, and return the lines of its table, in milliseconds."""
-    nodes = LocalCluster.open(folder, size=3, port=24001)
-    try:
-        for _ in nodes.start():
-            pass
+    with running(LocalCluster.open(folder, size=3, port=24001)) as nodes:
         found, wrong = asyncio.run(outages(nodes))
-    finally:
-        nodes.stop()
     return [
         f"| kill -9 of the leader, {CLIENTS} clients | trials | min | median | max (ms) "
         "| clients with a lost or duplicated write |",
