@@ -32,17 +32,17 @@ def test_an_export_writes_the_queries_and_claims_no_proof(tmp_path, capsys) -> N
     assert "proved" not in capsys.readouterr().out
     scripts = {file: file.read_text(encoding="utf-8") for file in tmp_path.rglob("*.smt2")}
     assert len(scripts) == len(explore().obligations)
-    assert {answer_to(z3.parse_smt2_string(text)) for text in scripts.values()} == {z3.unsat}
+    assert {answer_to(z3.parse_smt2_string(text)) for text in scripts.values()} == {"unsat"}
 
     # The last assertion denies the goal. Without it, some path must be possible.
     of_theorem = (text for file, text in scripts.items() if "at most once" in file.parent.name)
-    assert z3.sat in [answer_to([*z3.parse_smt2_string(text)][:-1]) for text in of_theorem]
+    assert "sat" in [answer_to([*z3.parse_smt2_string(text)][:-1]) for text in of_theorem]
 
 
 def answer_to(assertions):
     solver = z3.SimpleSolver()
     solver.add(*assertions)
-    return solver.check()
+    return str(solver.check())
 
 
 @pytest.fixture
