@@ -37,7 +37,9 @@ class Array(Container):
         self.item, self.children = item, {"item": item}
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
-        packing.enter(len(value := self.checked(value, packing)), levels)
+        if type(value) not in self.classes:
+            value = self.convert(value, packing)
+        packing.enter(len(value), levels)
         pack, plain = self.item.pack, []
         try:
             for item in value:
@@ -49,7 +51,8 @@ class Array(Container):
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS:
             raise self.unreadable(plain)
-        return self.classes[0]([self.item.unpack(item) for item in plain])
+        unpack = self.item.unpack
+        return self.classes[0]([unpack(item) for item in plain])
 
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
         return (("item", item) for item in value)
@@ -113,33 +116,38 @@ class Row(Container):
         self.stored_as = {name: f"item {at}" for at, name in names if name.isidentifier()}
         self.required = tuple(self.children)[: len(items) - len(defaults)]
         self.defaults = {str(at): each for at, each in enumerate(defaults, len(self.required))}
+        self.lengths = range(len(self.required), len(items) + 1)
 
     def checked(self, value: Any, packing: Packing) -> Any:
-        if isinstance(value, tuple) and getattr(value, "__dict__", None):
+        if getattr(value, "__dict__", None) and isinstance(value, tuple):
             raise Refused("its attributes would be lost; use a dataclass")
-        value = super().checked(value, packing)
-        least = len(self.required if self.kind == "row" else self.items)
-        if not least <= len(value) <= len(self.items):
+        if type(value) not in self.classes:
+            value = self.convert(value, packing)
+        may_omit = self.kind == "row" and len(value) in self.lengths  # arguments with defaults
+        if not may_omit and len(value) != len(self.items):
             raise Refused(f"it has {len(value)} items; give {len(self.items)}")
         return value
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         packing.enter(len(value := self.checked(value, packing)), levels)
-        plain = []
+        plain: list[Any] = []
         try:
-            for at, item in enumerate(value):
-                plain.append(self.items[at].pack(item, packing, levels - 1))
+            for item in value:
+                plain.append(self.items[len(plain)].pack(item, packing, levels - 1))
         except Refused as error:
-            raise error.inside(self.steps[at]) from None
+            raise error.inside(self.steps[len(plain)]) from None
         return plain
 
     def unpack(self, plain: Any) -> Any:
-        if type(plain) not in ARRAYS or not len(self.required) <= len(plain) <= len(self.items):
+        if type(plain) not in ARRAYS or len(plain) not in self.lengths:
             raise self.unreadable(plain)
-        items = [self.items[at].unpack(item) for at, item in enumerate(plain)]
-        if self.kind == "named row":
-            items += [self.defaults[str(at)] for at in range(len(items), len(self.items))]
-        return tuple.__new__(self.classes[0], items)
+        items: list[Any] = []
+        for item in plain:
+            items.append(self.items[len(items)].unpack(item))
+        if self.kind == "row":
+            return tuple(items)
+        items += [self.defaults[str(at)] for at in range(len(items), len(self.items))]
+        return tuple.__new__(self.classes[0], items)  # its own ``__new__`` may change the items
 
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
         return zip(self.children, value, strict=False)

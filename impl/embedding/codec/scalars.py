@@ -8,7 +8,6 @@ from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from enum import Enum, Flag
-from functools import cache
 from types import NoneType
 from typing import Any, Literal
 from uuid import UUID
@@ -34,7 +33,6 @@ CASTS: dict[type, Callable[[Any], Any]] = {
     timedelta: lambda value: timedelta(value.days, value.seconds, value.microseconds),
 }
 """How a value of another class, such as a subclass, becomes one of exactly this class."""
-_decoder = cache(msgspec.msgpack.Decoder)
 
 
 class Scalar(Codec):
@@ -44,6 +42,7 @@ class Scalar(Codec):
         self.hint = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
         self.classes, self.wire = (kind,), (kind,) if wire is None else wire
+        self._decode_typed = msgspec.msgpack.Decoder(kind).decode
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         return value if type(value) is self.hint else self.convert(value, packing)
@@ -57,7 +56,7 @@ class Scalar(Codec):
         if type(plain) not in self.wire:
             raise self.unreadable(plain)
         try:
-            return _decoder(self.hint).decode(serialize(plain))
+            return self._decode_typed(serialize(plain))
         except msgspec.ValidationError:
             raise self.unreadable(plain) from None
 
