@@ -17,7 +17,7 @@ class Container(Codec):
 
     def cast(self, value: Any) -> Any:
         if (kind := self.classes[0]) is dict:
-            return dict(value.items())
+            return dict(value.items())  # any mapping; but a list equals no tuple
         base = list if kind is list else tuple
         return base(value) if isinstance(value, base) else super().cast(value)
 
@@ -94,6 +94,7 @@ class Dictionary(Container):
 
 
 def _hashable(plain: Any) -> Any:
+    """Return a form of a plain value that can be the key of a dict, and has the same encoding."""
     if type(plain) in ARRAYS:
         return tuple(map(_hashable, plain))
     return Key(plain) if type(plain) in (dict, Ext) else plain
@@ -165,7 +166,8 @@ class FixedKeys(Container):
     def checked(self, value: Any, packing: Packing) -> Any:
         if problem := self._wrong_key(value := super().checked(value, packing)):
             raise Refused(f"{problem}; change the value or the annotation")
-        return {SCALARS[str].pack(key, packing, 1): item for key, item in value.items()}
+        as_str = SCALARS[str].pack  # a key may be a ``StrEnum``
+        return {as_str(key, packing, 1): item for key, item in value.items()}
 
     def _wrong_key(self, keys: Mapping[Any, object]) -> str:
         for key in keys:

@@ -112,9 +112,9 @@ def _is_chosen(node: Node, codec: Codec, value: Any, is_tagged: bool) -> bool:
     """Return whether ``OneOf.unpack`` may take an alternative for a value."""
     if is_tagged:
         return node.name == codec.name
-    if node.kind == codec.kind == Record.kind:
+    if node.kind == codec.kind == Record.kind:  # untagged data is of a base, not of its subclass
         return codec.name not in node.bases and not _problem(node, codec, value)
-    wire = (*codec.wire, int) if type(value) is int else codec.wire
+    wire = (*codec.wire, int) if type(value) is int else codec.wire  # also in place of a float
     return any(kind.__name__ in node.wire for kind in wire)
 
 

@@ -55,7 +55,7 @@ class Scalar(Codec):
             return plain
         if type(plain) not in self.wire:
             raise self.unreadable(plain)
-        try:
+        try:  # only msgspec's typed decoder reads all the texts that it writes, as for a timedelta
             return self._decode_typed(serialize(plain))
         except msgspec.ValidationError:
             raise self.unreadable(plain) from None
@@ -79,7 +79,7 @@ class Float(Scalar):
         if type(value) not in (float, int):
             value = self.convert(value, packing)
         if type(value) is int:
-            SCALARS[int].pack(value, packing, levels)
+            SCALARS[int].pack(value, packing, levels)  # refuses more than 64 bits
         return float(value) if packing.for_checksum else value  # format 1 has restored 0 as 0.0
 
     def unpack(self, plain: Any) -> Any:
@@ -114,20 +114,22 @@ class Moment(Scalar):
         if type(value) is not self.hint:
             value = self.convert(value, packing)
         if not value.fold and (value.tzinfo is None or value.tzinfo is UTC):
-            return value
+            return value  # msgspec writes it exactly
         if is_foreign := _words_of(value.tzinfo) is None:
             packing.converted |= {type(value.tzinfo)}
-        if is_foreign or packing.for_checksum or packing.for_format_1:
+        keeps_only_offset = is_foreign or packing.for_checksum or packing.for_format_1
+        if keeps_only_offset:
             offset = value.utcoffset()
             value = value.replace(tzinfo=None if offset is None else timezone(offset), fold=0)
-            if not offset:
+            if not offset:  # it has become naive, or UTC
                 return value
         if packing.for_checksum and self.hint is datetime:
-            with suppress(OverflowError):
+            with suppress(OverflowError):  # in the first and the last hours of the calendar
                 return value.astimezone(UTC)  # as format 1 has restored it
         words = _words_of(value.tzinfo) or []
-        if words[1:] == [""] and not (value.fold or value.utcoffset() % MINUTE):  # a bare offset
-            return value.isoformat()
+        is_unnamed_offset = words[1:] == [""]
+        if is_unnamed_offset and not value.fold and not value.utcoffset() % MINUTE:
+            return value.isoformat()  # RFC 3339 has neither folds nor seconds in an offset
         packing.use_format_2()
         return "|".join([value.replace(tzinfo=None).isoformat(), str(value.fold), *words])
 
@@ -218,7 +220,7 @@ class Enumeration(Codec):
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         if type(value) is not self.hint:
             value = self.convert(value, packing)
-        if self._is_by_name:
+        if self._is_by_name:  # format 1 has only enums of strings, or of integers
             packing.use_format_2()
         if (plain := self._plain(value)) not in self.members and self._undeclared(plain) != value:
             raise Refused(f"{value!r} is not declared in {self.name}; add it")

@@ -27,7 +27,7 @@ class Candidates:
     """
 
     def __init__(self, given: Mapping[str, object], *, is_strict: bool) -> None:
-        member = given["member"]
+        member = given["member"]  # it may be text, such as "12", which is one number
         numbers = member if isinstance(member, Sequence) and type(member) is not str else [member]
         if not numbers:
             raise ConfigError("member is empty: give a number, or a list of numbers")
@@ -48,19 +48,23 @@ class Candidates:
                     in_use = error
             if now() >= deadline:
                 raise self._none_is_free() if self._is_list else in_use
-            if not is_waiting:
+            if not is_waiting:  # in a reload, the previous process may still be shutting down
                 is_waiting = True
                 log.warning("%s: waiting up to %g s for it", in_use, timeout_s)
             await asyncio.sleep(POLL_S)
 
     def _directory(self, settings: Settings) -> Path:
-        """Return where a member has its data, whether it was created from a list or a number."""
-        top, below = settings.data_dir, settings.data_dir / str(settings.member)
-        usual, other = (below, top) if self._is_list else (top, below)
-        if exists(usual / "store") or not exists(other / "store"):
-            return usual
-        is_own = read_owner(other / "store" / "watermark").server_id == settings.member
-        return other if is_own else usual
+        """Return where a member has its data.
+
+        With one number, that is ``data_dir`` itself. With a list, processes share ``data_dir``, so
+        each member has a folder in it. A program may change from one form to the other, and its
+        member must then find its data in the former layout, or it would start empty.
+        """
+        alone, shared = settings.data_dir, settings.data_dir / str(settings.member)
+        current, former = (shared, alone) if self._is_list else (alone, shared)
+        if exists(current / "store"):
+            return current
+        return former if _has_data_of(former, settings.member) else current
 
     def _none_is_free(self) -> ConfigError:
         numbers = [settings.member for settings in self.settings]
@@ -68,3 +72,8 @@ class Candidates:
             f"none of the members {numbers} in {self.settings[0].data_dir} is free: run as many "
             "worker processes as there are numbers in member"
         )
+
+
+def _has_data_of(directory: Path, member: int) -> bool:
+    store = directory / "store"
+    return exists(store) and read_owner(store / "watermark").server_id == member
