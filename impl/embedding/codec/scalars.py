@@ -42,7 +42,7 @@ class Scalar(Codec):
         self.hint = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
         self.classes, self.wire = (kind,), (kind,) if wire is None else wire
-        self._decode_typed = msgspec.msgpack.Decoder(kind).decode
+        self._decode_typed: Callable[[bytes], Any] = msgspec.msgpack.Decoder(kind).decode
 
     def pack(self, value: Any, packing: Packing, levels: int) -> Any:
         return value if type(value) is self.hint else self.convert(value, packing)
