@@ -355,6 +355,12 @@ def test_generated_state_machine_takes_strategies_and_more_rules() -> None:
     assert {"coffee"} <= seen <= {"coffee", "tea"}
 
 
-def test_generated_state_machine_fails_when_the_check_returns_false() -> None:
-    with pytest.raises(AssertionError):
-        run_briefly(state_machine(Inventory, check=lambda inventory: bool(inventory.stock)))
+def test_generated_state_machine_fails_when_a_command_makes_the_check_false() -> None:
+    machine = state_machine(
+        Inventory,
+        arguments={"sku": st.just("tea"), "count": st.just(1)},
+        check=lambda inventory: not inventory.stock,
+        raises=(OutOfStock,),
+    )
+    with pytest.raises(AssertionError, match=r"check returned False for .*\{'tea': 1\}"):
+        run_briefly(machine)
