@@ -37,27 +37,34 @@ class Copies(StateMachine):
         self.nodes = self.operator.nodes
         self.run(self.operator.start())
         self.copies = [[], [], []]
+        self.writes = [0, 0, 0]
+        """How many acknowledged writes each node has taken part in."""
+        self.stale_starts = 0
+        """How often a node has started on a copy that lacks one of those writes."""
         for node in range(3):
             self.copy(node)
 
     @rule(node=NODES)
     def copy(self, node) -> None:
         copy = self.nodes[node].copy()
-        self.copies[node].append(copy.rename(copy.with_suffix(f".{next(self.numbers)}")))
+        copy = copy.rename(copy.with_suffix(f".{next(self.numbers)}"))
+        self.copies[node].append((copy, self.writes[node]))
 
     @rule(absent=NODES, stale=st.none() | NODES, age=st.integers(1, 3), compacts=st.booleans())
     def restart_two_and_write(self, absent, stale, age, compacts) -> None:
         for node in self.nodes:
             node.lose_power()
         if stale is not None:
-            copy = self.copies[stale][-age:][0]
+            copy, writes = self.copies[stale][-age:][0]
+            self.stale_starts += stale != absent and writes < self.writes[stale]
             self.nodes[stale].restore(shutil.copytree(copy, copy.with_suffix(".restored")))
         running = self.operator.others(self.nodes[absent])
         for node in running:
             node.start()
         self.run(asyncio.sleep(1.5))
         for node in filter(lambda node: node.is_ready, running):
-            self.run(node.ask("APPEND", "k", f"{next(self.numbers)} "))
+            if isinstance(self.run(node.ask("APPEND", "k", f"{next(self.numbers)} ")), int):
+                self.writes = [n + (at != absent) for at, n in enumerate(self.writes)]
             if compacts:
                 self.run(node.ask("RAFT", "COMPACT"))
 
@@ -102,7 +109,15 @@ class Copies(StateMachine):
 
 @pytest.mark.slow
 def test_copies_never_cause_a_silent_divergence_or_fence_an_intact_node() -> None:
-    check(Copies, examples=6, steps=8, seed=1)
+    stale_starts = []
+
+    class CountedCopies(Copies):
+        def teardown(self) -> None:
+            stale_starts.append(getattr(self, "stale_starts", 0))
+            super().teardown()
+
+    check(CountedCopies, examples=6, steps=8, seed=1)
+    assert any(stale_starts), "no example has started a node on a stale copy"
 
 
 @pytest.mark.slow
