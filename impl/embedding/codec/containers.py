@@ -40,10 +40,10 @@ class Array(Container):
         if type(value) not in self.classes:
             value = self.convert(value, packing)
         packing.enter(len(value), levels)
-        pack, plain = self.item.pack, []
+        codec, plain, levels = self.item, [], levels - 1
         try:
             for item in value:
-                plain.append(pack(item, packing, levels - 1))  # noqa: PERF401 (its length is used)
+                plain.append(codec.pack(item, packing, levels))  # noqa: PERF401 (its length is used)
         except Refused as error:
             raise error.inside(f"[{len(plain)}]") from None
         return plain
@@ -51,8 +51,11 @@ class Array(Container):
     def unpack(self, plain: Any) -> Any:
         if type(plain) not in ARRAYS:
             raise self.unreadable(plain)
-        unpack = self.item.unpack
-        return self.classes[0]([unpack(item) for item in plain])
+        verbatim = self.item.verbatim
+        for item in plain:
+            if type(item) is not verbatim:
+                return self.classes[0]([self.item.unpack(each) for each in plain])
+        return self.classes[0](plain)
 
     def parts(self, value: Any) -> Iterable[tuple[str, Any]]:
         return (("item", item) for item in value)
@@ -144,7 +147,8 @@ class Row(Container):
             raise self.unreadable(plain)
         items: list[Any] = []
         for item in plain:
-            items.append(self.items[len(items)].unpack(item))
+            codec = self.items[len(items)]
+            items.append(item if type(item) is codec.verbatim else codec.unpack(item))
         if self.kind == "row":
             return tuple(items)
         items += [self.defaults[str(at)] for at in range(len(items), len(self.items))]

@@ -39,7 +39,7 @@ class Scalar(Codec):
     """A class whose values msgspec writes exactly, as values of the classes ``wire``."""
 
     def __init__(self, kind: type, wire: tuple[type, ...] | None = None) -> None:
-        self.hint = kind
+        self.hint = self.verbatim = kind
         self.name = self.kind = "None" if kind is NoneType else kind.__name__
         self.classes, self.wire = (kind,), (kind,) if wire is None else wire
         self._decode_typed: Callable[[bytes], Any] = msgspec.msgpack.Decoder(kind).decode
