@@ -28,13 +28,14 @@ class Prediction:
     """The commands of one script."""
 
     def __init__(self, start: Start, ask: Callable[[Progress], Answer]) -> None:
-        self._job, times, records = start
+        self._job, times, revision, records = start
         self._ask = ask
         self.unsent: list[list[bytes]] = []
         self._keys: set[bytes] = set()
         self._unsent_bytes = self._key_bytes = 0
         timeline, self._database = _store.timeline, _store.database(0)
         timeline.time_ms, timeline.skew_ms, timeline.clock_ms = times
+        timeline.revision, timeline.number = revision, 0  # all its changes get the next revision
         self._database.drop()
         self._learn(records)
 

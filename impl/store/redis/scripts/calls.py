@@ -82,7 +82,7 @@ class Calls(Meter):
         """Return the message that starts the script."""
         timeline = self._copy.timeline
         times = timeline.time_ms, timeline.skew_ms, timeline.clock_ms
-        return self._job, times, self._records(self._job.keys)
+        return self._job, times, timeline.revision, self._records(self._job.keys)
 
     def answer(self, args: list[bytes] | None) -> Answer:
         """Execute the command that the worker awaits, if any, and return the message for it."""

@@ -199,6 +199,14 @@ def test_a_script_sees_exact_deadlines(server: Server, client: Connection, decla
     assert client.call("EVAL", script, *declared) == [deadline, deadline]
 
 
+@pytest.mark.parametrize("declared", [("0",), ("1", "lock")])
+def test_a_script_gets_the_fencing_token_of_its_own_write(client: Connection, declared) -> None:
+    script = "redis.call('SET', 'lock', 'mine') return redis.call('REVISIONS', 'lock')"
+    for _ in range(3):
+        client.call("INCR", "other")
+        assert client.call("EVAL", script, *declared) == client.call("REVISIONS", "lock")
+
+
 def test_commands_on_known_keys_take_few_round_trips(client: Connection, monkeypatch) -> None:
     answer, asked = Calls.answer, []
     monkeypatch.setattr(Calls, "answer", lambda *call: asked.append(call) or answer(*call))
