@@ -320,6 +320,8 @@ class Transaction:
         if key not in self._revisions:
             (revision,) = cast(list[int], await self._client.read("REVISIONS", key))
             self._revisions[key] = revision
+        if not self._revisions[key]:
+            return None  # a key that appears now, and goes before the commit, has revision 0 again
         return await self._client.get(key)
 
     def write(self, *words: Word) -> None:

@@ -168,6 +168,27 @@ def test_transactions_do_not_lose_updates(faults: list[str], tasks: int) -> None
     run(test)
 
 
+def test_a_transaction_does_not_commit_a_value_that_came_and_went(monkeypatch) -> None:
+    async def test() -> None:
+        async with cluster() as made, Client(made.addresses) as client:
+            read = client.read
+
+            async def read_and_create(*words):
+                reply = await read(*words)
+                if words[0] == "REVISIONS":
+                    await client.set("k", "brief")
+                return reply
+
+            monkeypatch.setattr(client, "read", read_and_create)
+            transaction = Transaction(client)
+            value = await transaction.get("k")
+            await client.write("DEL", "k")
+            transaction.set("copy", value or "nothing")
+            assert value is None or not await transaction.commit()
+
+    run(test)
+
+
 @pytest.mark.parametrize("fault", ["lost after", "unknown before", "silent"])
 def test_unanswered_write_raises_outcome_unknown(fault: str) -> None:
     async def test() -> None:
