@@ -145,9 +145,6 @@ class MembershipChanges:
         cancelled = {member: place.peers} if place and (place.is_joining or is_joining) else {}
         if member not in member_numbers(current.old) and not cancelled:
             raise Refusal("REFUSED", f"n{member} is not a member")
-        if place is None:  # it has announced no address, and would be dialled for ever
-            known = {self.member.settings.member: self.own().peers, **self.network.addresses}
-            cancelled = {member: known[member]} if member in known else {}
         return _Request(frozenset({member}), {}, cancelled)
 
     async def _learner(self, new: tuple[ServerId, Address], dry_run: bool) -> dict[str, Any]:
@@ -205,12 +202,22 @@ class MembershipChanges:
             self._reconciler.tick()
 
     async def _update_book(self, request: _Request) -> None:
-        places = {member: MemberAddresses(address) for member, address in request.cancelled.items()}
+        addresses = {**self._unannounced(), **request.cancelled}
+        places = {member: MemberAddresses(address) for member, address in addresses.items()}
         for member, address in request.new.items():  # a learner stays one if this is interrupted
             is_learner = member in self.machine.book and self.machine.book[member].learner
             places[member] = MemberAddresses(address, learner=is_learner)
         if places:
             require_done(await self.propose(*map(address_command, places, places.values())))
+
+    def _unannounced(self) -> dict[ServerId, Address]:
+        """Return the addresses of the members that only the settings list so far.
+
+        A new member would not find them, and a removed one would be dialled for ever.
+        """
+        known = {self.member.settings.member: self.own().peers, **self.network.addresses}
+        missing = member_numbers(self.node.server.configuration.old) - self.machine.book.keys()
+        return {m: known[m] for m in sorted(missing & known.keys()) if not known[m].is_wildcard}
 
     async def _reach(self, request: _Request) -> frozenset[ServerId]:
         """Connect to the new members, so that a wrong address changes nothing; return their IDs."""

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from impl.testing import Operator, ServerNode
+from impl.testing import Operator, ServerNode, simulate
 from tests.impl.consensus.backup.test_restores import ready
 from tests.impl.consensus.membership.test_lifecycle import isolate, texts
 from tests.impl.consensus.membership.test_lost_data import all_have, start, until, wipe
@@ -196,3 +196,27 @@ def test_a_founder_that_could_not_rejoin_warns_while_it_is_healthy(run_scenario)
         assert f"or set cluster-id to {node.server.status().cluster_id}" in node.logged()
 
     run_scenario(scenario, 2)
+
+
+def test_a_new_member_finds_an_initial_one_that_has_never_announced_its_address() -> None:
+    def list_only_itself(node: ServerNode) -> None:
+        if node.member == 4:
+            node.flags["members"] = "4=127.0.0.1:8004"
+
+    async def scenario(operator: Operator, first: ServerNode, second, late) -> None:
+        start(*operator.nodes)
+        while late.task is None or not late.raft.server.durable_index:
+            await asyncio.sleep(0.001)
+        late.kill()
+        await ready(first, second)
+        operator.for_each_node(list_only_itself)
+        new = await operator.add()
+        await operator.remove(second)
+        await ready(first, new)
+        first.kill()
+        late.start()
+        await ready(late, new)
+
+    with simulate(1) as simulation:
+        operator = Operator(*simulation, 3)
+        simulation.run(scenario(operator, *operator.nodes))
