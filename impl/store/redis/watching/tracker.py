@@ -153,7 +153,8 @@ class Tracker:
             self._note_reads(seen)
             send()
 
-        if self._services.watchers.store.timeline.revision >= after:
+        # If the leader has postponed all commands, the connection is idle and would not wait.
+        if not self._running or self._services.watchers.store.timeline.revision >= after:
             reply()
         else:
             self._services.node.read((), reply, awaits_tick=False)

@@ -9,6 +9,7 @@ import pytest
 
 from impl.client.connection import encode
 from impl.store.data import revisions
+from impl.store.redis.scripts import entry_preparation
 from tests.impl.consensus.clock.test_clock_faults import pipeline
 
 
@@ -255,5 +256,24 @@ def test_long_replies_between_writes_reach_the_client_of_a_follower(run_scenario
         )
         assert (first, last, await other) == (b"OK", 2, 1)
         assert [len(value) for value in values] == 4 * [7_000_001]
+
+    run_scenario(scenario)
+
+
+def test_a_cache_at_a_follower_goes_on_after_the_leader_postpones_its_script(
+    run_scenario, monkeypatch
+) -> None:
+    monkeypatch.setattr(entry_preparation, "BUDGET_BYTES", 0)  # one script in each entry
+
+    async def scenario(operator, *_):
+        follower = operator.by_role()[1]
+        caches = [await Peer().open(follower, "CLIENT TRACKING ON") for _ in range(3)]
+        for _ in range(40):
+            for cache in caches:
+                cache.send("EVAL return(redis.call('INCR','k')) 0")
+            await asyncio.sleep(0.001)
+        replies = [await cache.ask(wait_s=2) for cache in caches]
+        counts = [reply for own in replies for reply in own if isinstance(reply, int)]
+        assert sorted(counts) == [*range(1, 121)]
 
     run_scenario(scenario)
