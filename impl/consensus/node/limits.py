@@ -30,3 +30,5 @@ class Limits:
     compaction: CompactionLimits = field(default_factory=CompactionLimits)
     queued_bytes: int = 64 << 20
     """Backpressure: with more bytes of commands queued, nothing is read from clients."""
+    unchecked_bytes: int = 64 << 10
+    """The most bytes of commands that follow an entry of unknown growth without a quota check."""

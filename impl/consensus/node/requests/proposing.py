@@ -30,8 +30,6 @@ TICKS = 4
 """While the state machine has a backlog, this many ticks may follow an entry."""
 BYTES_PER_TICK = 2000
 """One more tick may follow per this many bytes, which add no more keys than one tick expires."""
-UNCERTAIN_ROOM = 64 << 10
-"""The most bytes of commands that follow an entry of unknown growth without a check of a quota."""
 
 
 @dataclass(eq=False, kw_only=True)
@@ -138,7 +136,7 @@ class Proposer:
         """Return whether one of the commands has a precondition, or they may exceed a quota."""
         room = room_of(self.machine)
         if self.applying.index < self._uncertain and room != inf:
-            room = min(room, UNCERTAIN_ROOM)
+            room = min(room, self.limits.unchecked_bytes)
         if sum(map(len, commands)) + self.writes.open_bytes > room:
             return bool(commands)  # a tick adds no data, and must pass even beyond the quota
         return _has_conditional(commands)
