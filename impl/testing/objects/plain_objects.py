@@ -11,7 +11,7 @@ from impl.embedding.classes.commands import NOW_MS
 from impl.embedding.classes.schema import Schema
 from impl.machine import restore_at_once
 from impl.testing.objects.misuse_detection import StrictMachine
-from impl.testing.simulator.nodes import EPOCH_MS
+from impl.testing.simulator.virtual_time_loop import EPOCH_MS
 
 schema_of = cache(Schema)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ from impl.embedding.codec.base import Refused
 from impl.embedding.codec.comparison import difference
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.replicated import Replicated
-from impl.errors import Unavailable
+from impl.errors import OutcomeUnknown, Unavailable
 from impl.testing.objects.arguments import Seen, Strategy, remember, strategy_for
 from impl.testing.objects.plain_objects import PlainObject, schema_of
 from impl.testing.objects.simulation import Simulation
@@ -47,6 +47,8 @@ PLAIN_EXAMPLES = 100
 """How many examples run on a plain object for each one on a cluster."""
 LOCK = "of the generated test"
 DAY_S = 86400.0
+IN_FLIGHT_S = 0.003
+"""After so long, the leader usually has a forwarded call, and has not answered it."""
 
 
 @dataclass
@@ -117,6 +119,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         self._holder: int | None = None
         """The member that has taken ``LOCK``. Its lease outlasts the example."""
         self._holding: list[asyncio.Task[None]] = []
+        self._last_call: Callable[[Replicated[S]], Awaitable[object]] | None = None
 
     @cached_property
     def _plain(self) -> PlainObject:
@@ -143,6 +146,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         with self._stack:
             if error is None and "_cluster" in vars(self):
                 self._check_after_restarts()
+                self._check_cut_off_members()
         if error is None:
             coverage.examples += 1
         elif not type(error).__module__.startswith("hypothesis"):
@@ -163,6 +167,34 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
             found = cluster.run(member, lambda own: own.leader(LOCK))
             if found != holder:
                 raise AssertionError(f"a lock's holder is {holder}, but n{member} has {found}")
+
+    def _check_cut_off_members(self) -> None:
+        """Check that a member without a quorum answers no read, and is truthful about a call.
+
+        That may leave a call with an unknown outcome, so it comes after all rules.
+        """
+        cluster = self._cluster
+        if not self._is_predictable or self._last_call is None:
+            return
+        cluster.partition(leader := cluster.leader)
+        with suppress(Unavailable):
+            cluster.run(leader, lambda own: own.read(lambda _: None))
+            raise AssertionError(f"n{leader} has answered a read although it is cut off")
+
+        caller = next(member for member in cluster.available if member != cluster.leader)
+        cluster.heal()
+        _outcome_of(partial(cluster.run, caller, self._last_call))  # it opens a session
+        before = self.state
+        task = cluster.spawn(caller, self._last_call)
+        cluster.wait(IN_FLIGHT_S)
+        cluster.partition(caller)
+        try:
+            _outcome_of(partial(cluster.result, task))
+        except OutcomeUnknown:
+            pass
+        except Unavailable:
+            if difference(self.state, before) is not None:
+                raise AssertionError("a call has run although it raised Unavailable") from None
 
     def _compare(self, place: str, state: S) -> None:
         if (path := difference(state, self._plain.state)) is not None:
@@ -268,13 +300,14 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         self, method: Callable[..., Any], args: tuple[Any, ...], named: Any
     ) -> Any:
         simulation = self._cluster
+        self._last_call = call = lambda own: own.call(method, *args, **named)
         after_ms = self._crashes_after_ms.pop(0) if self._crashes_after_ms else None
         if after_ms is not None or not simulation.members_with(method):
             self._recover()
         if after_ms is not None:
             leader = simulation.leader
             if followers := [m for m in simulation.members_with(method) if m != leader]:
-                task = simulation.spawn(followers[0], lambda own: own.call(method, *args, **named))
+                task = simulation.spawn(followers[0], call)
                 simulation.wait(after_ms / 1000)
                 simulation.crash(leader)
                 return simulation.result(task)
