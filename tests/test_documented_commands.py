@@ -34,7 +34,6 @@ SMALLER = (
     "impl.testing --minutes 0.01 --seed 1",
     "tests.mutants pairs-checked-in-one-order",
     "tests.soak --minutes 0.01 --seed 1",
-    "tests.soak.simulated 1 --only 3,5 --log",
     "benchmarks.checker --quick",
     "benchmarks.embedded --seconds 0.1 --rounds 1",
     "benchmarks.store.failover_by_round_trip --trials 1 --round-trip 10",

@@ -16,9 +16,16 @@ from tests.mutants.generated import generated
 
 def search(bug: Mutant, seed: int, seconds: int) -> str:
     """Return a line that begins with "found" or "survived"."""
-    with patched_copy(bug.patches, ("impl", "spec")) as root:
+    is_in_library = any(patch.file.startswith("impl/embedding/") for patch in bug.patches)
+    with patched_copy(bug.patches, ("impl", "spec", "checked_raft", "examples")) as root:
         script = shutil.copy(Path(__file__).with_name("until_failure.py"), root)
-        command = [sys.executable, script, str(seed), str(seconds)]
+        command = [
+            sys.executable,
+            script,
+            "library" if is_in_library else "store",
+            str(seed),
+            str(seconds),
+        ]
         environment = os.environ | {"PYTHONPATH": str(root)}
         return subprocess.check_output(command, cwd=root, env=environment, text=True).strip()
 
@@ -41,9 +48,12 @@ def main() -> None:
 
     found = 0
     with ThreadPoolExecutor(options.workers) as pool:
+        unpatched = pool.submit(outcomes_of, Mutant(title="no bug", patches=()))
         for name, outcomes in zip(bugs, pool.map(outcomes_of, bugs.values()), strict=True):
             print(f"{name}: {bugs[name].title}", *outcomes, sep="\n  ", flush=True)
             found += 2 * sum(outcome.startswith("found") for outcome in outcomes) > len(outcomes)
+    if false_alarms := [line for line in unpatched.result() if line.startswith("found")]:
+        sys.exit(f"these seeds fail without any bug, so they show nothing: {false_alarms}")
     print(f"{found} of {len(bugs)} found")
     sys.exit(found < len(bugs))
 

@@ -1,4 +1,8 @@
-"""Run the examples of ``python -m impl.testing --seed SEED`` for some CPU seconds, unshrunk."""
+"""Run a state machine's examples for some CPU seconds, unshrunk: ``MACHINE SEED SECONDS``.
+
+The machine "store" runs those of ``python -m impl.testing --seed SEED``. The machine "library" is
+the generated test of an example's object.
+"""
 
 from __future__ import annotations
 
@@ -8,20 +12,28 @@ import sys
 import time
 from itertools import count
 
+from hypothesis.stateful import RuleBasedStateMachine
+
 from impl.testing.stateful import StoreMachine, check
 
-HANG_S = 30
+HANG_S = 60
 """An example that takes so much CPU time counts as an endless loop."""
 
 
+def library_machine() -> type[RuleBasedStateMachine]:
+    from checked_raft.testing import state_machine
+    from examples.embedding.web_service import Inventory, OutOfStock
+
+    return state_machine(Inventory, raises=(OutOfStock, ValueError))
+
+
 def end(outcome: str, detail: str) -> None:
-    print(
-        f"{outcome} after {time.process_time():.1f} s: {detail.splitlines()[0][:100]}", flush=True
-    )
+    when = f"after {time.process_time():.1f} s, at seed {seed}"
+    print(f"{outcome} {when}: {detail.splitlines()[0][:100]}", flush=True)
     os._exit(0)  # Hypothesis would repeat the failure, and shrink it
 
 
-class EndsAtFirstFailure(StoreMachine):
+class EndsAtFirstFailure(RuleBasedStateMachine):
     """Ends the process once a failed example has removed its files."""
 
     def teardown(self) -> None:
@@ -35,10 +47,12 @@ class EndsAtFirstFailure(StoreMachine):
 
 
 if __name__ == "__main__":
-    first_seed, limit_s = map(int, sys.argv[1:])
+    name, first_seed, limit_s = sys.argv[1], *map(int, sys.argv[2:])
+    base = StoreMachine if name == "store" else library_machine()
+    machine = type(base.__name__, (EndsAtFirstFailure, base), {})
     signal.signal(signal.SIGPROF, lambda *_: end("found", "an example does not end"))
-    for examples in count():
+    for seed in count(first_seed):
         if time.process_time() > limit_s:
-            end("survived", f"{examples} examples")
+            end("survived", f"{seed - first_seed} examples")
         signal.setitimer(signal.ITIMER_PROF, HANG_S)
-        check(EndsAtFirstFailure, examples=1, seed=first_seed + examples)
+        check(machine, examples=1, seed=seed)

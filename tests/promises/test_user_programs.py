@@ -188,7 +188,7 @@ def test_simulated_replicas_agree_after_a_fault_of_the_nemesis() -> None:
 
 
 class WithScripts(StoreMachine):
-    """The subclass that ``docs/internals/testing.md`` shows."""
+    """The subclass that ``docs/testing/stateful.md`` shows."""
 
     @rule(node=NODES)
     def script(self, node):

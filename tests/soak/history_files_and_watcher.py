@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from impl.client import Client
-from impl.testing.checks.linearizability import NEVER, Operation, parts, written
-from impl.testing.workloads.clients import Words
+from impl.testing.workloads.requests import Words
+from tests.support.linearizability import NEVER, Operation, parts, written
 
 
 def save(operations: Iterable[Operation], file: Path) -> None:

@@ -11,7 +11,7 @@ from random import Random
 
 import hiredis
 
-from impl.testing.workloads.clients import REPLY_S, NotExecuted, UnknownOutcome, result_of
+from impl.testing.workloads.plain_client import REPLY_S, NotExecuted, UnknownOutcome, result_of
 from tests.support.redis_commands import encoded
 
 LONGEST = 200

@@ -7,7 +7,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import count
 
-from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome, Words
+from impl.testing.workloads.plain_client import NotExecuted, UnknownOutcome
+from impl.testing.workloads.requests import Words
+from tests.soak.clients import RedisClient
 
 TTLS_MS = 4_000, 20_000, 600_000
 TOLERANCE_MS = 1_000
@@ -26,7 +28,7 @@ class ExpiringKey:
 class ExpiringKeys:
     """The expiring keys of one client."""
 
-    def __init__(self, client: PlainClient, prefix: bytes) -> None:
+    def __init__(self, client: RedisClient, prefix: bytes) -> None:
         self._client = client
         self._now = asyncio.get_running_loop().time
         self._keys = (prefix + b"life%d" % number for number in count())

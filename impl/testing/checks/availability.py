@@ -7,6 +7,7 @@ from math import inf
 from random import Random
 
 from impl.testing.checks import promptness
+from impl.testing.checks.cluster_time import CLOCK_FAULTS
 from impl.testing.checks.promptness import READ, WRITE
 from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import System
@@ -25,7 +26,7 @@ COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
 
 def can_check(system: System) -> bool:
     """Return whether any one follower can be spared, for commits and for the cluster clock."""
-    return len(system.voters()) >= 3 and not system.injector.wrong_clocks
+    return len(system.voters()) >= 3 and not system.injector.disturbances & CLOCK_FAULTS
 
 
 async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
@@ -59,7 +60,6 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
     )
     has_stayed = leader.leads and leader.raft.server.current_term == term
     assert has_stayed, f"the fault of a follower deposes the leader: {description}"
-    system.situations.reach(Situation.FAULT_MASKED)
 
 
 async def fail_leader(system: System, fault: str, variant: int) -> None:
@@ -75,7 +75,7 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
         deadline = system.loop.now + FAILOVER_S
         while not any(node.leads for node in others):
             assert system.loop.now < deadline, f"a faulty leader is not replaced: {description}"
-            await system.traffic.request(others[0], b"SET", b"failover")
+            await system.traffic.request(others[0], system.traffic.writing(b"failover"))
             await asyncio.sleep(0.2)
         await promptness.check_prompt(system.loop, others)
     system.note(f"ends: {description}")
@@ -84,6 +84,6 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
 async def _use(system: System, nodes: list[ServerNode]) -> str:
     """Run a client at each node, and describe a request that has failed or was late."""
     within_s = len(nodes) * promptness.limit_s(system.loop)
-    if "node.compaction.max_bytes" in system.drawn_limits:
+    if "node.compaction.max_bytes" in system.setup.limits:
         within_s = inf  # writes wait whenever the log is full
     return max(await asyncio.gather(*(promptness.probe(n, COMMANDS, within_s) for n in nodes)))

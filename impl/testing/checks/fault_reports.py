@@ -12,7 +12,7 @@ from typing import Any
 from impl.testing.faults.catalog import FAULTS, Nemesis, stale_copy
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import ServerNode
-from impl.testing.workloads.clients import NotExecuted, PlainClient, UnknownOutcome
+from impl.testing.workloads.plain_client import NotExecuted, PlainClient, UnknownOutcome
 
 REPORT_S = 20.0
 """The longest that a report may take to appear or to clear. It exceeds the TCP timeout."""
@@ -74,6 +74,7 @@ UNREPORTED = {
     "transfer": "the operator does it",
     "replace": "the operator does it",
     "hung_connection": "it does not last: the connection is reopened",
+    "reset_links": "it does not last: the connections are reopened",
     "reset_connections": "it does not last: the connections are reopened",
 }
 
@@ -113,7 +114,7 @@ async def _keep_writing(client: PlainClient) -> None:
     try:
         while True:
             with suppress(NotExecuted, UnknownOutcome):
-                await client.ask((b"SET", b"now", b"and then"))
+                await client.send([(b"SET", b"now", b"and then")])
             await asyncio.sleep(POLL_S)
     finally:
         client.close()

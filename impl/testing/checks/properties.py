@@ -115,8 +115,9 @@ class _Observed:
 class Monitor:
     """Observes nodes, and adds each violation to the errors of the loop."""
 
-    def __init__(self, loop: Loop) -> None:
+    def __init__(self, loop: Loop, *, checks_steps: bool = True) -> None:
         self._loop = loop
+        self._on_steps = ON_STEPS if checks_steps else []
         self._clusters: defaultdict[ClusterId | None, _Observed] = defaultdict(_Observed)
         self._last_steps: dict[Node, Step] = {}
         self.voters: set[ServerId] = set()
@@ -130,7 +131,7 @@ class Monitor:
         if last and last.before is step.before is step.after and last.event == step.event:
             return  # the same heartbeat again
         self._last_steps[node] = step
-        for prop in ON_STEPS:
+        for prop in self._on_steps:
             if prop.predicate(step) is False:
                 self._report(prop, f"{node} handles {step.event}")
         if step.after is not step.before:

@@ -13,6 +13,7 @@ from impl.consensus.node.snapshots.compaction import CompactionLimits
 from impl.consensus.storage.files import locked_descriptors
 from impl.consensus.storage.snapshots import Reference
 from impl.consensus.storage.storage import WAL_BYTES
+from impl.machine import Failure
 from impl.testing.simulator.background import until
 from impl.testing.simulator.disk import LATENCY_S
 from impl.testing.simulator.log_capture import Log
@@ -97,7 +98,7 @@ def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> di
 
     def walk(value: object, path: str) -> Iterator[tuple[str, object]]:
         match value:
-            case bool() | int() | float() | str() | bytes() | None:
+            case bool() | int() | float() | str() | bytes() | Failure() | None:
                 if value:
                     yield path, (type(value).__name__, value)
             case Mapping():
@@ -120,8 +121,9 @@ def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> di
     return dict(walk(machine, ""))
 
 
-def check_resources(nodes: Sequence[ServerNode]) -> None:
+async def check_resources(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
     """Check that nothing is kept for clients that have gone, and no file that is not needed."""
+    await until(loop, lambda: not any(n.server.status().clients for n in nodes), RECOVERY_S)
     for node in nodes:
         status = node.server.status()
         assert not status.clients + status.queued, f"{node} keeps clients that have gone"

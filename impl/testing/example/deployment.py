@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import closing
-from dataclasses import dataclass, fields
+from dataclasses import asdict, dataclass
 from random import Random
+from typing import Any
 
 from impl.consensus.member import open_directory
 from impl.consensus.membership.invitation import show_cluster
@@ -21,6 +22,8 @@ from spec.events import PersistEntries, PersistTermAndVote
 from spec.state import Entry, Index, NoOp, Term
 
 STARTS_UNTIL_UPGRADE = 2
+DISTANCE_S = 0.02
+"""The extra latency of the links to a distant node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,6 +41,15 @@ class Deployment:
     real_threads: bool = False
     fsync: str = "Linux"
     """Or "macOS", where only F_FULLFSYNC is durable; or "macOS share", which rejects it."""
+    request_timeout: str = "2s"
+    distant_node: int | None = None
+    """A node whose links are slower, so that it lags behind the others."""
+    splits_writes: bool = False
+    """Whether some writes to a connection arrive in several parts."""
+    flaky_links: bool = False
+    """Whether links also fail just after a message, during any fault or procedure."""
+    script_s: float = 0
+    """How long a script takes. Meanwhile the leader's log, role and queue may change."""
 
     @classmethod
     def draw(cls, random: Random) -> Deployment:
@@ -45,15 +57,22 @@ class Deployment:
         return cls(
             creation=random.choice([*3 * ["bootstrap"], "init", "init", "late member", "upgrade"]),
             invitation=random.choice(["members", "members", "cluster ID", "none"]),
-            tls=random.random() < 0.15,
+            tls=random.random() < 0.1,
             host_names=random.random() < 0.3,
             wire_version=random.choice([*6 * [None], 6, 7]),
             real_threads=random.random() < 0.1,
             fsync=random.choice([*6 * ["Linux"], "macOS", "macOS share"]),
+            request_timeout=random.choice(["1s", "2s"]),
+            distant_node=random.choice([None, None, None, None, 1, 2, 3]),
+            splits_writes=random.random() < 0.5,
+            flaky_links=random.random() < 0.4,
+            script_s=random.choice([0, 0.001, 0.004, 0.03]),
         )
 
-    def __str__(self) -> str:
-        return ", ".join(f"{each.name}={getattr(self, each.name)}" for each in fields(self))
+    def choices(self) -> dict[str, Any]:
+        """Return the fields that differ from their defaults."""
+        plain = asdict(Deployment())
+        return {name: value for name, value in asdict(self).items() if value != plain[name]}
 
 
 class Installer:
@@ -71,10 +90,16 @@ class Installer:
             self._loop.use_real_threads()
         if deployment.fsync != "Linux":
             simulation.disks.imitate_macos(has_full_fsync=deployment.fsync == "macOS")
+        self._loop.split_share = 0.05 if deployment.splits_writes else 0
+        if deployment.distant_node is not None:
+            distant = operator.nodes[(deployment.distant_node - 1) % len(operator.nodes)]
+            for other in operator.others(distant):
+                self._loop.distance_s[str(other), str(distant)] = DISTANCE_S
         operator.for_each_node(self._install)
 
     def _install(self, node: ServerNode) -> None:
         node.authority = "authority" if self._deployment.tls else None
+        node.script_s = self._deployment.script_s
         node.before_start.append(self._pin_cluster_id)
         node.on_start.append(lambda _: self._choose_version(node))
         if self._deployment.invitation == "none" and node.flags["join"] == "true":

@@ -10,12 +10,16 @@ from typing import Any
 from impl.store.server.limits import ServerLimits
 
 ALWAYS: dict[str, list[float]] = {
-    "node.compaction.entries": [6, 20, 60],
-    "node.compaction.trailing_entries": [0, 3, 10],
-    "node.compaction.piece_bytes": [100, 400, 100_000],
-    "wal_bytes": [32 << 10, 128 << 10],
+    "node.compaction.entries": [60, 20, 6],
+    "node.compaction.trailing_entries": [10, 3, 0],
+    "node.compaction.piece_bytes": [100_000, 400, 100],
+    "node.unchecked_bytes": [0],  # as much less as the quota is
+    "wal_bytes": [128 << 10, 32 << 10],
 }
-"""The values of the limits that are never as in production, by their path in ``ServerLimits``."""
+"""The limits that are never as in production, by their path in ``ServerLimits``.
+
+The first value is the one that a limit has unless it is given.
+"""
 SOMETIMES: dict[str, list[float]] = {
     "node.open_entries": [1, 2],
     "node.batching_s": [0.001],
@@ -39,7 +43,7 @@ SOMETIMES: dict[str, list[float]] = {
     "peers.idle_s": [5],
     "clients.waiting_commands": [2],
     "clients.commands_at_once": [1, 3],
-    "store.quota": [60_000],
+    "store.quota": [2000],
     "store.history_bytes": [500, 5000],
     "store.chunk_bytes": [1, 200],
     "store.sessions": [1, 1, 3],
@@ -55,9 +59,9 @@ def draw(random: Random) -> dict[str, float]:
 
 
 def server_limits(drawn: Mapping[str, float]) -> ServerLimits:
-    """Return the usual limits, except for those that were drawn."""
+    """Return the limits with these values."""
     limits = ServerLimits()
-    for path, value in drawn.items():
+    for path, value in ({path: values[0] for path, values in ALWAYS.items()} | {**drawn}).items():
         limits = _with_value(limits, path, value)
     return limits
 

@@ -3,32 +3,36 @@
 from __future__ import annotations
 
 import asyncio
-import textwrap
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import ExitStack, closing
 from random import Random
 from typing import Literal, TypeVar
 
-from impl.testing.checks import fault_reports, promptness, recovery
+from impl.testing.checks import promptness, recovery
+from impl.testing.checks.cluster_time import ClusterTime
+from impl.testing.checks.history import History
 from impl.testing.checks.properties import Monitor
-from impl.testing.example import small_limits
-from impl.testing.example.deployment import Deployment, Installer
+from impl.testing.example.deployment import Installer
+from impl.testing.example.setup import Setup
 from impl.testing.example.situations import Situations
 from impl.testing.example.timeline import Timeline
-from impl.testing.faults.catalog import cut_power
-from impl.testing.faults.injection import Injector
+from impl.testing.faults.catalog import CLOCK_OFFSETS_MS, cut_power
+from impl.testing.faults.injection import ONSET_S, Injector
+from impl.testing.faults.points import Place, Point
+from impl.testing.monitors.commit_notices import CommitNoticeMonitor
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.monitors.deadlines import watch_deadlines
 from impl.testing.monitors.detection import Detector
 from impl.testing.monitors.disk_use import DiskUse
 from impl.testing.monitors.durability import DiskModel
+from impl.testing.monitors.member_changes import MemberChangeMonitor
 from impl.testing.monitors.messages import MessageMonitor
 from impl.testing.monitors.reads import ReadMonitor
 from impl.testing.simulator.background import Background, Work, until
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.simulator.simulation import simulate
-from impl.testing.workloads.clients import History
+from impl.testing.workloads.requests import Request
 from impl.testing.workloads.traffic import Traffic
 from spec.log import last_index
 from spec.properties.base import Step
@@ -37,77 +41,77 @@ from spec.recovery.identity import ClusterId, is_incarnation
 T = TypeVar("T")
 NodeSelector = int | Literal["leader"]
 """The leader, or the position of a node counted from 1, modulo the number of nodes."""
+Scenario = Callable[["System"], Awaitable[None]]
 
 HEARTBEAT = "100ms"
 """Idle heartbeats are much of the cost of an example."""
-SCRIPT_S = 0, 0.001, 0.004, 0.03
-"""While a leader runs a script, its log, its role and its queue may change."""
-DISTANCE_S = 0.02
-"""The extra latency of a distant node's links, by which it lags behind the others."""
+ONE_NODE_FAULTS = {
+    *("crash", "power_loss", "restart", "pause", "suspend", "hung_disk", "full_disk"),
+    *("isolate", "drop_messages", "wrong_certificate", "reused_address"),
+}
+"""The lasting faults that leave all other nodes healthy and connected."""
+PROBE_BYTES = 1000
+"""The room that the checks need below a quota."""
 
 
 class System:
-    """A simulated cluster. The seed decides its limits, its clients, and all latencies.
+    """A simulated cluster. The seed decides all latencies, and the details of faults.
 
     Methods with a ``wait`` start their work in the background, and let that much time pass.
     """
 
-    def __init__(self, size: int, seed: int) -> None:
+    def __init__(self, size: int, seed: int, setup: Setup | None = None) -> None:
         self._stack = ExitStack()
         self._simulation = self._stack.enter_context(simulate(seed))
-        self.seed = seed
-        self._random = random = Random(seed)
-        self.loop = self._simulation.loop
-        self.timeline = Timeline(self.loop)
+        self.seed, self.setup = seed, setup or Setup.draw(seed)
+        self._random = Random(seed)
+        self.loop = loop = self._simulation.loop
+        self.timeline = Timeline(loop)
         self.note = self.timeline.note
-        self.situations = Situations()
-        self.situations.listeners.append(self.timeline.note_situation)
+        self.situations = situations = Situations()
+        situations.listeners.append(self.timeline.note_situation)
 
-        self.drawn_limits = small_limits.draw(random)
-        self.limits = small_limits.server_limits(self.drawn_limits)
-        settings = {"heartbeat": HEARTBEAT, "request_timeout": random.choice(["1s", "2s"])}
-        self.operator = Operator(self.loop, self._simulation.disks, size, **settings)
-        self._draw_network()
-        self.deployment = Deployment.draw(Random(f"deployment {seed}"))
-        self.installer = Installer(self.deployment, self._simulation, self.operator)
+        deployment, self.limits = self.setup.deployment, self.setup.server_limits()
+        settings = {"heartbeat": HEARTBEAT, "request_timeout": deployment.request_timeout}
+        self.operator = operator = Operator(loop, self._simulation.disks, size, **settings)
+        self.installer = Installer(deployment, self._simulation, operator)
 
-        self.history = History(self.timeline.now)
-        self.traffic = Traffic(self.operator, self.history, self.situations, random)
-        self._background = Background(self.loop)
+        self.committed_log = log = CommittedLog(operator, self.limits.store)
+        quota, now = self.limits.store.quota, self.timeline.now
+        self.history = History(log, quota, situations, now, loop.true_ms())
+        self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), Random(seed))
+        self._background = Background(loop)
         self.injector = Injector(
-            self.operator, self._background, self.traffic, self.situations, self.timeline
+            operator, self._background, self.traffic, situations, self.timeline
         )
+        self.injector.has_flaky_links = deployment.flaky_links
+        self.time = ClusterTime(loop, log, self.history, self.injector)
 
-        self._properties = Monitor(self.loop)
-        self._monitors: dict[Node, tuple[DiskModel, ReadMonitor]] = {}
+        # The action properties take a sixth of the time, and are about the proved rules.
+        self._properties = Monitor(loop, checks_steps=seed % 4 == 0)
+        self._monitors: dict[Node, tuple[DiskModel, ReadMonitor, CommitNoticeMonitor]] = {}
         self._disk_use: dict[Node, DiskUse] = {}
-        MessageMonitor(self.operator)
-        self.committed_log = CommittedLog(self.operator, self.limits.store)
-        Detector(self.operator, self.situations)
-        self.operator.for_each_node(self._set_up)
-        self.operator.observe(self._on_step)
+        MessageMonitor(operator)
+        MemberChangeMonitor(operator)
+        Detector(operator, situations)
+        operator.for_each_node(self._set_up)
+        operator.observe(self._on_step)
+        self.injector.points.listeners.append(self._on_point)
         self._cluster_id: ClusterId | None = None
-        self._is_time_reliable = True
-        self._has_checked_reports = False
-        self.has_taken_slow_step = False
         self.may_report_data_loss = False
         """Whether a copy of a directory may have run."""
 
-    def _draw_network(self) -> None:
-        self.loop.split_share = self._random.choice([0, 0.05])
-        if self._random.random() < 0.4:
-            distant = self._random.choice(self.operator.nodes)
-            self.note(f"messages to {distant} take {DISTANCE_S} s longer")
-            for other in self.operator.others(distant):
-                self.loop.distance_s[str(other), str(distant)] = DISTANCE_S
-
     def _set_up(self, node: ServerNode) -> None:
         node.limits = self.limits
-        node.script_s = Random(f"scripts {self.seed} {node}").choice(SCRIPT_S)
         node.on_start.append(watch_deadlines)
         disk = DiskModel(self._simulation, node, self.situations)
-        self._monitors[node] = disk, ReadMonitor(self.loop, node)
+        self._monitors[node] = disk, ReadMonitor(self.loop, node), CommitNoticeMonitor(node)
         self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)
+
+    def _on_point(self, point: Point) -> None:
+        """Try a recovery at many more file operations than the faults can fall on."""
+        if point.place is Place.FILE and point.is_chosen(self._random):
+            self._monitors[point.node][0].try_recovery(f"before {point.what}")
 
     def _on_step(self, node: Node, step: Step) -> None:
         self._properties.observe(node, step)
@@ -120,9 +124,13 @@ class System:
         """Advance time until ``work`` is done, and return its result."""
         return self._simulation.run(work)
 
-    def spawn(self, work: Work, wait: float = 0) -> None:
+    def start(self, work: Work) -> None:
         """Start work that ``heal`` waits for. If it raises, the current step fails."""
         self._background.start(work)
+
+    def spawn(self, work: Work, wait: float = 0) -> None:
+        """Start work from a rule, and let ``wait`` seconds pass."""
+        self.start(work)
         self.run(asyncio.sleep(wait))
 
     def keep_busy(self, seconds: float, wait: float) -> None:
@@ -130,47 +138,60 @@ class System:
         self.traffic.keep_busy(seconds)
         self.run(asyncio.sleep(wait))
 
-    def request(self, selector: NodeSelector | None, name: str, key: str, wait: float) -> None:
-        """Send one operation of ``clients.command`` to a node, or through ``impl.client``."""
-        node = None if selector is None else self.node(selector)
-        self.spawn(self.traffic.request(node, name.encode(), key.encode()), wait)
+    def details(self, *arguments: object) -> Random:
+        """Return what decides the details of a step. They stay when other steps are deleted."""
+        return Random(repr((self.seed, arguments)))
 
-    def inject(
-        self, name: str, selector: NodeSelector, lasts_s: float, variant: int, wait: float
-    ) -> None:
+    def inject(self, name: str, selector: NodeSelector, lasts_s: float, wait: float = 0) -> None:
         """Start a fault that ends after ``lasts_s`` or at the next ``heal``."""
-        self.spawn(self.injector.inject(name, self.node(selector), lasts_s, variant), wait)
+        details = self.details(name, selector, lasts_s)
+        self.spawn(self.injector.inject(name, self.node(selector), lasts_s, details), wait)
 
-    def operate(self, procedure: Work, wait: float) -> None:
-        """Run an operator's procedure, such as a membership change, after the earlier ones."""
+    def inject_at(self, places: Collection[Place], name: str, lasts_s: float) -> None:
+        """Let a fault fall at a later point, of a rare kind as likely as of a common one."""
+        details = self.details(name, lasts_s, len(self.injector.disturbances))
+
+        def accepts(point: Point) -> bool:
+            return point.place in places and point.is_chosen(details)
+
+        self.injector.inject_at(accepts, name, lasts_s, details)
+
+    def operate(self, procedure: Work, wait: float, meets: str | None = None) -> None:
+        """Run an operator's procedure, such as a membership change, after the earlier ones.
+
+        It ``meets`` a fault of some node, which begins with it or just before.
+        """
 
         async def in_turn() -> None:
             with closing(procedure):
                 async with self.operator.maintenance:
                     self.traffic.keep_busy(0.5)
+                    if meets is not None:
+                        details = self.details(meets, len(self.injector.disturbances))
+                        victim = details.choice(self.operator.nodes)
+                        self.start(self.injector.inject(meets, victim, 1, details))
+                        await asyncio.sleep(details.choice([0, 2 * ONSET_S]))
                     await procedure
 
         self.injector.disturbances.add("procedure")
         self.spawn(in_turn(), wait)
 
-    def begin_slow_step(self) -> None:
-        """Heal before a long procedure that no fault may disturb."""
-        self.has_taken_slow_step = True
-        self.run(self.heal())
-
     def run_alone(self, procedure: Work) -> None:
         """Heal, and run a procedure to its end with no fault beside it."""
         with closing(procedure):
-            self.begin_slow_step()
+            self.run(self.heal())
             self.injector.disturbances.add("procedure")
             self.run(procedure)
 
-    def close(self, failure: BaseException | None) -> None:
-        """End the example. Run the final checks unless it has failed, and explain any failure."""
+    def close(self, failure: BaseException | None, *scenarios: Scenario) -> None:
+        """End the example, and explain any failure.
+
+        Unless it has failed, the final checks run, and among them the scenarios.
+        """
         with self._stack:
             try:
                 if failure is None:
-                    self.run(self._finish())
+                    self.run(self._finish(scenarios))
             except Exception as error:
                 failure = error
                 raise
@@ -182,9 +203,7 @@ class System:
         self.note("failure")
         if type(failure) is AssertionError:
             failure.args = (self._properties.with_node_names(str(failure)),)
-        limits = ", ".join(f"{path}={value}" for path, value in self.drawn_limits.items())
-        for text in f"Deployment: {self.deployment}", f"Limits: {limits}":
-            failure.add_note("\n" + textwrap.fill(text, 100, subsequent_indent="  "))
+        failure.add_note(f"\n{self.setup}")
         failure.add_note(self.timeline.report(self.operator.nodes))
 
     # --- The nodes ------------------------------------------------------------------------------
@@ -215,24 +234,46 @@ class System:
 
     async def heal(self) -> None:
         """End all faults, let all work finish, and check that the cluster has recovered."""
+        await self._check_majority_serves()
         self.note("all faults end")
         await self.injector.end_all()
         await self.traffic.finish()
         await self._check_recovered()
         self.injector.is_healthy = True
 
+    async def _check_majority_serves(self) -> None:
+        """Check that the others serve, if the faults that still last have spared a majority."""
+        active = self.injector.active
+        async with self.injector.no_new_faults():
+            if not active or self.operator.maintenance.locked():
+                return
+            spared = [node for node in self.voters() if all(node is not n for _, n in active)]
+            is_majority = 2 * len(spared) > len(self.voters())
+            if is_majority and all(name in ONE_NODE_FAULTS for name, _ in active):
+                self.note(f"{', '.join(map(str, spared))} must serve")
+                await asyncio.gather(*map(self._insist, spared))
+
     async def settle(self) -> None:
         """Heal, and wait until the last effects of all faults have passed."""
         await self.heal()
         await recovery.check_quiet(self.loop, self.voters())
 
-    async def _finish(self) -> None:
+    async def _finish(self, scenarios: Sequence[Scenario]) -> None:
         """Heal, and check that the disks have all that was acknowledged, and little else."""
         await self.heal()
+        if self.setup.deployment.wire_version is None and not self.injector.wrong_clocks:
+            await self.time.check_corrected(self.node("leader"))
+        self.injector.has_flaky_links = False
+        for scenario in scenarios:
+            await scenario(self)
+        await self.traffic.disconnect()
         await promptness.check_prompt(self.loop, self.voters())
+        await recovery.check_resources(self.loop, self.voters())
         await recovery.check_compacted(self.loop, self.voters(), self.limits.node.compaction)
         await recovery.check_metadata_stored(self.loop, self.voters())
         await recovery.check_listed_peers(self.loop, self.voters())
+        await self.node(self.seed).ask("RAFT", "COMPACT")  # so that one starts from a snapshot
+        self._set_one_clock_wrong()
         self.note("all nodes lose power")
         for node in self.operator.nodes:
             self.injector.record("blackout", node)
@@ -241,44 +282,46 @@ class System:
             node.start()
         await self._check_recovered()
 
+    def _set_one_clock_wrong(self) -> None:
+        """Let the wall clocks disagree, since a restart of all nodes depends on them."""
+        if len(self.voters()) >= 3 and not self.injector.wrong_clocks:
+            node = self._random.choice(self.voters())
+            node.clock_offset_ms = self._random.choice(CLOCK_OFFSETS_MS)
+            self.injector.record("clock_jump", node)
+            self.note(f"the wall clock of {node} is ahead by {node.clock_offset_ms} ms")
+
     async def _check_recovered(self) -> None:
-        nodes = self.operator.nodes
-        await asyncio.gather(*map(self._check_serves, self.voters()))
-        self.stop_removed()
-        await self.traffic.check(self._random.choice(self.voters()))
-        self.history.check()
+        """Compare all that a write could repair, and only then check that the nodes serve."""
+        nodes, quota = self.operator.nodes, self.limits.store.quota
         await recovery.agree(self.loop, nodes)
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
+        await self.traffic.check_listeners()
+        await self.time.check_expired_keys_go(self.node("leader"))
+
+        if quota and self.history.latest.used_bytes + PROBE_BYTES > quota:
+            await self.traffic.make_room(self.node("leader"))
+        await asyncio.gather(*map(self._check_serves, self.voters()))
+        self.stop_removed()
+        await recovery.agree(self.loop, nodes)
         await recovery.check_queues(self.loop, self.voters())
         await recovery.check_descriptors(self.loop, nodes)
         await recovery.check_closed_connections(self.loop)
         recovery.check_logs(self.loop.log, allow_data_loss=self.may_report_data_loss)
         self.check_properties()
+        self.check_history()
         self.check_cluster_id()
-        self.check_locks()
+        self.time.check_not_ahead()
 
     async def _check_serves(self, node: ServerNode) -> None:
         """Check that a node accepts a write, answers a read, and is ready."""
-        await self.traffic.insist(node, b"SET", b"healed")
-        await self.traffic.insist(node, b"GET", b"healed")
+        await self._insist(node)
         is_ready = await until(self.loop, lambda: self.is_ready(node), recovery.RECOVERY_S)
         assert is_ready, f"a node is not ready after healing: {node}"
 
-    @property
-    def may_check_reports(self) -> bool:
-        """Whether to test that a lasting fault is reported; it is slow, so once per example."""
-        is_plain = len(self.operator.nodes) >= 3 and not self.operator.joining
-        return is_plain and not (self.injector.wrong_clocks or self._has_checked_reports)
-
-    async def check_reported(self, name: str, selector: NodeSelector) -> None:
-        """Check that a single lasting fault of a healed cluster is reported."""
-        if self.may_check_reports:  # a procedure may have changed the members meanwhile
-            node, self._has_checked_reports = self.node(selector), True
-            self.may_report_data_loss = True
-            self.note(f"lasting fault: {name} of {node}")
-            self.injector.record(name, node)
-            await fault_reports.check_reported(self.operator, name, node)
+    async def _insist(self, node: ServerNode) -> None:
+        await self.traffic.insist(node, self.traffic.writing(b"healed"))
+        await self.traffic.insist(node, Request.of(b"MGET", b"healed", b"t1", b"t2", b"t3"))
 
     # --- Safety ---------------------------------------------------------------------------------
 
@@ -286,6 +329,11 @@ class System:
         """Check the invariants of ``spec``."""
         self._properties.check()
         self.loop.raise_errors()
+
+    def check_history(self) -> None:
+        """Check the requests of all clients against the reference model."""
+        self.time.excuse_faults(len(self.voters()))
+        self.history.check()
 
     def check_cluster_id(self) -> None:
         """Check that every node with entries has the first cluster ID that was seen."""
@@ -311,12 +359,3 @@ class System:
     def _is_voter(self, node: ServerNode) -> bool:
         server_id = node.raft.server.server_id
         return not is_incarnation(server_id) or server_id in self._properties.voters
-
-    def check_locks(self) -> None:
-        """Check that the clients' lock lasted for its TTL, if wrong clocks were a minority."""
-        disturbances = self.injector.disturbances
-        self._is_time_reliable &= 2 * len(self.injector.wrong_clocks) < len(self.voters())
-        if "clock_drift" in disturbances:  # only a majority of running nodes outvotes it
-            self._is_time_reliable &= disturbances == {"clock_drift"}
-        if self._is_time_reliable:
-            self.traffic.lock.check()

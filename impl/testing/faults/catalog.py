@@ -1,4 +1,4 @@
-"""The faults, shared by the state machine, the seeded soak runs and the scenarios.
+"""The faults, shared by the state machine and the scenarios.
 
 A fault is an asynchronous generator: it starts the fault, yields a description, and heals it.
 """
@@ -17,7 +17,7 @@ from impl.testing.faults import stray_connections
 from impl.testing.simulator.clusters import Cluster, Operator
 from impl.testing.simulator.disk import LATENCY_S
 from impl.testing.simulator.names import Answer
-from impl.testing.simulator.network import Direction
+from impl.testing.simulator.network import Direction, NetworkLoop
 from impl.testing.simulator.nodes import Node, ServerNode
 
 CLOCK_OFFSETS_MS = 200, -200, -3_600_000, 3_600_000
@@ -452,6 +452,19 @@ async def hung_connection(nemesis: Nemesis, node: Node, random: Random) -> Async
     for end in random.sample(links, min(len(links), 1)):
         end.hangs = True
     yield f"one connection of {node} hangs"
+
+
+@fault("network")
+async def reset_links(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
+    reset_links_of(nemesis.loop, node)
+    yield f"the connections between {node} and its peers are reset"
+
+
+def reset_links_of(loop: NetworkLoop, node: Node) -> None:
+    """Reset the connections between a node and other machines. Its clients stay connected."""
+    for end in list(loop.connections):
+        if end.machine is node.machine and end.other.machine:
+            end.reset_connection()
 
 
 @fault("network")

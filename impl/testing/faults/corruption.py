@@ -120,7 +120,6 @@ async def corrupt_while_running(system: System, node: ServerNode, random: Random
     node.lose_power()
     node.start()
     await asyncio.sleep(0)
-    system.situations.reach(Situation.DAMAGE_REPAIRED)
 
 
 def _corrupt(system: System, node: ServerNode, target: Path, random: Random) -> str:

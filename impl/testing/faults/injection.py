@@ -3,44 +3,44 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
 from random import Random
 
 from impl.testing.example.situations import Situation, Situations
 from impl.testing.example.timeline import Timeline
-from impl.testing.faults.catalog import FAULTS, Nemesis
+from impl.testing.faults.catalog import FAULTS, Nemesis, reset_links_of
+from impl.testing.faults.points import Place, Point, Points
 from impl.testing.simulator.background import Background, until
 from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.workloads.traffic import Traffic
 
 LAST_CHANCE_S = 0.7
-FIRST_DOUBLE_VARIANT = 5
+ONSET_S = 0.01
+"""The longest time until a fault begins."""
 ELECTION_S = 1.0
 """How long to wait for a leader, which other faults may prevent."""
 REACTION_S = 0, 0.003, 0.006
-"""The delays after a moment: before the write that it causes, during it, and just after it."""
-RECOVERY_MOMENTS = [
-    *(Situation.VOTE, Situation.ELECTION, Situation.TRUNCATION, Situation.WRITE_FAILED),
-    *(Situation.SECOND_PIECE, Situation.INSTALLATION),
-    *(Situation.RESTART_FROM_SNAPSHOT, Situation.EMPTY_START),
-]
-"""The moments in which a cluster recovers from a fault."""
-MOMENTS = [
-    *RECOVERY_MOMENTS,
-    *(Situation.APPEND, Situation.COMMIT, Situation.COMPACTION),
-    *(Situation.JOINT_CONFIGURATION, Situation.READ_WAITED),
-]
-SUDDEN_FAULTS = [
-    *("power_loss", "crash", "blackout", "restart", "pause", "full_disk", "hung_disk", "bad_disk"),
-    *("partition", "reset_connections", "slow_link"),
-]
-"""The faults that can take effect at a given moment."""
+"""The delays after a step: before the write that it causes, during it, and just after it."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Waiting:
+    """A fault that falls at the first point which it accepts."""
+
+    name: str
+    lasts_s: float
+    details: Random
+    accepts: Callable[[Point], bool]
 
 
 class Injector:
-    """Starts faults, which end after a given time or when the background work is finished."""
+    """Starts faults, which end after a given time or when the background work is finished.
+
+    ``details`` decides what a fault leaves open, such as how slow a disk is.
+    """
 
     def __init__(
         self,
@@ -53,114 +53,137 @@ class Injector:
         self.nemesis = Nemesis(cluster)
         self._cluster, self._background, self._traffic = cluster, background, traffic
         self._situations, self._timeline = situations, timeline
+        self._random = Random(cluster.loop.random.random())
         self.is_healthy = True
         """Whether no fault was injected since the start, or since the cluster last recovered."""
         self.is_suspended = False
         """Whether faults are skipped, because no cluster is expected to survive them now."""
+        self.has_flaky_links = False
+        """Whether links are disturbed at messages now."""
+        self.active: list[tuple[str, Node]] = []
         self.disturbances: set[str] = set()
         """The kinds of fault and procedure that there have been."""
         self.wrong_clocks: set[Node] = set()
-        self._waiting: list[tuple[str, str, float, int]] = []
-        """The arguments of ``inject_at`` whose moment has not come."""
-        situations.listeners.append(self._on_situation)
+        self._waiting: list[_Waiting] = []
+        self.points = Points(cluster, situations)
+        self.points.listeners.append(self._on_point)
 
-    async def inject(self, name: str, node: Node, lasts_s: float, variant: int) -> None:
-        """Keep a fault active for a time. It begins while the first requests are in flight.
+    # --- At once --------------------------------------------------------------------------------
 
-        Some variants are followed by a second fault, in the middle of the recovery.
-        """
-        if variant >= FIRST_DOUBLE_VARIANT:
-            choose = self._cluster.loop.random.choice
-            self.inject_at(choose(RECOVERY_MOMENTS), choose(SUDDEN_FAULTS), 0.3, variant)
+    async def inject(self, name: str, node: Node, lasts_s: float, details: Random) -> None:
+        """Keep a fault active for a time. It begins while the first requests are in flight."""
         self._traffic.keep_busy(0.1)
-        await asyncio.sleep(0.001 * variant)
-        await self._keep_active(name, node, lasts_s, variant)
+        if isinstance(node, ServerNode):
+            self._background.start(self._traffic.burst(node, 1))
+        await asyncio.sleep(details.uniform(0, ONSET_S))
+        await self._keep_active(name, node, lasts_s, details)
 
-    async def depose_leader(self, name: str, variant: int) -> None:
+    async def depose_leader(self, name: str, details: Random) -> None:
         """Keep a fault active at the leader until another is elected. Clients write there in vain.
 
-        The node returns before a snapshot can hide that its log conflicts with its successor's.
+        The node returns at once, so that its log conflicts with its successor's. Or it returns
+        after a compaction, so that a snapshot covers the writes that it has not answered.
         """
         loop = self._cluster.loop
         if not await until(loop, self._leaders, ELECTION_S):
             return
         leader = max(self._leaders(), key=lambda node: node.raft.server.current_term)
-        self._background.start(self._traffic.write_in_a_row(leader, 3 + variant))
-        await asyncio.sleep(0.002 * variant)
+        self._background.start(self._traffic.burst(leader, details.randint(3, 12)))
+        await asyncio.sleep(details.uniform(0, 0.02))
         if not self._can_inject(name, leader):
             return
-        async with self._active(name, leader, variant):
+        async with self._active(name, leader, details):
             await until(loop, lambda: self._leaders() not in ([], [leader]), ELECTION_S)
-            await asyncio.sleep(REACTION_S[variant % len(REACTION_S)])
+            await asyncio.sleep(details.choice(REACTION_S))
+            for successor in self._leaders() if details.random() < 0.35 else ():
+                if successor is not leader:
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
 
     def _leaders(self) -> list[ServerNode]:
         return [node for node in self._cluster.nodes if node.leads]
 
-    def inject_at(self, moment: str, name: str, lasts_s: float, variant: int) -> None:
-        """Inject a fault into the next node that gets into a situation, however late that is."""
-        self._waiting.append((Situation(moment), name, lasts_s, variant))
+    # --- At a point -----------------------------------------------------------------------------
 
-    async def end_all(self) -> None:
-        """End all faults. Those that wait for a moment get a last chance as the others end."""
-        if self._waiting and self.nemesis.busy:
-            await self._background.finish()
-            await asyncio.sleep(LAST_CHANCE_S)
-        self._waiting.clear()
-        for node in self._cluster.nodes:
-            node.disk.crash = None
-        await self._background.finish()
+    def inject_at(
+        self, accepts: Callable[[Point], bool], name: str, lasts_s: float, details: Random
+    ) -> None:
+        """Inject a fault into the next node that reaches an accepted point, however late."""
+        self._waiting.append(_Waiting(name, lasts_s, details, accepts))
 
-    def _on_situation(self, situation: Situation, node: Node) -> None:
-        async def react(name: str, lasts_s: float, variant: int) -> None:
-            await asyncio.sleep(REACTION_S[variant % len(REACTION_S)])
-            self._timeline.note(f"at {node}: {situation}")
-            await self._keep_active(name, node, lasts_s, variant)
-
+    def _on_point(self, point: Point) -> None:
+        node = point.node
+        is_flaky = self.has_flaky_links and self._traffic.is_busy and not self.is_suspended
+        if is_flaky and point.place is Place.MESSAGE and point.is_chosen(self._random):
+            self._disturb_links(point)
         for waiting in self._waiting:
-            if waiting[0] == situation and node in self._cluster.nodes:
+            if waiting.accepts(point) and self._can_inject(waiting.name, node):
                 self._waiting.remove(waiting)
-                self._background.start(react(*waiting[1:]))
+                self._strike(point, waiting)
                 return
 
-    def crash_in_disk_job(
-        self, name: str, node: Node, path: str, count: int, lasts_s: float
-    ) -> None:
-        """End a process at its ``count``-th file operation, from the next one on ``path``."""
-        remaining = count
+    def _disturb_links(self, point: Point) -> None:
+        """Lose the next messages of a node: with a reset that tells it so, or in silence."""
+        node, loop = point.node, self._cluster.loop
+        if self._random.random() < 0.6:
+            self._timeline.note(f"{node} {point.what}, and its links are reset")
+            loop.call_soon(reset_links_of, loop, node, context=loop.outside)
+        elif self._can_inject("drop_messages", node):
+            self._timeline.note(f"{node} {point.what}, and drops its next messages")
+            self.nemesis.busy.add(network := (node, "network"))
+            (peers := node.process.peers).is_cut_off = True
 
-        def crashes_now(operand: str) -> bool:
-            nonlocal remaining
-            if remaining < count or path in operand:
-                remaining -= 1
-            if remaining > 0 or not self._can_inject(name, node):
-                return False
-            node.disk.crash = None
+            def end() -> None:
+                peers.is_cut_off = False
+                self.nemesis.busy.discard(network)
+
+            loop.call_later(ONSET_S, end, context=loop.outside)
+
+    def _strike(self, point: Point, fault: _Waiting) -> None:
+        """Begin a fault from within a node's callback. It must affect this very file operation."""
+        node, part = point.node, FAULTS[fault.name].part
+        if point.place is Place.FILE and fault.name in ("crash", "power_loss", "blackout"):
+            node.machine.crash()
             self._situations.reach(Situation.CRASH_IN_DISK_JOB)
-            self._timeline.note(f"{node} stops before an operation on {operand.split('/')[-1]}")
-            self._background.start(self._keep_active(name, node, lasts_s, count))
-            return True
+        elif point.place is Place.FILE and fault.name == "full_disk":
+            node.disk.is_full, node.disk.free_pages = True, 0
+        self.nemesis.busy.add((node, part))  # no other fault may come first
 
-        node.disk.crash = crashes_now
+        async def begin() -> None:
+            if point.place is Place.STEP:
+                await asyncio.sleep(fault.details.choice(REACTION_S))
+            self._timeline.note(f"{node} is at a {point.place}: {point.what}")
+            self.nemesis.busy.discard((node, part))
+            if part == "disk":
+                node.disk.is_full = False  # from here on the fault decides that
+            await self._keep_active(fault.name, node, fault.lasts_s, fault.details)
+
+        self._background.start(begin())
+
+    # --- While a fault lasts --------------------------------------------------------------------
 
     def _can_inject(self, name: str, node: Node) -> bool:
-        return not self.is_suspended and node in self.nemesis.idle(FAULTS[name].part)
+        is_idle = node.task is not None and (node, FAULTS[name].part) not in self.nemesis.busy
+        return is_idle and node in self._cluster.nodes and not self.is_suspended
 
-    async def _keep_active(self, name: str, node: Node, lasts_s: float, variant: int) -> None:
+    async def _keep_active(self, name: str, node: Node, lasts_s: float, details: Random) -> None:
         if not self._can_inject(name, node):
             self._timeline.note(f"skipped: {name} of {node}")
             return
         if isinstance(node, ServerNode):
-            self._background.start(self._traffic.burst(node))
-        async with self._active(name, node, variant):
+            self._background.start(self._traffic.burst(node, details.choice([0, 3, 8])))
+        async with self._active(name, node, details):
             await self._background.sleep(lasts_s)
 
     @asynccontextmanager
-    async def _active(self, name: str, node: Node, variant: int) -> AsyncIterator[None]:
+    async def _active(self, name: str, node: Node, details: Random) -> AsyncIterator[None]:
         self.record(name, node)
+        self.active.append((name, node))
         with self._traffic.busy():
-            async with self.nemesis.inject(name, node, Random(variant)) as description:
+            async with self.nemesis.inject(name, node, details) as description:
                 self._timeline.note(description)
                 yield
+        self.active.remove((name, node))
         self._timeline.note(f"ends: {description}")
 
     def record(self, name: str, node: Node) -> None:
@@ -171,3 +194,21 @@ class Injector:
             self.wrong_clocks.add(node)
         if name == "restart":
             self._situations.reach(Situation.GRACEFUL_STOP)
+
+    @asynccontextmanager
+    async def no_new_faults(self) -> AsyncIterator[None]:
+        """Let no fault fall at a point during the block."""
+        before = self._waiting, self.has_flaky_links
+        self._waiting, self.has_flaky_links = [], False
+        await asyncio.sleep(ONSET_S)  # for those that have fallen already
+        yield
+        self._waiting, self.has_flaky_links = before
+
+    async def end_all(self) -> None:
+        """End all faults. Those that wait for a point get a last chance as the others end."""
+        if self._waiting and self.nemesis.busy:
+            await self._background.finish()
+            await self._traffic.finish()
+            await until(self._cluster.loop, lambda: not self._waiting, LAST_CHANCE_S)
+        self._waiting.clear()
+        await self._background.finish()

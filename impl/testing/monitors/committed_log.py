@@ -5,7 +5,7 @@ Comparing the nodes with each other is not enough: after a restart, all have mad
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from impl.consensus.membership.address_book import WithAddresses
 from impl.consensus.node.requests.writes import commands_in
@@ -28,6 +28,12 @@ class CommittedLog:
         self._cluster, self._limits = cluster, limits
         self._restored: dict[Node, Index] = {}
         """The nodes that have loaded a snapshot since they were compared, with its last index."""
+        self._checked_snapshot = 0
+        """The last index of the latest snapshot file that was compared."""
+        self.on_begin: list[Callable[[int, WithAddresses], None]] = []
+        """Called when a cluster is restored, with its first index and a store of the listener's."""
+        self.on_entry: list[Callable[[int, int, Sequence[bytes]], None]] = []
+        """Called with the index, the time and the commands of each entry, as it commits."""
         self.begin(0, ())
         cluster.observe(self._on_step)
 
@@ -35,7 +41,11 @@ class CommittedLog:
         """Begin the log of a new cluster, whose initial state is a snapshot up to ``index``."""
         self._base_index, self._base_chunks = index, chunks
         self._entries: list[Entry] = []
+        self._restored.clear()
+        self._checked_snapshot = index
         self._rewind()
+        for listener in self.on_begin:
+            listener(index, self.load(chunks))
 
     @property
     def commit_index(self) -> int:
@@ -50,6 +60,9 @@ class CommittedLog:
                 self._cluster.loop.errors.append(f"{node} has compacted an uncommitted entry")
                 return
             self._entries.append(entry)
+            if isinstance(entry.payload, Command):
+                for listener in self.on_entry:
+                    listener(index, *commands_in(entry.payload))
         for effect in step.effects:
             if isinstance(effect, RestoreStateMachine):
                 self._restored[node] = effect.snapshot.last_included_index
@@ -95,6 +108,18 @@ class CommittedLog:
                     continue  # it is still loading
                 del self._restored[node]
                 self.check(node, node.server.machine, applied)
+
+    def check_new_snapshot(self) -> None:
+        """Check one snapshot file that is new, since most are replaced before anyone loads them."""
+        for node in self._cluster.nodes:
+            if node.task is None or node.may_fail or node.is_stale:
+                continue
+            snapshot = node.raft.server.log.snapshot
+            if snapshot and snapshot.last_included_index > self._checked_snapshot:
+                self._checked_snapshot = index = snapshot.last_included_index
+                loaded = self.load(list(node.process.storage.snapshot_chunks(snapshot.data)))
+                self.check(f"the snapshot of {node}", loaded, index)
+                return
 
 
 def _contents(machine: WithAddresses) -> dict[str, object]:

@@ -11,16 +11,24 @@ from impl.consensus.backup.saved_snapshots import SnapshotMetadata, VerifiedSnap
 from impl.consensus.config.address import parse_members
 from impl.store.server.offline_backup import restore
 from impl.testing.example.situations import Situation
-from impl.testing.example.system_under_test import System
+from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.requests import Request
 from spec.state import ServerId
+
+STAYS_DOWN = "crash", "power_loss"
+"""A node with such a fault joins a restored cluster only when the fault ends."""
+PAUSE_S = 0.3
+AGE_S = 0.3
+"""How long clients go on between a backup and its restore."""
 
 
 async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
     """Download a backup, and check that it has all earlier writes; ``None`` if the node fails."""
     log, committed = system.committed_log, system.committed_log.commit_index
+    restores = system.history.restores
     metadata = await node.ask("RAFT", "SNAPSHOT", "TAKE")
-    if not isinstance(metadata, bytes):
+    if not isinstance(metadata, bytes) or restores != system.history.restores:
         return None
     about, contents = msgspec.json.decode(metadata, type=SnapshotMetadata), b""
     while len(contents) < about.size:
@@ -34,17 +42,45 @@ async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
     saved = verify(file)
     assert about.index >= committed, f"a backup is stale: {about.index} of {committed} entries"
     log.check(f"the backup of {node}", log.load(saved.chunks()), about.index)
-    system.note(f"{node} has saved a backup up to index {about.index}")
     system.situations.reach(Situation.BACKUP)
     return saved
 
 
-async def restore_cluster(system: System, source: ServerNode, loses_disk: bool = False) -> None:
+def add_to_load(system: System) -> None:
+    """Save backups during all faults. Like reads, they must be refused or be up to date."""
+    system.traffic.add(lambda: save(system, system.traffic.any_node()), PAUSE_S)
+
+
+async def back_up(system: System, selector: NodeSelector, restores: bool) -> None:
+    """Save a backup. If it is restored, clients have by then seen newer data, and lose that."""
+    saved = await save(system, system.node(selector))
+    if saved is not None and restores:
+        system.note(f"a backup is saved, up to index {saved.about.index}")
+        with system.traffic.busy():
+            await asyncio.sleep(AGE_S)
+        if not any(each.may_fail for each in system.operator.nodes):  # no files are being corrupted
+            _restore_directories(system, saved)
+            down = [node for fault, node in system.injector.active if fault in STAYS_DOWN]
+            for each in system.operator.nodes:
+                if each not in down:
+                    each.start()
+
+
+async def restore_idle_cluster(system: System, source: ServerNode, loses_disk: bool) -> None:
     """Replace all directories of an idle cluster by a fresh backup. Its clients notice no loss."""
-    saved, operator = await save(system, source), system.operator
-    if saved is None:
+    if (saved := await save(system, source)) is None:
         return
-    name = f"restored-{saved.about.index}"
+    _restore_directories(system, saved)
+    if loses_disk and len(system.operator.nodes) >= 3:
+        await _lose_disk_before_all_have_run(system)
+    await system.operator.start()
+    await system.heal()
+
+
+def _restore_directories(system: System, saved: VerifiedSnapshot) -> None:
+    """Kill all nodes, and give each a directory of a new cluster."""
+    operator = system.operator
+    name = f"restored-{system.history.restores + 1}"
     system.note(f"all nodes are restored from that backup, as the cluster {name}")
     operator.settings["cluster"] = name
     operator.joining.clear()
@@ -58,15 +94,11 @@ async def restore_cluster(system: System, source: ServerNode, loses_disk: bool =
         members=dict(parse_members(operator.members())),
         directories={ServerId(node.member): node.data for node in operator.nodes},
     )
-    with stopped(source.data) as (_, storage):
+    with stopped(operator.nodes[0].data) as (_, storage):
         snapshot = storage.load().snapshot
         assert snapshot is not None, "a restored directory has a snapshot"
         chunks = list(storage.snapshot_chunks(snapshot.data))
     system.expect_new_cluster(snapshot.last_included_index, chunks)
-    if loses_disk and len(operator.nodes) >= 3:
-        await _lose_disk_before_all_have_run(system)
-    await operator.start()
-    await system.heal()
     system.situations.reach(Situation.RESTORE)
 
 
@@ -77,7 +109,7 @@ async def _lose_disk_before_all_have_run(system: System) -> None:
     early, late = nodes[:majority], nodes[majority:]
     for node in early:
         node.start()
-    await system.traffic.insist(early[0], b"SET", b"t1")
+    await system.traffic.insist(early[0], system.traffic.writing(b"t1"))
     for node in early:
         node.kill()
     system.note(f"{early[0]} loses its disk, and restarts with the nodes that have not run yet")
@@ -85,5 +117,5 @@ async def _lose_disk_before_all_have_run(system: System) -> None:
     for node in (early[0], *late):
         node.start()
     await asyncio.sleep(1.5)
-    await system.traffic.request(late[0], b"GET", b"t1")
-    system.history.check()
+    await system.traffic.request(late[0], Request.of(b"GET", b"t1"))
+    system.check_history()

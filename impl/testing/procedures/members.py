@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import AsyncExitStack, suppress
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from random import Random
 
 from impl.consensus.membership.admission import BOOTSTRAP_WAIT_S
 from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.faults.injection import ONSET_S
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import PROCEDURE_S
 from impl.testing.simulator.nodes import ServerNode
 
 MAX_NODES = 5
-COMPACTION_S = 0.5
+COMPACTION_S, READ_S = 0.5, 0.03
+IDENTITY_S = 0.5
+"""Long enough for a new node to be contacted, and to store its identity."""
 
 
 async def grow(system: System, as_learner: bool) -> None:
@@ -44,8 +48,12 @@ async def transfer(system: System, selector: NodeSelector) -> None:
 
 
 async def compact(system: System, lagging: ServerNode) -> None:
-    """Compact the leader's log just after a write that another node has missed."""
-    leader, injector = system.node("leader"), system.injector
+    """Compact the leader's log just after the last write, which another node has missed."""
+    leader, injector, traffic = system.node("leader"), system.injector, system.traffic
+    key = traffic.generator.key()
+    traffic.fall_silent()
+    traffic.background.start(traffic.cache(lagging, key))
+    await asyncio.sleep(READ_S)
     is_possible = not injector.is_suspended and lagging in injector.nemesis.idle("network")
     system.note(f"{leader} is asked to compact its log")
     async with AsyncExitStack() as faults:
@@ -55,18 +63,24 @@ async def compact(system: System, lagging: ServerNode) -> None:
             system.note(await faults.enter_async_context(fault))
         with suppress(TimeoutError):
             async with asyncio.timeout(COMPACTION_S):
-                await leader.ask("SET", "probe", "1")
+                traffic.fall_silent()
+                await traffic.request(leader, traffic.writing(key))
                 await leader.ask("RAFT", "COMPACT")
 
 
 async def replace_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
-    """Wipe a node once all voters are ready, and wait until it is ready again."""
+    """Wipe a node as soon as all voters are ready."""
+    system.stop_removed()
+    if await until(system.loop, lambda: all(map(system.is_ready, system.voters())), 3):
+        await lose_disk(system, selector, downtime_s)
+
+
+async def lose_disk(system: System, selector: NodeSelector, downtime_s: float) -> None:
+    """Wipe a node, whatever else has failed, and wait until it is ready again."""
     node, voters, injector = system.node(selector), system.voters(), system.injector
     if voters == [node]:
         return
     system.stop_removed()  # an empty node would join a cluster that they have formed
-    if not await until(system.loop, lambda: all(map(system.is_ready, voters)), 3):
-        return
     if node.task is None or (node, "process") in injector.nemesis.busy:
         return
     # A node whose --members names only itself bootstraps if no peer reaches it in time.
@@ -84,6 +98,43 @@ async def replace_disk(system: System, selector: NodeSelector, downtime_s: float
         system.note(f"{node} is ready")
         system.situations.reach(Situation.NEW_DISK)
     injector.is_suspended = False
+
+
+@asynccontextmanager
+async def stuck_addition(system: System) -> AsyncIterator[tuple[ServerNode, asyncio.Task[object]]]:
+    """Add a node whose disk is full. Yield it with the command, and remove it after the block."""
+    operator, nemesis = system.operator, system.injector.nemesis
+    new, place = operator.start_new()
+    new.flags["members"] = operator.members()  # so that it has an identity before it is stuck
+    with nemesis.occupy(new, "disk"), nemesis.occupy(new, "process"):
+        await asyncio.sleep(IDENTITY_S)
+        system.note(f"{new} is added with a full disk")
+        new.disk.is_full = True
+        adding = asyncio.create_task(system.node("leader").ask("RAFT", "MEMBER", "ADD", place))
+        await asyncio.sleep(IDENTITY_S)
+        yield new, adding
+        new.kill()
+        new.disk.is_full = False
+        await operator.remove(new)
+        operator.joining.remove(new)
+    await adding
+
+
+async def lose_disk_beside_stuck_node(system: System, selector: NodeSelector) -> None:
+    """Wipe a voter while an addition is stuck, which must not block its repair."""
+    node = system.node(selector)
+    if len(system.voters()) >= 3 and not system.operator.joining:
+        async with stuck_addition(system):
+            await lose_disk(system, system.operator.nodes.index(node) + 1, 0)
+
+
+async def lose_disk_beside_dead_follower(system: System, selector: NodeSelector) -> None:
+    """Wipe a node just after a follower has crashed. Among three, the repair must wait for that."""
+    node, injector = system.node(selector), system.injector
+    for follower in [each for each in system.voters() if each is not node and not each.leads][:1]:
+        system.start(injector.inject("crash", follower, 1, system.details(selector)))
+    await asyncio.sleep(2 * ONSET_S)
+    await lose_disk(system, selector, 0)
 
 
 async def rejoin(system: System, node: ServerNode) -> None:

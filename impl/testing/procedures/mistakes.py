@@ -115,23 +115,8 @@ async def start_stranger(system: System, selector: NodeSelector) -> None:
 async def add_stuck_node(system: System, selector: NodeSelector) -> None:
     """Replace a disk while a new node cannot catch up, and then cancel that node's addition."""
     await _grow_to(system, 3)
-    operator, node = system.operator, system.node(selector)
-    new = operator.prepare(max(each.member for each in (*operator.nodes, *operator.removed)) + 1)
-    operator.joining.add(new)
-    operator.ports.append(new.clients)
-    new.flags["members"] = operator.members()  # so that it has an identity before its disk is full
-    new.start()
-    await asyncio.sleep(CONTACT_S)
-    system.note(f"{new} is added with a full disk")
-    new.disk.is_full = True
-    place = f"{new.member}={new.process.settings.peer_address}"
-    adding = asyncio.create_task(system.node("leader").ask("RAFT", "MEMBER", "ADD", place))
-    await asyncio.sleep(0.5)
-    await members.replace_disk(system, operator.nodes.index(node) + 1, 0)
-    await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
-    await asyncio.wait([adding], timeout=CONTACT_S)
-    assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"
-    new.kill()
-    new.disk.is_full = False
-    operator.joining.remove(new)
-    await operator.remove(new)
+    async with members.stuck_addition(system) as (new, adding):
+        await members.replace_disk(system, selector, 0)
+        await system.node("leader").ask("RAFT", "MEMBER", "REMOVE", new.member)
+        await asyncio.wait([adding], timeout=CONTACT_S)
+        assert adding.done(), f"removing a stuck node does not cancel its addition: {new}"

@@ -15,6 +15,7 @@ from impl.testing.procedures import members
 from impl.testing.procedures.wrong_commands import expect_refusal
 from impl.testing.simulator.background import until
 from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.requests import Request
 
 EVIDENCE_S = 0.8
 """Long enough for nodes to store what their peers have acknowledged."""
@@ -44,7 +45,7 @@ async def move(system: System, node: ServerNode, _random: Random) -> None:
 async def lose_journal(system: System, node: ServerNode, random: Random) -> None:
     """Destroy the journal of a running node. It must say so, and then rejoin with a new disk."""
     earlier = node.copy() / node.data.name
-    await system.traffic.insist(node, b"SET", b"t1")
+    await system.traffic.insist(node, system.traffic.writing(b"t1"))
     await asyncio.sleep(0.1)
     node.may_fail = True
     match accident := random.choice(["deleted", "emptied", "replaced by an earlier copy"]):
@@ -59,7 +60,7 @@ async def lose_journal(system: System, node: ServerNode, random: Random) -> None
     is_reported = await until(system.loop, lambda: "lost-data" in node.problems(), RECOVERY_S)
     assert is_reported, f"a lost journal is not reported: {node}"
     node.settle()  # new time stamps make it examine the files again
-    await system.traffic.insist(system.operator.others(node)[0], b"SET", b"t1")
+    await system.traffic.insist(system.operator.others(node)[0], system.traffic.writing(b"t1"))
     await asyncio.sleep(EVIDENCE_S)
     assert not node.is_ready, f"a node without its journal is ready: {node}"
     await node.stop()
@@ -98,7 +99,7 @@ async def roll_back_all_but_one(system: System, intact: ServerNode, _random: Ran
     """
     operator = system.operator
     copies = {node: node.copy() for node in operator.others(intact)}
-    await system.traffic.insist(intact, b"SET", b"t1")
+    await system.traffic.insist(intact, system.traffic.writing(b"t1"))
     await asyncio.sleep(EVIDENCE_S)
     system.note(f"all nodes but {intact} restart on copies")
     system.may_report_data_loss = True
@@ -113,7 +114,7 @@ async def roll_back_all_but_one(system: System, intact: ServerNode, _random: Ran
     await expect_refusal(node, f"MEMBER TAKEOVER {node.member}")
     reply = await intact.ask("RAFT", "ACCEPT-ROLLBACK")
     assert isinstance(reply, bytes), f"accept-rollback fails: {reply}"
-    await system.traffic.insist(intact, b"GET", b"t1")
+    await system.traffic.insist(intact, Request.of(b"GET", b"t1"))
     await agree(system.loop, operator.nodes)
     for node in copies:
         node.is_stale = False

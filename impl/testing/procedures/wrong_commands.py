@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.simulator.nodes import ServerNode
 
@@ -24,7 +23,6 @@ async def send_all(system: System, selector: NodeSelector) -> None:
         await leader.ask("RAFT", "MEMBER", "LEARN", _place_of(learner), "DRYRUN")
     now = set(system.operator.voters()) or voters
     assert now == voters, f"a refused command or a dry run changes the voters: to {now}"
-    system.situations.reach(Situation.COMMAND_REFUSED)
 
 
 async def expect_refusal(node: ServerNode, command: str) -> None:

@@ -3,4 +3,6 @@
 ``runner``     runs a state machine, for ``check`` and for its ``TestCase``
 ``recording``  records the calls of rules, and prints them as a test
 ``shrinking``  delta debugging
+``workers``    runs examples on all cores
+``internals``  all uses of the private names of Hypothesis
 """

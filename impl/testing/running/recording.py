@@ -5,13 +5,14 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from copy import copy, deepcopy
-from dataclasses import dataclass, field, fields, is_dataclass, replace
+from copy import deepcopy
+from dataclasses import dataclass, field, fields, is_dataclass
 from functools import cache, wraps
 from typing import Any
 
 from hypothesis.stateful import Bundle, MultipleResults, RuleBasedStateMachine
-from hypothesis.vendor.pretty import pretty
+
+from impl.testing.running.internals import Declaration, pretty, with_wrapped_rules
 
 
 @dataclass(eq=False)
@@ -40,42 +41,34 @@ class Variable:
 @cache
 def recording(machine_class: type[RuleBasedStateMachine]) -> Callable[[], Any]:
     """Return a subclass that appends each call of a rule to its attribute ``recorded_calls``."""
-    declared = machine_class.setup_state()
-    recorded = replace(
-        declared,
-        rules=[_recorded(rule, is_initial=False) for rule in declared.rules],
-        initializers=[_recorded(rule, is_initial=True) for rule in declared.initializers],
-    )
 
     def initialize(self: Any) -> None:
         self.recorded_calls = []
         machine_class.__init__(self)
 
-    members = {"__init__": initialize, "setup_state": staticmethod(lambda: recorded)}
+    members = {"__init__": initialize, **with_wrapped_rules(machine_class, _recorded)}
     return type(machine_class.__name__, (machine_class,), members)
 
 
-def _recorded(rule: Any, *, is_initial: bool) -> Any:
-    """Return a copy of a rule that records its calls."""
+def _recorded(rule: Declaration, is_initial: bool) -> Callable[..., object]:
+    """Return a function that calls a rule, and records that."""
     parameters = inspect.signature(rule.function).parameters
-    names = [name for name in {**parameters, **rule.arguments} if name in rule.arguments]
+    names = [name for name in {**parameters, **rule.strategies} if name in rule.strategies]
 
     @wraps(rule.function)
     def function(machine: Any, /, **arguments: object) -> object:
         variables = [variable for call in machine.recorded_calls for variable in call.results]
-        kept = {name: _kept(arguments[name], rule.arguments[name], variables) for name in names}
+        kept = {name: _kept(arguments[name], rule.strategies[name], variables) for name in names}
         call = Call(rule.function.__name__, kept, is_initial)
         machine.recorded_calls.append(call)
         result = rule.function(machine, **arguments)
-        if rule.targets:
+        if rule.has_target:
             numbered = enumerate(values_in(result), len(variables) + 1)
             call.results = [Variable(f"v{number}", value) for number, value in numbered]
             call.has_multiple_results = isinstance(result, MultipleResults)
         return result
 
-    changed = copy(rule)
-    changed.function = function
-    return changed
+    return function
 
 
 def _kept(argument: object, strategy: object, variables: Sequence[Variable]) -> object:

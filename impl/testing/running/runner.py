@@ -6,35 +6,36 @@ near copies, and needs thousands of runs to shrink one. A simulation takes a sec
 * An outer Hypothesis test draws one seed for each example. Settings, the example database,
   ``@seed``, ``@reproduce_failure`` and statistics apply to that test.
 * An inner one generates a single example from that seed, so no example resembles another.
-* A failure is shrunk by deleting whole steps, which needs a few dozen runs.
+* A failure is shrunk by deleting whole steps and then choices, which needs a few dozen runs.
 """
 
 from __future__ import annotations
 
 import unittest
 from collections import Counter
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from functools import cache
 from typing import Any
 
 import hypothesis
 from hypothesis import HealthCheck, Phase
 from hypothesis import strategies as st
-from hypothesis.control import current_build_context
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from impl.testing.replaying import REPRODUCE, shrunk
+from impl.testing.running import internals
 from impl.testing.running.recording import recording
 
 STEPS = 20
 """The default number of steps in an example."""
-SEEDS = st.binary(min_size=8, max_size=8).filter(any)
-"""Hypothesis begins every run with the simplest value, all zeros, which the filter rejects."""
-DECORATIONS = "_hypothesis_internal_use_seed", "_hypothesis_internal_use_reproduce_failure"
-"""The attributes that ``@seed`` and ``@reproduce_failure`` set."""
+SEEDS = st.binary(min_size=64, max_size=64).filter(any)
+"""Hypothesis begins every run with the simplest value, all zeros, which the filter rejects.
+
+It also likes the constants in the source, which would repeat examples. None is so long.
+"""
 
 
-class StateMachine(RuleBasedStateMachine):
+class StateMachine(internals.StartsFirst):
     """The base class of the state machines that drive a simulation.
 
     Its ``TestCase`` uses ``run``, and an ``@initialize`` rule named ``start`` precedes all others.
@@ -43,17 +44,19 @@ class StateMachine(RuleBasedStateMachine):
     is_replaying = False
     """Whether the steps come from ``replay``, and not from Hypothesis."""
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._initialize_rules_to_run = _StartFirst(self._initialize_rules_to_run)
+    def start_in_full(self) -> dict[str, Any]:
+        """Return further arguments of ``start``, lists or dicts, which say what its seed chose.
+
+        A failure is shrunk by deleting their items, too.
+        """
+        return {}
 
     def situations_reached(self) -> Collection[str]:
         """Return the names of the noteworthy situations that this example has reached."""
         return ()
 
     @classmethod
-    @cache
-    def _to_test_case(cls) -> Any:
+    def new_test_case(cls) -> Any:
         class TestCase(unittest.TestCase):
             settings = hypothesis.settings(
                 stateful_step_count=STEPS, deadline=None, suppress_health_check=list(HealthCheck)
@@ -66,14 +69,6 @@ class StateMachine(RuleBasedStateMachine):
 
         TestCase.__name__ = TestCase.__qualname__ = f"{cls.__name__}.TestCase"
         return TestCase
-
-
-class _StartFirst(list[Any]):
-    """The pending ``@initialize`` rules, of which Hypothesis may choose any that it is shown."""
-
-    def __iter__(self) -> Iterator[Any]:
-        pending = self.copy()
-        return iter([rule for rule in pending if rule.function.__name__ == "start"] or pending)
 
 
 def run(
@@ -115,8 +110,7 @@ def run(
 
     run_example.__name__ = machine.__name__  # the name is its key in the example database
     test = chosen(hypothesis.given(SEEDS)(run_example))
-    vars(test).update({name: getattr(machine, name, None) for name in DECORATIONS})
-    vars(test)["_hypothesis_internal_print_given_args"] = False  # the steps are printed instead
+    internals.decorate_like(test, machine)  # the steps are printed in place of the arguments
     if seed is not None:
         test = hypothesis.seed(seed)(test)
     try:
@@ -142,7 +136,7 @@ def _run_example(
     @hypothesis.seed(seed)
     def create() -> Any:
         nonlocal instance
-        current_build_context().data.draw(SEEDS)  # rejects the simplest example
+        internals.draw(SEEDS)  # rejects the simplest example
         instance = recording(machine)()
         return instance
 
@@ -157,4 +151,6 @@ def _run_example(
         return instance.situations_reached() if isinstance(instance, StateMachine) else ()
     if instance is None or not shrinks:
         return failure
-    return shrunk(machine, instance.recorded_calls, failure)
+    recorded_calls = instance.recorded_calls
+    in_full = instance.start_in_full() if isinstance(instance, StateMachine) else {}
+    return shrunk(machine, recorded_calls, failure, in_full)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ssl
 from contextlib import suppress
 from datetime import UTC, datetime
+from functools import lru_cache
 from hashlib import sha256
 from pathlib import Path
 
@@ -52,6 +53,7 @@ def _signed(subject: str, issuer: str, extension: x509.ExtensionType) -> bytes:
     return certificate.sign(_key(issuer), None).public_bytes(Encoding.PEM)
 
 
+@lru_cache(maxsize=64)  # a process keeps its contexts, and reconnects often
 def shake_hands(
     connecting: ssl.SSLContext | None, listening: ssl.SSLContext | None
 ) -> tuple[object, object]:

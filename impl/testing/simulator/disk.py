@@ -33,8 +33,8 @@ class Disk:
     """The share of files that lie on a bad part of the disk."""
     tested: set[DurableFile] = field(default_factory=set)
     failed_fsyncs: int = 0
-    crash: Callable[[str], bool] | None = None
-    """If set, it gets the path of each file operation, and says if the process ends before it."""
+    before_operation: Callable[[str, str], None] | None = None
+    """If set, it is called before each file operation, with its name and its path."""
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run a callback as on a full disk, with a small random number of pages left to write."""

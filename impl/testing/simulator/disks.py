@@ -18,12 +18,12 @@ class Disks(FileSystem):
         super().__init__(root)
         self._patch(mmap, "mmap", Mapped)
 
-    def before_operation(self, path: str) -> None:
+    def before_operation(self, name: str, path: str) -> None:
         """Fail all file operations of a process that has ended in the middle of a callback."""
         if (machine := CURRENT_MACHINE.get()) is None:
             return
-        if machine.disk.crash and machine.disk.crash(path.removeprefix(str(self.root))):
-            machine.has_crashed = machine.is_dead = True
+        if machine.disk.before_operation and not machine.has_crashed:
+            machine.disk.before_operation(name, path)
         if machine.has_crashed:
             raise OSError(errno.EIO, "Input/output error")
 

@@ -87,12 +87,12 @@ class FileSystem(apsw.VFS):
         rename, unlink = Path.rename, Path.unlink
 
         def watched_rename(path: Path, target: Path) -> Path:
-            self.before_operation(str(path))
+            self.before_operation("rename", str(path))
             self.step()
             return rename(path, target)
 
         def watched_unlink(path: Path, missing_ok: bool = False) -> None:
-            self.before_operation(str(path))
+            self.before_operation("removal", str(path))
             self.step()
             unlink(path, missing_ok)
 
@@ -122,7 +122,7 @@ class FileSystem(apsw.VFS):
         if has_full_fsync:
             self._patch(os, "fsync", lambda _: None)
 
-    def before_operation(self, path: str) -> None:
+    def before_operation(self, name: str, path: str) -> None:
         """Raise ``OSError`` if the process ends before this write, fsync, rename or removal."""
 
     def step(self) -> None:
@@ -152,7 +152,7 @@ class FileSystem(apsw.VFS):
         path = os.readlink(f"/proc/self/fd/{descriptor}")
         if not f"{path}/".startswith(f"{self.root}/"):
             return
-        self.before_operation(path)
+        self.before_operation("fsync", path)
         self.step()
         stored = self.at(f"/proc/self/fd/{descriptor}")
         if stored.is_directory:
@@ -259,7 +259,7 @@ class _File(apsw.VFSFile):
 
     def xWrite(self, data: Any, offset: int) -> None:
         try:
-            self._files.before_operation(self._path)
+            self._files.before_operation("write", self._path)
             self._files.step()
         except OSError as error:
             raise apsw.FullError("no room on the simulated disk") from error
@@ -271,7 +271,7 @@ class _File(apsw.VFSFile):
         if not self._stored:
             return
         try:
-            self._files.before_operation(self._path)
+            self._files.before_operation("fsync", self._path)
             changed, self._stored.changed = self._stored.changed, set()
             self._files.sync(self._stored, changed)
         except OSError as error:

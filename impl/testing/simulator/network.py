@@ -162,6 +162,9 @@ class Endpoint(asyncio.Transport):
         """How many bytes the other end has not read yet."""
         self.hangs = False
         """Whether a middlebox has silently dropped this connection."""
+        self.was_reset = False
+        self.read_at = 0.0
+        """When data last arrived here."""
         self._is_writer_paused = self._is_paused = self._is_closing = self._has_ended = False
 
     @property
@@ -170,6 +173,10 @@ class Endpoint(asyncio.Transport):
         usual_s = LATENCY_S[1] + self._loop.distance_s.get(self._way, 0)
         delays_s = (max(due, self._loop.now) - sent for sent, due, _ in self._incoming)
         return self.hangs or max(delays_s, default=0) > usual_s
+
+    def was_read_by(self, moment: float) -> bool:
+        """Return whether the other end had by then read all that was written at this one."""
+        return not self._unread and self.other.read_at < moment
 
     # --- The transport interface ---------------------------------------------------------------
 
@@ -253,6 +260,7 @@ class Endpoint(asyncio.Transport):
         if data is None:
             self._end()
             return
+        self.read_at = loop.now
         self.other._was_read(len(data))
         self.protocol.data_received(data)
         if self._incoming:
@@ -285,7 +293,8 @@ class Endpoint(asyncio.Transport):
         for end in (self, self.other):
             cut = [(now, now, data[: len(data) // 2]) for *_, data in end._incoming if data][:1]
             end._incoming = deque([*cut, (now, now, None)])
-            end._is_closing, end.hangs = True, False
+            end._is_closing = end.was_reset = True
+            end._is_paused = end.hangs = False
             end._schedule()
 
     def discard(self) -> None:

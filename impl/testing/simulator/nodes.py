@@ -12,7 +12,7 @@ from dataclasses import asdict, replace
 from functools import cache, partial
 from pathlib import Path
 from random import Random
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, TypeVar, cast
 
 from impl.client.connection import Connection, Word, encode
 from impl.consensus.clock.local import LoopClock
@@ -26,6 +26,7 @@ from impl.errors import OutcomeUnknown, Unavailable
 from impl.machine import Result, StateMachine
 from impl.replica import Replica
 from impl.store.config.sources import configure
+from impl.store.data.store import KeyValueStore
 from impl.store.monitoring.readiness import why_not_ready
 from impl.store.redis.scripts.calls import Calls
 from impl.store.redis.scripts.messages import Answer, Progress
@@ -60,8 +61,6 @@ SETTINGS = {
 """How simulated nodes differ from the defaults."""
 WAL_BYTES = 256 << 10
 """A server rewrites its write-ahead log at each start, so a simulated one has a small one."""
-EPOCH_MS = 1_700_000_000_000
-"""The wall-clock time at virtual time 0."""
 RESTART_S = 0.5
 """How long the supervisor waits before it restarts a process that has failed."""
 REPLY_S = 15.0
@@ -91,7 +90,7 @@ class Clock(LoopClock):
         return self._loop.call_later(delay_s / self._node.speed, call)
 
     def wall_ms(self) -> int:
-        return EPOCH_MS + int(1000 * self._loop.time()) + self._node.clock_offset_ms
+        return self._loop.unix_ms() + self._node.clock_offset_ms
 
 
 class Node(ABC):
@@ -205,6 +204,7 @@ class Node(ABC):
         machine, self.reason = self.machine, reason
         self._mark_dead()
         if reason is not None:
+            machine.stop_began_at = None
             log.critical("exited: %s", reason)
             if not (self.may_fail or any(words in reason for words in EXPECTED_FAILURES)):
                 self._loop.errors.append(f"{self} exited: {reason}")
@@ -224,7 +224,7 @@ class Node(ABC):
     async def stop(self) -> None:
         """Shut the process down gracefully, as SIGTERM does."""
         if self.task is not None:
-            self.is_up = False
+            self.is_up, self.machine.stop_began_at = False, self._loop.now
             self.machine.begin(self._stop.set)
             await self._exited.wait()
         self.kill()
@@ -233,6 +233,7 @@ class Node(ABC):
         """End the process as SIGKILL does. What it has written stays in the page cache."""
         self.is_up, self.machine.is_dead = False, True
         if self.task is not None:
+            self.machine.stop_began_at = None
             self._mark_dead()
             self.process.disk.close()
             self.process.storage.close()
@@ -350,6 +351,11 @@ class ServerNode(Node):
     @property
     def state_machine(self) -> object:
         return self.server.machine.machine
+
+    @property
+    def store(self) -> KeyValueStore:
+        """The store in the current or latest process."""
+        return cast(KeyValueStore, self.state_machine)
 
     @property
     def is_ready(self) -> bool:

@@ -24,6 +24,8 @@ from impl.testing.simulator.threads import LockstepThreads
 
 Callback = Callable[..., object]
 Job = tuple[asyncio.Future[Any], Callback]
+EPOCH_MS = 1_700_000_000_000
+"""The true Unix time at virtual time 0."""
 HUNG_POLL_S = 0.05
 """How often a job checks whether its disk still hangs."""
 
@@ -38,6 +40,8 @@ class Machine:
         self.is_dead = False
         self.has_crashed = False
         """Whether it has died inside a callback, the rest of which must have no effect."""
+        self.stop_began_at: float | None = None
+        """When a graceful stop began, unless the process has failed or was killed since."""
         self.jobs: defaultdict[object, deque[Job]] = defaultdict(deque)
         """The queue of each of its threads."""
         self.jobs_due_at = 0.0
@@ -63,6 +67,10 @@ class Machine:
         """Kill the process as the kernel would, which is always an error."""
         self.is_dead = True
         self.loop.errors.append(f"{self.name}: {reason}")
+
+    def crash(self) -> None:
+        """End the process in the middle of the running callback."""
+        self.has_crashed = self.is_dead = True
 
     def pause(self) -> None:
         """Run nothing until ``resume``, as after SIGSTOP."""
@@ -109,6 +117,8 @@ class Loop(asyncio.BaseEventLoop):
     def __init__(self, random: Random) -> None:
         super().__init__()
         self.now = 1000.0
+        self.clock_offset_ms = 0
+        """How far the wall clocks of all machines and clients are ahead."""
         self.random = random
         self._timers: list[tuple[float, int, Call]] = []
         """A heap. Timers with the same time run in the order in which they were set."""
@@ -156,6 +166,14 @@ class Loop(asyncio.BaseEventLoop):
 
     def time(self) -> float:
         return self.now
+
+    def true_ms(self) -> int:
+        """Return the true Unix time."""
+        return EPOCH_MS + int(1000 * self.now)
+
+    def unix_ms(self) -> int:
+        """Return the time of the wall clocks, except those that have a fault of their own."""
+        return self.true_ms() + self.clock_offset_ms
 
     def ready(self, calls: Iterable[Call]) -> None:
         """Run these calls in the next iteration."""

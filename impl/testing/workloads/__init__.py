@@ -1,13 +1,11 @@
-"""The clients of the stateful tests. Each kind checks the guarantee that it relies on.
+"""The clients of the stateful tests. All use the same few keys, and share one history.
 
-``traffic``    runs all of them, singly or as a steady load; start reading here
-``clients``    plain clients that record a history
-``sessions``   retries requests, which must execute exactly once
-``scripts``    reads and writes in Lua scripts, which must be atomic
-``pipeline``   sends writes without waiting, which must take effect in order
-``lock``       takes a lock, which must last for its time to live
-``expiry``     reads a key as it expires, after which no node may return it
-``cache``      caches values, which the server must invalidate
-``watcher``    follows changes with ``XREAD``, and must see each one once and in order
-``quota``      fills the store, which must refuse to grow beyond ``maxmemory``
+``traffic``       runs all clients, singly or as a steady load; start reading here
+``requests``      a command, a transaction or a script, and what became of it
+``generator``     draws requests from the store's table of commands
+``client``        a connection that pipelines requests, selects databases and watches keys
+``cache``         such a connection with a client-side cache, which the server must invalidate
+``sessions``      clients that retry, whose requests must execute exactly once
+``watcher``       follows changes with ``XREAD``, and must see each one once and in order
+``plain_client``  one command at a time, outside the history, for probes
 """

@@ -3,90 +3,89 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
 from contextlib import closing, suppress
 from random import Random
 from typing import Any
 
-import hiredis
+from impl.store.data.revisions import ALL, Event, Position
+from impl.testing.checks.history import History
+from impl.testing.example.situations import Situation
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.client import Client
+from impl.testing.workloads.requests import Error, Status, shown, status_of
 
-from impl.client.connection import Connection
-from impl.testing.example.situations import Situation, Situations
-from impl.testing.workloads.clients import (
-    REPLY_S,
-    NotExecuted,
-    PlainClient,
-    UnknownOutcome,
-    result_of,
-)
-
-KEYS = b"watched:a", b"watched:b"
-BLOCK_MS = 300
+BLOCK_MS, WAKE_MS = 300, 30
+"""A read blocks so long, and must return a change that its node has applied this much earlier."""
 
 
 class Watcher:
-    """Watches two counters that rise together, so it must see a=1, b=1, a=2, b=2, and so on."""
+    """Watches the keys with a prefix, and compares what it gets with the committed changes."""
 
-    def __init__(self, ports: Sequence[int], random: Random, situations: Situations) -> None:
-        self._ports, self._random, self._situations = ports, random, situations
-        self._position = b"0"
-        self._port: int | None = None
-        self._seen: int | None = None
-        """The number of the last change that it saw; ``None`` at first, and after ``TRIMMED``."""
-        self._acknowledged = 0
-        """How many changes there certainly are."""
+    def __init__(self, history: History, database: int, prefix: bytes, random: Random) -> None:
+        self._history, self._database, self._prefix = history, database, prefix
+        self._random = random
+        self._position: Position | None = None
+        """``None`` at first, and after ``TRIMMED``."""
+        self._node: ServerNode | None = None
 
-    async def change(self) -> None:
-        """Increment both counters in one transaction."""
-        commands = [(b"MULTI",), *((b"INCR", key) for key in KEYS), (b"EXEC",)]
-        client = PlainClient(self._ports, self._random)
-        with closing(client), suppress(NotExecuted, UnknownOutcome):
-            value = await client.send(commands)
-            assert isinstance(value, int), f"a transaction is not atomic: it returns {value!r}"
-            self._acknowledged = max(self._acknowledged, len(KEYS) * value)
+    def unseen(self) -> list[Event]:
+        """Return the committed changes that it has yet to see."""
+        if self._position is None:
+            return []
+        events = self._history.events_after(self._position)
+        return [
+            e for e in events if e.database == self._database and e.key.startswith(self._prefix)
+        ]
 
-    @property
-    def is_behind(self) -> bool:
-        """Whether it has yet to see a change that was acknowledged."""
-        return self._seen is not None and self._seen < self._acknowledged
+    async def poll(self, node: ServerNode) -> None:
+        """Wait a moment for the next changes at a node, and check them."""
+        with suppress(OSError), closing(await Client.connect(node, self._history)) as client:
+            if self._position is not None:
+                await self._read(client, self._position)
+            elif isinstance(revision := await client.ask_unrecorded((b"REVISION",)), int):
+                # To the store, revision 0 means the oldest change that it still has.
+                self._position = (revision, ALL) if revision else None
 
-    async def poll(self) -> None:
-        """Wait a moment for the next changes at any node, and check them."""
-        port, was_behind = self._random.choice(self._ports), self.is_behind
-        try:
-            async with asyncio.timeout(REPLY_S):
-                with closing(await Connection.open(f"127.0.0.1:{port}")) as connection:
-                    reply = await self._read(connection)
-        except (OSError, NotExecuted, UnknownOutcome):
-            return
-        if reply is None:
-            is_missed = was_behind and self._seen is not None
-            assert not is_missed, f"a watcher gets no changes after {self._position.decode()}"
-            return
-        if self._port not in (None, port):
-            self._situations.reach(Situation.WATCHER_RESUMED)
-        self._port = port
-        ((_, changes),) = reply
-        for position, fields in changes:
-            self._check(dict(zip(fields[::2], fields[1::2], strict=True)))
-            self._position = position
+    async def _read(self, client: Client, position: Position) -> None:
+        count = self._random.choice([1, 3, 100])
+        due = min(count, len(self.unseen()))
 
-    async def _read(self, connection: Connection) -> Any:
-        """Return the reply to ``XREAD``. Skip to the present if the position is too old."""
-        options = "COUNT", self._random.choice([1, 3, 100]), "BLOCK", BLOCK_MS
-        read = "XREAD", *options, "STREAMS", "watch:watched:", self._position
-        (reply,) = await connection.ask_all([read])
-        if not isinstance(reply, hiredis.ReplyError):
-            return reply
-        if not str(reply).startswith("TRIMMED"):
-            return result_of(reply)
-        self._situations.reach(Situation.WATCHER_TRIMMED)
-        (revision,) = await connection.ask_all([("REVISION",)])
-        self._position, self._seen = str(result_of(revision)).encode(), None
-        return None
+        def note_applied() -> None:
+            nonlocal due
+            if any(
+                event.revision <= client.node.store.timeline.revision for event in self.unseen()
+            ):
+                due = max(due, 1)
 
-    def _check(self, change: dict[bytes, bytes]) -> None:
-        number = len(KEYS) * (int(change[b"value"]) - 1) + KEYS.index(change[b"key"]) + 1
-        is_next = self._seen in (None, number - 1)
-        assert is_next, f"a watcher skips or repeats changes: number {number} follows {self._seen}"
-        self._seen = number
+        timer = asyncio.get_running_loop().call_later((BLOCK_MS - WAKE_MS) / 1000, note_applied)
+        read = b"XREAD COUNT %d BLOCK %d STREAMS watch:%b " % (count, BLOCK_MS, self._prefix)
+        start = b"%d" % position[0] if position[1] == ALL else b"%d-%d" % position
+        select = b"SELECT", b"%d" % self._database
+        reply: Any = await client.ask_unrecorded(select, (*read.split(), start))
+        timer.cancel()
+        if reply == Error("TRIMMED"):
+            assert self._history.may_be_trimmed(position), f"a watcher is trimmed early: {reply}"
+            self._history.situations.reach(Situation.WATCHER_TRIMMED)
+            self._position = None
+        elif status_of(reply) is Status.ANSWERED:
+            self._check(client.node, reply[0][1] if reply else [], due)
+
+    def _check(self, node: ServerNode, entries: list[Any], due: int) -> None:
+        events = self.unseen()[: max(due, len(entries))]
+        expected = [_entry(event) for event in events]
+        assert entries == expected, (
+            f"a watcher misses or repeats changes: {node} sends {shown(entries)}, "
+            f"and not {shown(expected)}"
+        )
+        if events:
+            if self._node not in (None, node):
+                self._history.situations.reach(Situation.WATCHER_RESUMED)
+            self._node, self._position = node, (events[-1].revision, events[-1].number)
+
+
+def _entry(event: Event) -> list[object]:
+    """Return a change as an entry of a stream."""
+    fields = [b"op", b"del", b"key", event.key]
+    if event.value is not None:
+        fields = [b"op", b"set", b"key", event.key, b"value", event.value]
+    return [b"%d-%d" % (event.revision, event.number), fields]

@@ -9,24 +9,10 @@ import pytest
 from impl.testing import FAULTS, Operator, ServerNode
 from impl.testing.checks.fault_reports import REPORT_S, REPORTS, UNREPORTED, check_reported
 from impl.testing.running.shrinking import minimize
-from tests.soak import simulated
-from tests.soak.simulated import Injection, run_seed
-
-
-@pytest.mark.slow
-def test_a_seeded_run_passes_and_is_reproducible() -> None:
-    one, other = run_seed(4, seconds=1), run_seed(4, seconds=1)
-    assert (str(one), one.events, one.failure) == (str(other), other.events, "")
 
 
 def test_shrinking_keeps_only_the_steps_needed_for_the_failure() -> None:
     assert minimize(range(20), lambda numbers: {3, 4, 17} <= set(numbers)) == [3, 4, 17]
-
-
-def test_a_full_disk_does_not_crash_a_node(monkeypatch: pytest.MonkeyPatch) -> None:
-    schedule = [Injection(node, 0.1, 1, "full_disk", node, seed=1) for node in range(3)]
-    monkeypatch.setattr(simulated, "draw", lambda *_: schedule)
-    assert not run_seed(1, seconds=1).failure
 
 
 @pytest.mark.slow

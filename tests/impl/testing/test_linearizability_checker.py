@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from impl.testing.checks.linearizability import NEVER, Operation, Value, expected, is_linearizable
+from tests.support.linearizability import NEVER, Operation, Value, expected, is_linearizable
 
 
 def operation(words: str, result: object, invoked: int, returned: float) -> Operation:

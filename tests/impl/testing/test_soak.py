@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from impl.testing.workloads.clients import History, NotExecuted, UnknownOutcome, Words
+from impl.testing.workloads.plain_client import NotExecuted, UnknownOutcome
+from impl.testing.workloads.requests import Words
+from tests.soak.clients import History
 from tests.soak.history_files_and_watcher import load, save
 from tests.support.processes import ROOT
 
@@ -51,7 +53,7 @@ SYMPTOMS = {
 @pytest.mark.long
 @pytest.mark.parametrize("mutant", SYMPTOMS)
 def test_the_soak_run_kills_a_mutant_server(mutant: str) -> None:
-    command = [sys.executable, "-m", "tests.soak", "--only", "processes", "--minutes", "10"]
+    command = [sys.executable, "-m", "tests.soak", "--minutes", "10"]
     command += ["--seed", "3", "--mutant", mutant]
     found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert found.returncode == 1

@@ -152,3 +152,26 @@ def test_a_failure_that_cannot_be_shrunk_says_why():
             assert data.draw(st.booleans())
 
     assert "not shrunk, because a rule draws from st.data()" in notes_of_failure(check, Interactive)
+
+
+def test_a_rule_that_is_always_drawn_is_never_turned_off():
+    examples = []
+
+    class Machine(StateMachine):
+        ALWAYS_DRAWN = ("usual",)
+
+        def __init__(self):
+            super().__init__()
+            examples.append(set())
+
+        @rule()
+        def usual(self):
+            examples[-1].add("usual")
+
+        @rule()
+        def other(self):
+            examples[-1].add("other")
+
+    check(Machine, examples=40, steps=30, seed=1)
+    assert {"usual"} in examples
+    assert {"other"} not in examples

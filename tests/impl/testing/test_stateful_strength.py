@@ -14,9 +14,7 @@ from impl.consensus.node.node import Node
 from impl.store.redis.network.connection import ClientConnection
 from impl.testing import Operator, simulate
 from impl.testing import __main__ as command
-from impl.testing.example.deployment import Deployment
 from impl.testing.example.situations import Situation
-from impl.testing.procedures.repairs import ACCIDENTS
 from impl.testing.running.runner import run
 from impl.testing.stateful import StoreMachine, check, replay
 from tests.mutants import ROOT, find
@@ -73,22 +71,13 @@ def test_generated_bugs_apply_to_the_sources():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("accident", ACCIDENTS)
-def test_a_cluster_is_repaired_after_an_accident(accident):
-    with replay(StoreMachine) as state:
-        state.start(size=3, seed=0)
-        state.repair_members(accident=accident, node=2, seed=0)
-
-
-@pytest.mark.slow
-def test_an_example_with_tls_names_and_real_threads_is_repeatable(monkeypatch):
-    deployment = Deployment(tls=True, host_names=True, real_threads=True, fsync="macOS")
-    monkeypatch.setattr(Deployment, "draw", lambda _: deployment)
+def test_an_example_with_tls_names_and_real_threads_is_repeatable():
+    deployment = {"tls": True, "host_names": True, "real_threads": True, "fsync": "macOS"}
     threads, histories = set(threading.enumerate()), []
     for _ in range(2):
         machine = StoreMachine()
         with replay(lambda machine=machine: machine) as state:
-            state.start(size=3, seed=0)
+            state.start(size=3, seed=0, deployment=deployment)
             state.connection_fault(fault="new_ip_address", node=1, lasts=1, variant=0, wait=0.8)
         histories.append(list(map(str, machine.system.history.operations)))
     assert histories[0] == histories[1] != []

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from impl.machine import machine_time_ms
-from impl.testing.simulator.nodes import EPOCH_MS
+from impl.testing.simulator.virtual_time_loop import EPOCH_MS
 from tests.support.scripted_cluster import ScriptedCluster
 
 HOUR_S = 3600

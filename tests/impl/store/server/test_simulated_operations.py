@@ -6,7 +6,8 @@ import asyncio
 import json
 
 from impl.testing import Operator, agree
-from impl.testing.simulator.nodes import EPOCH_MS, ServerNode
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.simulator.virtual_time_loop import EPOCH_MS
 
 
 def addresses_known_to(node: ServerNode) -> str:

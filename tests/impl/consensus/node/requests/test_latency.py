@@ -12,10 +12,10 @@ import pytest
 
 from impl.consensus.node.limits import Limits
 from impl.consensus.node.requests.pending import outcome_of
-from impl.testing.checks.linearizability import NEVER
 from spec.events import ChangeMembership, MembershipChangeAccepted
 from spec.log import last_index
 from spec.membership import is_outside
+from tests.support.linearizability import NEVER
 from tests.support.scripted_cluster import ScriptedCluster, action, command
 
 WRITE, READ = ("write", command(b"SET", b"a", b"1")), ("read", action(b"GET", b"a").query)

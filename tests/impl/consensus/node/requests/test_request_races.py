@@ -12,9 +12,9 @@ from impl.consensus.node.persistence import STUCK_S
 from impl.consensus.node.requests.pending import Done, NotDone, Unknown
 from impl.consensus.transport.wire import Impossible
 from impl.store.data.preconditions import conditional
-from impl.testing.checks.linearizability import NEVER
 from spec.log import last_index
 from spec.messages import AppendEntries, ReadIndexResponse, TimeoutNow
+from tests.support.linearizability import NEVER
 from tests.support.scripted_cluster import TINY_LIMITS, ScriptedCluster, command
 from tests.support.spec.cluster import append_entries
 

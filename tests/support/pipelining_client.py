@@ -3,19 +3,81 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
-from itertools import islice
+from contextlib import closing, suppress
+from itertools import count, islice
+from random import Random
 from typing import cast
 
 from impl.client.connection import Connection, encode
 from impl.store.redis.execution.fair_scheduling import LARGE
-from impl.testing.workloads.clients import REPLY_S, NotExecuted, UnknownOutcome, Words, result_of
-from impl.testing.workloads.scripts import ContendedCounter, evaluation
+from impl.testing.workloads.plain_client import (
+    REPLY_S,
+    NotExecuted,
+    PlainClient,
+    UnknownOutcome,
+    result_of,
+)
+from impl.testing.workloads.requests import Words
 
 PADDED_READ = b"return {redis.call('GET', KEYS[1]), ('x'):rep(%d)}" % LARGE
 """Its reply is so long that a thread renders it."""
 AT_A_LIMIT = b"redis.call('APPEND', KEYS[1], '0,') redis.pcall('SETRANGE', KEYS[1], 2^30, 'x')"
 """It must change nothing."""
+SCRIPTS = {
+    b"GET": b"return redis.call('GET', KEYS[1])",
+    b"APPEND": b"""
+        local value = (redis.call('GET', KEYS[1]) or '') .. ARGV[1]
+        redis.call('SET', KEYS[1], value)
+        return #value""",
+    b"INCR": b"""
+        local number = (redis.call('GET', KEYS[1]) or 0) + 1
+        redis.call('SET', KEYS[1], number)
+        return number""",
+}
+"""Each script does what its command does, provided that scripts are atomic."""
+DELAYS_S = 0.003, 0.01, 0.001, 0.03
+"""How long a script follows the write with which it races."""
+
+
+def evaluation(words: Words, number: int) -> Words:
+    """Return an EVAL that does what a command does. Successive numbers take different paths."""
+    name, key, *arguments = words
+    source = SCRIPTS[name]
+    if number % 3 == 2:  # a new script that seems only to read runs at the node that receives it
+        source = source.replace(b"'SET'", b"'S' .. 'ET'")
+        source += b" -- %d" % number
+    if number % 2:  # the key is undeclared
+        return b"EVAL", source.replace(b"KEYS[1]", b"ARGV[#ARGV]"), b"0", *arguments, key
+    return b"EVAL", source, b"1", key, *arguments
+
+
+class ContendedCounter:
+    """A counter that a script increments while a plain increment is still on its way."""
+
+    def __init__(self, port: int, key: bytes) -> None:
+        self._port = port
+        self._key = key
+        self._races = count()
+        self._results: list[object] = []
+
+    async def race(self) -> None:
+        """Increment the counter in both ways, a moment apart."""
+        number, plain = next(self._races), (b"INCR", self._key)
+        delay_s = DELAYS_S[number % len(DELAYS_S)]
+        await asyncio.gather(self._send(plain, 0), self._send(evaluation(plain, number), delay_s))
+
+    async def _send(self, words: Words, delay_s: float) -> None:
+        await asyncio.sleep(delay_s)
+        client = PlainClient([self._port], Random(0))
+        with closing(client), suppress(NotExecuted, UnknownOutcome):
+            self._results.append(await client.send([words]))
+
+    def check(self) -> None:
+        """Check that no two increments have returned the same number."""
+        results = self._results
+        assert len(set(results)) == len(results), (
+            f"an increment of {self._key!r} is lost: {results}"
+        )
 
 
 def _append(key: bytes, number: int) -> list[Words]:

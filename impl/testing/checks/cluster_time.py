@@ -1,0 +1,91 @@
+"""Check the cluster clock against true time, as far as the faults of clocks allow.
+
+``checks.history`` has the other half: no request sees a key that has expired.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from impl.testing.checks.history import DELAYED_MS, TOLERANCE_MS, History
+from impl.testing.checks.recovery import RECOVERY_S
+from impl.testing.example.situations import Situation
+from impl.testing.faults.injection import Injector
+from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.simulator.background import until
+from impl.testing.simulator.network import NetworkLoop
+from impl.testing.simulator.nodes import ServerNode
+
+FORWARD, BACK = "all clocks forward", "all clocks back"
+CLOCK_FAULTS = {"clock_jump", "clock_drift", FORWARD, BACK}
+DELAYS = {"pause", "suspend", "slow_link"}
+CORRECTED_MS = 1500
+"""A cluster corrects only a difference of more than a second."""
+
+
+class ClusterTime:
+    """Knows which promises about expiry still apply, and checks them."""
+
+    def __init__(
+        self, loop: NetworkLoop, log: CommittedLog, history: History, injector: Injector
+    ) -> None:
+        self._loop, self._history, self._injector = loop, history, injector
+        self._may_lead = False
+        self._lead_ms = 0
+        """The most by which the time of an entry was ahead of the true time of its commit."""
+        log.on_entry.append(self._on_entry)
+
+    def _on_entry(self, _index: int, time_ms: int, _commands: Sequence[bytes]) -> None:
+        self._lead_ms = max(self._lead_ms, time_ms - self._loop.true_ms())
+
+    def move_all_clocks(self, direction: str) -> None:
+        """Step all wall clocks by an hour, as a time service does that had been wrong."""
+        self._injector.disturbances.add(direction)
+        self._loop.clock_offset_ms += 3_600_000 if direction == FORWARD else -3_600_000
+
+    def excuse_faults(self, voters: int) -> None:
+        """Stop checking what guarantees.md does not promise after the faults so far."""
+        disturbances = self._injector.disturbances
+        is_outvoted = 2 * len(self._injector.wrong_clocks) < voters
+        # Beside another fault, a majority may not run, or may restart from its wall clocks.
+        is_combined = len(disturbances) > 1
+        self._history.time_may_lag |= not is_outvoted
+        self._history.time_may_lag |= is_combined and bool(disturbances & CLOCK_FAULTS)
+        if is_combined and disturbances & DELAYS:
+            self._history.tolerance_ms = TOLERANCE_MS + DELAYED_MS
+        self._may_lead |= not is_outvoted
+        self._may_lead |= is_combined and bool(disturbances & {"clock_drift", FORWARD})
+        self._may_lead |= voters == 1 and FORWARD in disturbances
+
+    def check_not_ahead(self) -> None:
+        """Check that no key, and so no lock, can have expired early."""
+        assert self._may_lead or self._lead_ms <= TOLERANCE_MS, (
+            f"keys expire early: the cluster clock has been ahead by {self._lead_ms} ms"
+        )
+
+    async def check_expired_keys_go(self, leader: ServerNode) -> None:
+        """Check that a healed cluster removes its expired keys, although nobody asks for them."""
+        now_ms = leader.raft.time.now_ms()
+
+        def overdue() -> list[object]:
+            records = self._history.latest.records
+            return [place for place, record in records.items() if 0 < record.expires_at < now_ms]
+
+        await until(self._loop, lambda: not overdue(), RECOVERY_S)
+        assert not overdue(), f"expired keys stay: {overdue()}"
+
+    async def check_corrected(self, node: ServerNode) -> None:
+        """Check that a healed cluster sets its clock back if all wall clocks were set back."""
+        if self._injector.disturbances & CLOCK_FAULTS != {BACK}:
+            return
+        deadline = self._loop.now + RECOVERY_S
+        while True:
+            reply = await node.ask("TIME")
+            ahead_ms = 1000 * int(reply[0]) - self._loop.unix_ms() if type(reply) is list else None
+            if ahead_ms is not None and ahead_ms < CORRECTED_MS:
+                break
+            assert self._loop.now < deadline, f"the cluster clock stays ahead: by {ahead_ms} ms"
+            await asyncio.sleep(0.5)
+        if self._history.latest.skew_ms:
+            self._history.situations.reach(Situation.CLOCK_CORRECTED)

@@ -1,0 +1,166 @@
+"""The reference model: what a request may return and change on a single, unreplicated store.
+
+A single command runs on a scratch store, so a new one needs nothing here; ``tests/impl`` compares
+those with Redis. What the manual promises of transactions, scripts and the quota is written here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from typing import Any, NamedTuple
+
+from impl.machine import Failure, Result
+from impl.store.data.database import KEY_BYTES, Database, Record
+from impl.store.data.store import KeyValueStore
+from impl.store.redis.commands.data import COMMANDS
+from impl.testing.workloads.generator import DATABASES
+from impl.testing.workloads.requests import Error, Request, Words, name_of
+
+Place = tuple[int, bytes]
+"""A database and a key."""
+Change = dict[Place, Record | None]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Version:
+    """The store after a committed command, or after an entry has advanced its time."""
+
+    records: Mapping[Place, Record]
+    index: int
+    time_ms: int
+    skew_ms: int
+    revision: int
+    used_bytes: int
+
+    def live(self, place: Place, time_ms: int = 0) -> Record | None:
+        """Return the record of a key, unless it has expired by this version's time or a later."""
+        record = self.records.get(place)
+        return None if record and 0 < record.expires_at <= max(self.time_ms, time_ms) else record
+
+
+class Outcome(NamedTuple):
+    """One way in which a request may end."""
+
+    reply: object
+    change: Change
+
+
+@dataclass(frozen=True, eq=False)
+class _Any:
+    """Stands for each reply that passes a test."""
+
+    passes: Callable[[object], bool]
+
+    def __eq__(self, reply: object) -> bool:
+        return self.passes(reply)
+
+
+class Reference:
+    """Runs requests on any version of the store."""
+
+    def __init__(self, quota: int) -> None:
+        self._quota = quota or inf
+        self._store = KeyValueStore()
+        self._loaded: Mapping[Place, Record] = {}
+        self._touched: set[Place] = set()
+        self._largest_bytes = 0
+
+    def outcomes(
+        self, request: Request, database: int, version: Version, time_ms: int = 0
+    ) -> Iterator[Outcome]:
+        """Yield the possible outcomes of a request on a version, at its time or a later one."""
+        self._load(version, time_ms)
+        replies: list[object] = []
+        for words in request.commands:
+            if words[0] == b"SELECT":
+                database = int(words[1])
+            replies.append(self._run(database, words))
+        if request.kind == "script":
+            replies = [_through_lua(reply) for reply in replies]
+        after = {at: self._store.database(at[0]).records.get(at[1]) for at in self._touched}
+        growth = sum(_size(at, after[at]) - _size(at, version.records.get(at)) for at in after)
+        change = {at: record for at, record in after.items() if record != version.live(at, time_ms)}
+
+        free_bytes = self._quota - version.used_bytes
+        may_be_accepted = growth <= 0 or max(0, growth - self._largest_bytes) <= free_bytes
+        if growth > max(0, free_bytes):
+            yield Outcome(Error("OOM"), {})
+        if request.ending == "limit":
+            yield Outcome(Error("ERR"), {})
+        elif may_be_accepted and request.ending == "error":
+            yield Outcome(Error("ERR"), change)
+        elif may_be_accepted:
+            yield Outcome(replies[0] if request.kind == "command" else replies, change)
+
+    def _load(self, version: Version, time_ms: int) -> None:
+        """Undo the last request, and replace the records in which the versions differ."""
+        old, new = self._loaded, version.records
+        if old is not new:
+            self._touched.update(at for at in {**old, **new} if old.get(at) is not new.get(at))
+        for database, key in self._touched:
+            self._store.database(database).load(key, new.get((database, key)))
+        for database in {*DATABASES, *(database for database, _ in self._touched)}:
+            self._store.database(database).before_change = self._note
+        self._loaded, self._touched, self._largest_bytes = new, set(), 0
+        timeline = self._store.timeline
+        timeline.time_ms, timeline.skew_ms = max(version.time_ms, time_ms), version.skew_ms
+        timeline.revision, timeline.number = version.revision, 0
+
+    def _note(self, database: Database, key: bytes | None, value: bytes | None) -> None:
+        assert key is not None, "only a large database is dropped as a whole"
+        self._touched.add((database.number, key))
+        self._largest_bytes = max(self._largest_bytes, KEY_BYTES + len(key) + len(value or b""))
+
+    def _run(self, database: int, words: Words) -> object:
+        name = name_of(words)
+        if name in ("select", "watch"):
+            return b"OK"
+        if name in ("scan", "randomkey"):  # they return some keys, and take long on an empty store
+            keys = self._store.execute(database, COMMANDS["keys"].operation([b"KEYS", b"*"]))
+            return _Any(partial(_has_only, keys))
+        reply = _as_reply(self._store.execute(database, COMMANDS[name].operation([*words])))
+        match name, reply:
+            case "time", _:
+                return _Any(lambda found: not isinstance(found, Error))
+            case "ttl" | "pttl", int(left) if left >= 0:  # the node's clock is ahead of the log's
+                return _Any(lambda found: isinstance(found, int) and 0 <= found <= left)
+            case "keys", list(keys):
+                return _in_any_order(keys)
+        return reply
+
+
+def _through_lua(reply: object) -> object:
+    """Return a reply as a script passes it on. The numbers of Lua are doubles, as in Redis."""
+    if isinstance(reply, int):
+        return _Any(lambda found: isinstance(found, int) and float(found) == float(reply))
+    return reply
+
+
+def _in_any_order(keys: list[Any]) -> _Any:
+    return _Any(lambda found: isinstance(found, list) and sorted(found) == sorted(keys))
+
+
+def _has_only(keys: Any, reply: object) -> bool:
+    """Return whether a reply of SCAN or RANDOMKEY has only some of these keys."""
+    match reply:
+        case [bytes(), list(found)]:
+            return set(found) <= set(keys)
+    return reply in keys or (reply is None and not keys)
+
+
+def _as_reply(result: Result) -> object:
+    match result:
+        case Failure(code=code):
+            return Error(code)
+        case str():
+            return result.encode()
+        case list():
+            return [_as_reply(item) for item in result]
+    return result
+
+
+def _size(place: Place, record: Record | None) -> int:
+    return 0 if record is None else KEY_BYTES + len(place[1]) + len(record.value)

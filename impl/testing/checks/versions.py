@@ -1,0 +1,88 @@
+"""The versions of the store: its state after each command of the committed log."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from impl.consensus.membership.address_book import WithAddresses
+from impl.machine import Result
+from impl.store.data.revisions import Event
+from impl.store.data.store import KeyValueStore
+from impl.testing.checks.reference import Place, Version
+from impl.testing.monitors.committed_log import CommittedLog
+from impl.testing.monitors.taps import tap
+
+
+class Versions(list[Version]):
+    """Applies each entry to a store of its own as soon as any node has committed it."""
+
+    store: KeyValueStore
+
+    def __init__(self, log: CommittedLog) -> None:
+        super().__init__()
+        self.events: list[Event] = []
+        """All changes, in order."""
+        self.restored: set[int] = set()
+        """The numbers of the versions with which a restored cluster begins."""
+        self._changed: list[Place] = []
+        self._begin(0, log.load(()))
+        log.on_begin.append(self._restore)
+        log.on_entry.append(self._apply)
+
+    def _restore(self, index: int, machine: WithAddresses) -> None:
+        self.restored.add(len(self))
+        self._begin(index, machine)
+
+    def _begin(self, index: int, machine: WithAddresses) -> None:
+        assert isinstance(machine.machine, KeyValueStore)
+        self._index, self._machine, self.store = index, machine, machine.machine
+        self._records = {
+            (number, key): record
+            for number in self.store.key_counts
+            for shard in self.store.database(number).records
+            for key, record in shard.items()
+        }
+        tap(self.store.timeline, "note", self._note)
+        tap(self.store, "apply", self._apply_one_by_one)
+        self._add()
+
+    def _apply(self, index: int, time_ms: int, commands: Sequence[bytes]) -> None:
+        self._index = index
+        self._machine.apply(time_ms, commands)
+
+    def _apply_one_by_one(
+        self, apply: Callable[..., list[Result]], time_ms: int, commands: Sequence[bytes]
+    ) -> list[Result]:
+        return apply(time_ms, _Announced(commands, self._add))
+
+    def _note(
+        self, note: Callable[..., int], database: int, key: bytes, value: bytes | None
+    ) -> int:
+        number, revision = self.store.timeline.number, note(database, key, value)
+        self.events.append(Event(revision, number, key, value, database))
+        self._changed.append((database, key))
+        return revision
+
+    def _add(self) -> None:
+        store, timeline = self.store, self.store.timeline
+        if self._changed:
+            changed = {at: store.database(at[0]).records.get(at[1]) for at in self._changed}
+            self._records = {at: new for at, new in (self._records | changed).items() if new}
+            self._changed.clear()
+        add = partial(Version, self._records, self._index, timeline.time_ms, timeline.skew_ms)
+        self.append(add(timeline.revision, store.used_bytes))
+
+
+class _Announced(list[bytes]):
+    """Commands that call a function before the first of them is applied, and after each."""
+
+    def __init__(self, commands: Sequence[bytes], announce: Callable[[], None]) -> None:
+        super().__init__(commands)
+        self._announce = announce
+
+    def __iter__(self) -> Iterator[bytes]:
+        self._announce()
+        for command in super().__iter__():
+            yield command
+            self._announce()

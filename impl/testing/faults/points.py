@@ -1,0 +1,94 @@
+"""The points between two I/O operations at which a fault can fall.
+
+A bug often lies between two particular operations, which a fault at a random time hardly ever
+hits. So each file operation, message and step of Raft is a point, and has a kind. The n-th point of
+a kind is chosen with a chance in proportion to 1/n. That hits a snapshot's rename about as often as
+the thousand heartbeats around it, and needs no list of the places that matter.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import partial
+from random import Random
+
+from impl.consensus.transport.wire import PeerMessage
+from impl.testing.example.situations import Situation, Situations
+from impl.testing.monitors.taps import tap, tap_messages
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node
+
+
+class Place(StrEnum):
+    """Where a point lies."""
+
+    FILE = "file operation"
+    MESSAGE = "message"
+    STEP = "step"
+
+
+FIRST_CHANCE = {Place.FILE: 0.15, Place.MESSAGE: 0.4, Place.STEP: 0.5}
+"""The chance of the first point of a kind. File operations have the most kinds."""
+NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
+"""The parts in which the names of two files of one kind differ."""
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """A node is about to do a file operation, has sent or got a message, or has taken a step."""
+
+    place: Place
+    node: Node
+    what: str
+    """For example "sends Forward", or the name of a ``Situation``."""
+    chance: float
+
+    def is_chosen(self, random: Random) -> bool:
+        """Draw whether something happens here."""
+        return random.random() < self.chance
+
+
+class Points:
+    """Tells its listeners of each point that a node of a cluster reaches."""
+
+    def __init__(self, cluster: Operator, situations: Situations) -> None:
+        self.listeners: list[Callable[[Point], None]] = []
+        self._counts: Counter[tuple[str, str]] = Counter()
+        self._last_operation: dict[Node, str] = {}
+        cluster.for_each_node(self._watch)
+        situations.listeners.append(self._on_situation)
+
+    def _watch(self, node: Node) -> None:
+        node.disk.before_operation = partial(self._before_operation, node)
+        node.on_start.append(self._watch_messages)
+
+    def _watch_messages(self, node: Node) -> None:
+        def deliver(original: Callable[..., None], source: int, message: PeerMessage) -> None:
+            original(source, message)
+            self._reach(Place.MESSAGE, node, f"receives {type(message).__name__}")
+
+        def on_send(_to: int, message: PeerMessage) -> None:
+            self._reach(Place.MESSAGE, node, f"sends {type(message).__name__}")
+
+        tap(node.process.peers, "deliver", deliver)
+        tap_messages(node, on_send)
+
+    def _before_operation(self, node: Node, name: str, path: str) -> None:
+        """Reach a point whose kind is the gap between the previous operation and this one."""
+        file = NUMBERS.sub("*", path.removeprefix(f"{node.place}/"))
+        what, previous = f"the {name} of {file}", self._last_operation.get(node, "")
+        self._last_operation[node] = what
+        self._reach(Place.FILE, node, what, previous)
+
+    def _on_situation(self, situation: Situation, node: Node) -> None:
+        self._reach(Place.STEP, node, situation)
+
+    def _reach(self, place: Place, node: Node, what: str, previous: str = "") -> None:
+        self._counts[previous, what] = count = self._counts[previous, what] + 1
+        point = Point(place, node, what, FIRST_CHANCE[place] / count)
+        for listener in self.listeners:
+            listener(point)

@@ -1,0 +1,53 @@
+"""Check that a leader begins a change of members only while enough of them run to complete it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from impl.consensus.transport.wire import PeerMessage
+from impl.testing.monitors.taps import tap
+from impl.testing.simulator.clusters import Operator
+from impl.testing.simulator.nodes import Node
+from spec.properties.base import Step
+from spec.quorum import is_quorum, members
+from spec.recovery.identity import member_of
+from spec.state import Leader, ServerId
+
+
+class MemberChangeMonitor:
+    """A change is wanted no earlier than its new server runs. A quorum must have answered since."""
+
+    def __init__(self, cluster: Operator) -> None:
+        self._loop = cluster.loop
+        self._began_at: dict[ServerId, float] = {}
+        """When each server first ran."""
+        self._heard_at: dict[tuple[Node, int], float] = {}
+        """When each node last got a message from each member."""
+        cluster.for_each_node(lambda node: node.on_start.append(self._on_start))
+        cluster.observe(self._on_step)
+
+    def _on_start(self, node: Node) -> None:
+        self._began_at.setdefault(node.process.admission.identity.incarnation, self._loop.now)
+        tap(node.process.peers, "deliver", partial(self._receive, node))
+
+    def _receive(
+        self, node: Node, deliver: Callable[..., None], source: int, message: PeerMessage
+    ) -> None:
+        self._heard_at[node, source] = self._loop.now
+        deliver(source, message)
+
+    def _on_step(self, node: Node, step: Step) -> None:
+        joint, before = step.after.configuration, step.before
+        if not joint.new or before.configuration.new or not isinstance(before.role, Leader):
+            return
+        joining = joint.new - joint.old
+        since = max((self._began_at.get(server, 0) for server in joining), default=0)
+        heard = {s for s in members(joint) if self._heard_at.get((node, member_of(s)), 0) >= since}
+        replaced = {s for s in joint.old if member_of(s) in map(member_of, joining)}
+        declared_lost = node.process.admission.evidence.declared_lost
+        if not is_quorum(joint, (heard - replaced) | declared_lost | {before.server_id}):
+            self._loop.errors.append(
+                f"a change of members lacks a quorum: {node} begins it although only "
+                f"{sorted({member_of(server) for server in heard})} have answered"
+            )

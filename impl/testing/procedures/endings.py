@@ -1,0 +1,88 @@
+"""The last scenario of an example, which needs a healed cluster and no other fault.
+
+``tests/impl`` runs each of them on a fresh cluster. Here it meets what the example has left behind,
+at a moment when the cluster has healed anyway.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from random import Random
+
+from impl.testing.checks import availability, fault_reports, recovery
+from impl.testing.example.system_under_test import NodeSelector, System
+from impl.testing.faults import corruption, stale_leader
+from impl.testing.faults.injection import ELECTION_S
+from impl.testing.procedures import members, mistakes, wrong_commands
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.cache import cut_off_s
+
+ENDINGS = (
+    *3 * ("leader fails", "follower fails", "snapshot in silence"),
+    *2 * ("copy of a single node", "disk lost without a quorum", "long partition"),
+    *("fault is reported", "file is lost", "wrong commands"),
+    *5 * (None,),
+)
+REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
+"""That fault leaves connections idle, and a small limit reopens them before that shows."""
+
+
+async def run_one(system: System) -> None:
+    """Run the scenario that the example's seed stands for, if the cluster can spare a node."""
+    random = system.details("ending")
+    await stale_leader.overwrite_committed_entry(system, system.node(system.seed))
+    ending = random.choice(ENDINGS)
+    if ending and availability.can_check(system) and not system.operator.joining:
+        system.note(f"the last scenario: {ending}")
+        await recovery.check_quiet(system.loop, system.voters())
+        await _run(system, ending, random)
+        await system.heal()
+
+
+async def _run(system: System, ending: str, random: Random) -> None:
+    selector = random.randint(1, 5)
+    node, seed = system.node(selector), system.seed
+    match ending:
+        case "leader fails":
+            await availability.fail_leader(system, random.choice(availability.LEADER_FAULTS), seed)
+        case "follower fails":
+            fault = random.choice(availability.FAULTS)
+            await availability.fail_one_follower(system, fault, 0.3, seed)
+        case "snapshot in silence":
+            await members.compact(system, node)
+        case "disk lost without a quorum":
+            system.injector.disturbances.add("procedure")
+            follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
+            await members.lose_disk_beside_dead_follower(system, follower)
+        case "long partition":
+            await _cut_off_for_long(system, node, random)
+        case "copy of a single node":
+            system.injector.disturbances.add("procedure")
+            await mistakes.start_stale_copy(system, selector, was_alone=True, is_isolated=True)
+        case "fault is reported":
+            await report_fault(system, random.choice(REPORTED), selector)
+        case "file is lost":
+            await corruption.corrupt_while_running(system, node, random)
+        case "wrong commands":
+            await wrong_commands.send_all(system, selector)
+
+
+async def _cut_off_for_long(system: System, node: ServerNode, random: Random) -> None:
+    """Let a partition outlast all timeouts, while the others change what a client has cached."""
+    traffic, key = system.traffic, system.traffic.generator.key()
+    await traffic.cache(node, key)
+    system.injector.record("partition", node)
+    async with system.injector.nemesis.inject("partition", node, random) as description:
+        system.note(description)
+        await asyncio.sleep(ELECTION_S)
+        await traffic.request(system.node("leader"), traffic.writing(key))
+        await asyncio.sleep(cut_off_s(node) + 0.5)
+
+
+async def report_fault(system: System, fault: str, selector: NodeSelector) -> None:
+    """Check that a fault shows in status, metrics and logs until it ends, and no longer."""
+    node = system.node(selector)
+    system.note(f"lasting fault: {fault} of {node}")
+    system.injector.record(fault, node)
+    system.may_report_data_loss = True
+    await fault_reports.check_reported(system.operator, fault, node)

@@ -1,0 +1,130 @@
+"""A Redis client on one connection. It pipelines its requests, and never retries."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Sequence
+from typing import Self, cast
+
+from impl.client.connection import Connection, encode
+from impl.store.server.server import STOPPING
+from impl.testing.checks.history import History
+from impl.testing.simulator.network import Endpoint
+from impl.testing.simulator.nodes import ServerNode
+from impl.testing.workloads.plain_client import REPLY_S
+from impl.testing.workloads.requests import (
+    Error,
+    Operation,
+    Request,
+    Status,
+    Words,
+    name_of,
+    parsed,
+)
+
+
+class Client(Connection):
+    """Records its requests in the history, with the state that the connection has for each."""
+
+    node: ServerNode
+    history: History
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.databases = frozenset({0})
+        """The selected database; several, if a transaction that selects has an unknown outcome."""
+        self.pending: deque[Operation] = deque()
+        self._expected: deque[Operation | None] = deque()
+        """For each reply to come, the operation that it ends, if any."""
+        self._without_result: list[Operation] = []
+        self._watches: list[Operation] = []
+
+    @classmethod
+    async def connect(cls, node: ServerNode, history: History) -> Self:
+        """Connect to a node. Raises ``OSError``."""
+        async with asyncio.timeout(REPLY_S):
+            client = await cls.open(f"127.0.0.1:{node.clients}")
+        client.node, client.history = node, history
+        return client
+
+    @property
+    def endpoint(self) -> Endpoint:
+        """The client's end of the simulated connection."""
+        return cast(Endpoint, self._transport)
+
+    async def execute(self, requests: Sequence[Request], prefix: Words = ()) -> list[Operation]:
+        """Send requests in one write, with a ``prefix`` before the last, and await the replies."""
+        if not self.is_open:
+            return []
+        operations, commands = [], list[Words]()
+        for request in requests:
+            operations.append(operation := self._begin(request))
+            commands += (sent := request.as_sent())
+            self._expected += [*[None] * (len(sent) - 1), operation]
+        commands[-1] = (*prefix, *commands[-1])
+        await self._exchange(commands)
+        return operations
+
+    async def ask_unrecorded(self, *commands: Words) -> object:
+        """Send commands outside the history; return the last reply, or an ``OSError``."""
+        if not self.is_open:
+            return ConnectionResetError()
+        self._expected += [None] * len(commands)
+        return await self._exchange(commands)
+
+    async def _exchange(self, commands: Sequence[Words]) -> object:
+        replies = self.request(b"".join(map(encode, commands)), len(commands))
+        giving_up = asyncio.get_running_loop().call_later(REPLY_S, self.close)
+        *_, last = await asyncio.gather(*replies, return_exceptions=True)
+        giving_up.cancel()
+        return parsed(last)
+
+    def _begin(self, request: Request) -> Operation:
+        operation = self.history.begin(request, str(self.node))
+        self._without_result = [
+            each for each in self._without_result if each.status in (Status.PENDING, Status.UNKNOWN)
+        ]
+        operation.earlier = tuple(self._without_result)
+        self._without_result.append(operation)
+        self.pending.append(operation)
+        if name_of(request.commands[0]) == "watch":
+            self._watches.append(operation)
+        elif request.kind == "transaction":
+            operation.watches, self._watches = tuple(self._watches), []
+        return operation
+
+    def replied(self, reply: object) -> None:
+        if (operation := self._expected.popleft()) is not None:
+            self.end(operation, parsed(reply))
+        super().replied(reply)
+
+    def end(self, operation: Operation, reply: object) -> None:
+        """Record the outcome of the oldest operation, and follow its SELECT."""
+        self.pending.popleft()
+        operation.databases = self.databases
+        self.history.end(operation, reply)
+        if isinstance(reply, Error) and reply.code == "UNKNOWN" and STOPPING in reply.text:
+            self._check_drained(operation)
+        selected = [int(words[1]) for words in operation.request.commands if words[0] == b"SELECT"]
+        if selected and operation.status is Status.UNKNOWN:
+            self.databases |= {selected[-1]}
+        elif selected and (reply == b"OK" or isinstance(reply, list)):
+            self.databases = frozenset({selected[-1]})
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if self.pending and self.is_open:
+            self._check_drained(self.pending[0])
+        while self.pending:
+            self.end(self.pending[0], ConnectionResetError())
+        super().connection_lost(error)
+
+    def _check_drained(self, unanswered: Operation) -> None:
+        """Check that a node which stops gracefully answers the requests that it had received."""
+        machine = self.endpoint.other.machine
+        if machine is None or machine.stop_began_at is None or self.endpoint.was_reset:
+            return
+        stopping_s = machine.loop.now - machine.stop_began_at
+        had_arrived = self.endpoint.was_read_by(machine.stop_began_at)
+        if had_arrived and stopping_s < self.node.raft.timing.request_s:
+            machine.loop.errors.append(f"a graceful stop drops a request: {unanswered}")

@@ -1,0 +1,161 @@
+"""Draw requests from the store's table of commands, so that a new command is tested at once.
+
+A command's syntax says which words it takes, and the name of each argument says what it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from itertools import count
+from random import Random
+
+from impl.store.redis.commands.data import COMMANDS, Refused
+from impl.store.redis.commands.syntax import Part
+from impl.testing.workloads.requests import Request, Words
+
+KEYS = b"t1", b"t1", b"t2", b"t3"
+RARE_KEY = b"t4"
+"""Only some clients use it, so it is often missing."""
+DATABASES = 0, 0, 1
+USUAL = "get", "get", "get", "set", "set", "append", "incr", "del", "mset", "revisions"
+"""Half of all commands are these, so that keys exist, change and are read often."""
+BEYOND_KEYS = {
+    b"REVISION",
+    b"REVISIONS",
+    b"KEYS",
+    b"SCAN",
+    b"DBSIZE",
+    b"RANDOMKEY",
+    b"TTL",
+    b"PTTL",
+}
+"""The commands whose results depend on more than the keys that they name."""
+LARGE_BYTES = 700
+"""A few such values reach the quota, and span several pieces of a snapshot."""
+
+
+class Generator:
+    """Draws the requests of all clients. ``features`` are names of ``traffic.CLIENTS``."""
+
+    def __init__(
+        self,
+        random: Random,
+        features: Collection[str],
+        unix_ms: Callable[[], int],
+        values_in_use: Callable[[], Sequence[bytes]],
+    ) -> None:
+        self._random, self._features = random, features
+        self._unix_ms, self._values_in_use = unix_ms, values_in_use
+        self._numbers = count(1)
+        self._keys: Sequence[bytes] = KEYS
+        self._names = [
+            name
+            for name, command in COMMANDS.items()
+            if "flushes" in features or not command.writes or any(command.keys)
+        ]
+
+    def value(self) -> bytes:
+        """Return a new value. It is a number, so that INCR works on every key."""
+        return b"%d000" % next(self._numbers)
+
+    def key(self) -> bytes:
+        """Return one of the few keys."""
+        return self._random.choice(self._keys)
+
+    @contextmanager
+    def using_only(self, key: bytes) -> Iterator[None]:
+        """Draw requests for a single key during the block."""
+        self._keys = [key]
+        yield
+        self._keys = KEYS
+
+    def database(self) -> int:
+        """Return the number of a database."""
+        return self._random.choice(DATABASES) if "databases" in self._features else 0
+
+    def select(self) -> Words:
+        """Return a SELECT."""
+        return b"SELECT", b"%d" % self.database()
+
+    def request(self, kinds: Collection[str] = ("transactions", "scripts")) -> Request:
+        """Return a command, or one of those ``kinds`` that are among the features."""
+        kind = self._random.choice(["commands", "commands", "transactions", "scripts"])
+        if kind in kinds and kind in self._features:
+            return self.script() if kind == "scripts" else self.transaction()
+        return Request((self.command(),))
+
+    def transaction(self) -> Request:
+        """Return a few commands between MULTI and EXEC."""
+        commands = self._commands()
+        if "databases" in self._features and self._random.random() < 0.2:
+            commands.insert(self._random.randrange(len(commands)), self.select())
+        return Request(tuple(commands), "transaction")
+
+    def script(self) -> Request:
+        """Return a script that calls a few commands, and returns their results or fails."""
+        ending = self._random.choice([*6 * ["result"], "error", "limit"])
+        commands = self._commands()
+        if "scripts that scan" not in self._features:
+            commands = [each for each in commands if each[0] not in BEYOND_KEYS] or [(b"TIME",)]
+        return Request(tuple(commands), "script", ending, self._random.random() < 0.3)
+
+    def _commands(self) -> list[Words]:
+        return [self.command() for _ in range(self._random.randint(1, 4))]
+
+    def command(self) -> Words:
+        """Return a command whose syntax is valid."""
+        while True:
+            command = COMMANDS[self._random.choice(self._random.choice([USUAL, self._names]))]
+            with suppress(Refused, _LeftOut):
+                arguments = [word for part in command.parts for word in self._words(part)]
+                words = [command.name.upper().encode(), *arguments]
+                command.operation(words)
+                return tuple(words)
+
+    def _words(self, part: Part) -> Iterator[bytes]:
+        """Yield words that match a part of a command's syntax."""
+        if part.is_optional and self._random.random() < 0.6:
+            return
+        if part.token:
+            yield part.token.encode()
+        for _ in range(self._random.randint(1, 3) if part.repeats else 1):
+            if part.name:
+                yield self._argument(part)
+            for inner in [self._random.choice(part.parts)] if part.is_choice else part.parts:
+                yield from self._words(inner)
+
+    def _argument(self, part: Part) -> bytes:
+        choice = self._random.choice
+        if part.type == "key":
+            return self.key()
+        if "seconds" in part.name or "time" in part.name:
+            return b"%d" % self._time(part.name)
+        match part.name:
+            case "comparison":
+                return choice([*self._values_in_use(), b"none"])
+            case "pattern":
+                return choice([b"t*", b"?[12]"])
+            case "cursor":
+                return b"0"
+            case "type":
+                return b"string"
+        if part.type == "integer":
+            return b"%d" % choice([1, 2, 7, 0, -1])
+        is_large = "large values" in self._features and self._random.random() < 0.35
+        return self.value().ljust(LARGE_BYTES if is_large else 0, b"x")
+
+    def _time(self, name: str) -> int:
+        """Return a duration or a Unix time. Most keys expire while the example runs."""
+        if "expiry" not in self._features:
+            raise _LeftOut
+        ms = self._random.choice([3, 10, 40, 200, 1000, 100_000])
+        if "unix" in name:
+            ms += self._unix_ms()
+        # EXPIREAT and PEXPIREAT do not name their unit, so each also gets times in the other.
+        is_in_ms = "milli" in name or ("seconds" not in name and self._random.random() < 0.5)
+        return ms if is_in_ms else ms // 1000 + 1
+
+
+class _LeftOut(Exception):
+    """The command needs a feature that this example does not have."""

@@ -1,0 +1,163 @@
+"""What a client asks of the store, and the record of what became of it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from math import inf
+from typing import Literal
+
+import hiredis
+
+from impl.client import NOT_DONE
+from impl.store.redis.commands.data import COMMANDS
+
+Words = tuple[bytes, ...]
+REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
+"""The error codes that a valid request may get without being executed, whatever the data is."""
+ENDINGS = {
+    "result": b"return results",
+    "error": b"error('on purpose')",
+    "limit": b"redis.pcall('SETRANGE', 'too long', 2^30, 'x')",
+}
+"""The last statement of a script. After an error its changes stay, and at a limit they do not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """Commands that take effect at one instant: one alone, a transaction, or a script."""
+
+    commands: tuple[Words, ...]
+    kind: Literal["command", "transaction", "script"] = "command"
+    ending: str = "result"
+    """How a script ends: a key of ``ENDINGS``."""
+    hides_names: bool = False
+    """Whether a script computes the names of its commands, so that it seems only to read."""
+
+    @classmethod
+    def of(cls, *words: bytes) -> Request:
+        """Return the request for one command."""
+        return cls((words,))
+
+    @property
+    def keys(self) -> list[bytes]:
+        """The keys that its commands name."""
+        known = ((COMMANDS.get(name_of(words)), words) for words in self.commands)
+        return [key for command, words in known if command for key in command.keys_in([*words])]
+
+    @property
+    def writes(self) -> bool:
+        """Whether one of its commands may change data."""
+        names = map(name_of, self.commands)
+        return any(COMMANDS[name].writes for name in names if name in COMMANDS)
+
+    def as_sent(self) -> list[Words]:
+        """Return the Redis commands to send. The reply to the last is the request's."""
+        match self.kind:
+            case "transaction":
+                return [(b"MULTI",), *self.commands, (b"EXEC",)]
+            case "script":
+                return [self._evaluation()]
+        return [*self.commands]
+
+    def _evaluation(self) -> Words:
+        arguments: list[bytes] = []
+        calls = []
+        for name, *rest in self.commands:
+            literal = b"'%b' .. '%b'" % (name[:1], name[1:]) if self.hides_names else b"'%b'" % name
+            places = [b"ARGV[%d]" % (len(arguments) + n + 1) for n in range(len(rest))]
+            calls.append(b"redis.pcall(%b)" % b", ".join([literal, *places]))
+            arguments += rest
+        source = b"local results = {%b} %b" % (b", ".join(calls), ENDINGS[self.ending])
+        declared = [] if self.hides_names else self.keys
+        return b"EVAL", source, b"%d" % len(declared), *declared, *arguments
+
+    def __str__(self) -> str:
+        text = "; ".join(" ".join(map(shown, words)) for words in self.commands)
+        ending = "" if self.ending == "result" else f" ({self.ending})"
+        return text if self.kind == "command" else f"{self.kind} [{text}]{ending}"
+
+
+@dataclass(frozen=True, slots=True)
+class Error:
+    """An error reply. Two are equal if their codes are."""
+
+    code: str
+    text: str = field(default="", compare=False)
+
+    def __repr__(self) -> str:
+        return f"(error) {self.text or self.code}"
+
+
+class Status(Enum):
+    """What a client knows of its request."""
+
+    PENDING = auto()
+    ANSWERED = auto()
+    REFUSED = auto()
+    UNKNOWN = auto()
+    """It may have taken effect, or may still do so."""
+
+
+@dataclass(eq=False, slots=True)
+class Operation:
+    """A request that was sent. ``first`` and ``last`` are versions of ``checks.history``."""
+
+    request: Request
+    where: str
+    first: int
+    """The latest committed version when it was sent."""
+    sent_s: float
+    last: float = inf
+    """The latest committed version when its reply arrived."""
+    answered_s: float = inf
+    status: Status = Status.PENDING
+    reply: object = None
+    databases: frozenset[int] = frozenset({0})
+    """The selected database. There are several after a SELECT whose outcome is unknown."""
+    earlier: tuple[Operation, ...] = ()
+    """The operations of its connection that had no result yet when it was sent."""
+    watches: tuple[Operation, ...] = ()
+    """The WATCH commands on which a transaction depends."""
+
+    def __str__(self) -> str:
+        database = " or ".join(map(str, sorted(self.databases)))
+        where = f"{self.where}, database {database}" if database != "0" else self.where
+        outcome = f"{shown(self.reply)} at {self.answered_s:.3f} s"
+        if self.status is not Status.ANSWERED:
+            outcome = self.status.name.lower()
+        return f"{self.sent_s:8.3f} s  {where}: {self.request} -> {outcome}"
+
+
+def name_of(words: Words) -> str:
+    """Return the name of a command, as the store's table has it."""
+    return words[0].decode().lower()
+
+
+def parsed(reply: object) -> object:
+    """Return a reply with each error as an ``Error``."""
+    if isinstance(reply, hiredis.ReplyError):
+        return Error(str(reply).partition(" ")[0], str(reply))
+    return [parsed(item) for item in reply] if isinstance(reply, list) else reply
+
+
+def status_of(reply: object) -> Status:
+    """Return what a parsed reply, or the exception in its place, says of its request."""
+    match reply:
+        case Error(code="UNKNOWN") | OSError():
+            return Status.UNKNOWN
+        case Error(code=code) if code in REFUSALS:
+            return Status.REFUSED
+    return Status.ANSWERED
+
+
+def shown(value: object) -> str:
+    """Return a word or a reply as text, with long values shortened."""
+    match value:
+        case bytes() if len(value) > 30:
+            return f"{shown(value[:12])}...({len(value)} bytes)"
+        case bytes():
+            return repr(value)[2:-1]
+        case list():
+            return f"[{', '.join(map(shown, value))}]"
+    return "nil" if value is None else repr(value)
