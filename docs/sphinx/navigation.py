@@ -13,6 +13,7 @@ from sphinx.errors import ConfigError
 SECTIONS = {
     "Raft": ["tutorial", "raft", "invariants", "your-raft", "variants", "proofs", "glossary"],
     "The checker": ["checker", "modelling", "api/model-check"],
+    "The stateful tests": ["testing/stateful", "api/simulator"],
     "The store": ["store", "guarantees", "compatibility", "operations", "lost-disks", "reference"],
     "The library": ["embedding", "api/library"],
     "Releases": ["upgrading"],
@@ -22,8 +23,7 @@ SECTIONS = {
         "memory",
         "inside-the-checker",
         "reductions",
-        "testing",
-        "api/simulator",
+        "internals/testing",
         "CONTRIBUTING",
     ],
     "Results": ["BENCHMARKS", "benchmarks/README", "results/*"],
