@@ -140,6 +140,7 @@ class SnapshotFileReceiver:
         self.is_complete = self._target.exists()
         """Whether the file already exists, so that there is nothing to receive."""
         self._file: BinaryIO | None = None
+        self._has_finished = False
         self.offset = reference.size
         """The number of bytes received; the transfer resumes there."""
         if not self.is_complete:
@@ -159,9 +160,10 @@ class SnapshotFileReceiver:
     def finish(self) -> None:
         """Verify the file and make it durable. On ``StorageError``, it must be received again.
 
-        The partial file is then removed, because after a failed fsync it may only appear to be
-        intact: see ``impl/consensus/storage/journal.py``.
+        After a failed fsync the partial file may only appear to be intact: see
+        ``impl/consensus/storage/journal.py``.
         """
+        self._has_finished = True
         if self._file is None:
             with disk_errors(self._target):  # the fsync after its rename may have failed
                 sync_directory(self._target.parent)
@@ -176,6 +178,10 @@ class SnapshotFileReceiver:
             with disk_errors(self._path):  # a full disk may even fail an unlink
                 self._path.unlink(missing_ok=True)
             raise
+
+    def leaves_resumable(self, path: Path) -> bool:
+        """Return whether this is its partial file, and no fsync of that can have failed."""
+        return path == self._path and not self._has_finished
 
     def close(self) -> None:
         """Close the file, keeping the received part so that the transfer can resume."""
@@ -192,6 +198,7 @@ class SnapshotFiles:
         self._header = (_MAGIC + cluster_id.encode() + b"\n").ljust(128, b"\0")
         self._verified_mtime: dict[bytes, int] = {}
         self._suspect: bytes | None = None
+        self._receiver: SnapshotFileReceiver | None = None
         self._sent, self._sent_digest = (b"", 0), sha256()
         """The file that was last read from its start, how far, and the digest of that part."""
         self._make_directory()
@@ -209,14 +216,20 @@ class SnapshotFiles:
         return SnapshotFileWriter(self._directory, self._header)
 
     def receive(self, data: bytes) -> SnapshotFileReceiver:
-        """Open a receiver for a file from another server, and discard other partial downloads."""
-        reference = Reference.of(data)
+        """Open a receiver for a file from another server, and discard other partial downloads.
+
+        Only a download of this process resumes. An earlier one may have ended in a failed fsync.
+        """
+        reference, last = Reference.of(data), self._receiver
         self._make_directory()
         with disk_errors(self._directory):
             for path in self._directory.glob("*.part"):
-                if path.stem != reference.digest.hex() and path.name != _TAKEN:
+                is_wanted = path.stem == reference.digest.hex()
+                resumes = is_wanted and last is not None and last.leaves_resumable(path)
+                if not resumes and path.name != _TAKEN:
                     path.unlink()
-        return SnapshotFileReceiver(self._directory, reference)
+        self._receiver = SnapshotFileReceiver(self._directory, reference)
+        return self._receiver
 
     def read(self, data: bytes, offset: int, size: int) -> bytes:
         """Return a piece of a file, to be sent to another server, which verifies it.

@@ -9,7 +9,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import closing
-from errno import ENOSPC
+from errno import EIO, ENOSPC
 from functools import reduce
 from itertools import pairwise
 from pathlib import Path
@@ -676,6 +676,31 @@ def test_a_snapshot_is_received_in_pieces(chunks: list[bytes], size: int, resume
         assert here.read_snapshot(data, again.offset, 1) == b""
         here.close()
         there.close()
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_download_whose_fsync_failed_never_resumes(directory, monkeypatch, restarts) -> None:
+    """The kernel may have dropped its pages, and a crash or the same fault may leave the file."""
+
+    def fail(*_, **__):
+        raise OSError(EIO, "Input/output error")
+
+    sender, storage = opened(directory.with_name("sender")), opened(directory)
+    data = take(sender, b"state" * 50)
+    receiver = storage.receive_snapshot(data)
+    receiver.write(0, sender.read_snapshot(data, 0, 10_000))
+    with monkeypatch.context() as patch:
+        patch.setattr("impl.consensus.storage.files.sync", fail)
+        patch.setattr(Path, "unlink", fail)
+        with pytest.raises(StorageError):
+            receiver.finish()
+    if restarts:
+        storage.close()
+        storage = opened(directory)
+    with closing(storage.receive_snapshot(data)) as receiver:
+        assert receiver.offset == 0
+    sender.close()
+    storage.close()
 
 
 def test_a_snapshot_that_arrives_corrupt_is_rejected_and_restarted(directory: Path) -> None:
