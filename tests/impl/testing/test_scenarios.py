@@ -69,7 +69,7 @@ def test_removed_initial_members_that_restart_empty_violate_no_invariant() -> No
 
 def test_a_node_with_a_new_disk_is_ready_only_as_a_voter() -> None:
     with replay(StoreMachine) as state:
-        state.start(size=3, seed=0)
+        state.start(size=3, seed=0, deployment={}, limits={}, clients=[])
         state.disk_fault(fault="slow_disk", node=1, lasts=20, variant=1, wait=0.1)
         state.replace_disk(node=2, downtime=0, wait=0.8)
         state.add_member(as_learner=True, wait=0.8)
