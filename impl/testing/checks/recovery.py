@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from collections.abc import Iterator, Mapping, Sequence, Set
+from functools import partial
 from itertools import compress
 from pathlib import Path
 
@@ -123,13 +124,19 @@ def state_of(machine: object, ignored: Set[str] = LOCAL_ATTRIBUTES.keys()) -> di
 
 async def check_resources(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
     """Check that nothing is kept for clients that have gone, and no file that is not needed."""
-    await until(loop, lambda: not any(n.server.status().clients for n in nodes), RECOVERY_S)
     for node in nodes:
+        # A node also makes requests of its own, so it need only be idle for a moment.
+        is_idle = await until(loop, partial(_is_idle, node), RECOVERY_S)
+        assert is_idle, f"{node} keeps clients that have gone"
         status = node.server.status()
-        assert not status.clients + status.queued, f"{node} keeps clients that have gone"
         assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
         snapshots = [path.name for path in (node.data / "snapshots").iterdir()]
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
+
+
+def _is_idle(node: ServerNode) -> bool:
+    status = node.server.status()
+    return not status.clients + status.queued
 
 
 async def check_listed_peers(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> None:
