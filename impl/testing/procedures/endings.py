@@ -16,21 +16,28 @@ from impl.testing.faults.injection import ELECTION_S
 from impl.testing.procedures import members, mistakes, wrong_commands
 from impl.testing.simulator.nodes import ServerNode
 from impl.testing.workloads.cache import cut_off_s
+from impl.testing.workloads.traffic import SILENCE_S
 
 ENDINGS = (
-    *3 * ("leader fails", "follower fails", "snapshot in silence"),
+    *3 * ("leader fails", "follower fails"),
     *2 * ("copy of a single node", "disk lost without a quorum", "long partition"),
     *("fault is reported", "file is lost", "wrong commands"),
-    *5 * (None,),
+    *6 * (None,),
 )
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
 
 
 async def run_one(system: System) -> None:
-    """Run the scenario that the example's seed stands for, if the cluster can spare a node."""
+    """Run the scenario that the example's seed stands for, if the cluster can spare a node.
+
+    Before it come two that take hardly any time: a stale leader, and a snapshot without a write.
+    """
     random = system.details("ending")
     await stale_leader.overwrite_committed_entry(system, system.node(system.seed))
+    if "caches" in system.setup.clients and len(system.voters()) >= 3:
+        await members.compact(system, system.operator.by_role()[1])
+        await asyncio.sleep(SILENCE_S)
     ending = random.choice(ENDINGS)
     if ending and availability.can_check(system) and not system.operator.joining:
         system.note(f"the last scenario: {ending}")
@@ -48,8 +55,6 @@ async def _run(system: System, ending: str, random: Random) -> None:
         case "follower fails":
             fault = random.choice(availability.FAULTS)
             await availability.fail_one_follower(system, fault, 0.3, seed)
-        case "snapshot in silence":
-            await members.compact(system, node)
         case "disk lost without a quorum":
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
