@@ -101,11 +101,16 @@ def publish(draft: IO[bytes], target: Path) -> None:
 
 
 def make_directory(path: Path, mode: int = 0o777) -> None:
-    """Durably create a directory and its parents, unless it exists."""
-    missing = [each for each in (path, *path.parents) if not each.exists()]
+    """Create a directory and its parents, unless they exist, and make their names durable.
+
+    An earlier process may have created some of them, and then failed to fsync.
+    """
     path.mkdir(mode=mode, parents=True, exist_ok=True)
-    for each in missing:
-        sync_directory(each.parent)
+    device = path.stat().st_dev
+    for parent in path.resolve().parents:
+        if parent.stat().st_dev != device or not os.access(parent, os.R_OK | os.W_OK):
+            break  # no node can have created anything here
+        sync_directory(parent)
 
 
 _locked: dict[int, Path] = {}

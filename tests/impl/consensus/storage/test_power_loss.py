@@ -305,3 +305,15 @@ def test_abandoned_snapshot_transfers_do_not_accumulate(scratch: Path) -> None:
         part.write(0, sender.read(reference, 0, 1 + number))
         part.close()
         assert len(list((scratch / "b").iterdir())) == 1
+
+
+def test_a_directory_that_a_failed_start_has_left_becomes_durable(scratch: Path) -> None:
+    (root := scratch / "root").mkdir()
+    power = FileSystem(root)
+    try:
+        (root / "raft" / "data").mkdir(parents=True)  # and no fsync has followed
+        opened(root / "raft" / "data").close()
+        power.cut(scratch / "after")
+    finally:
+        power.close()
+    assert (scratch / "after" / "raft" / "data" / "store").exists()
