@@ -20,9 +20,10 @@ from impl.testing.workloads.traffic import SILENCE_S
 
 ENDINGS = (
     *3 * ("leader fails", "follower fails"),
-    *2 * ("copy of a single node", "disk lost without a quorum", "long partition"),
+    *3 * ("copy of a single node",),
+    *2 * ("disk lost without a quorum", "long partition"),
     *("fault is reported", "file is lost", "wrong commands"),
-    *6 * (None,),
+    *5 * (None,),
 )
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
