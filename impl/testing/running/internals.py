@@ -108,26 +108,26 @@ def with_wrapped_rules(
 class StartsFirst(RuleBasedStateMachine):
     """A machine whose ``@initialize`` rule named ``start`` precedes all others."""
 
-    ALWAYS_DRAWN: ClassVar[Collection[str]] = ()
+    _ALWAYS_DRAWN: ClassVar[Collection[str]] = ()
     """The rules that every example may use. Hypothesis turns the others off in some examples."""
 
     def __init__(self) -> None:
         super().__init__()
         with suppress(AttributeError):  # without these names, any rule may be turned off
             rules: Any = self._rules_strategy
-            keep = partial(_Enabled, self.ALWAYS_DRAWN)
+            keep = partial(_Enabled, self._ALWAYS_DRAWN)
             rules.enabled_rules_strategy = rules.enabled_rules_strategy.map(keep)
         self._initialize_rules_to_run = _StartFirst(_private(self, "_initialize_rules_to_run"))
 
     @classmethod
-    def new_test_case(cls) -> Any:
+    def _new_test_case(cls) -> Any:
         """Return what ``TestCase`` is for this class."""
         raise NotImplementedError
 
     @classmethod
     @cache
     def _to_test_case(cls) -> Any:
-        return cls.new_test_case()
+        return cls._new_test_case()
 
 
 @dataclass(frozen=True)

@@ -56,7 +56,7 @@ class StateMachine(internals.StartsFirst):
         return ()
 
     @classmethod
-    def new_test_case(cls) -> Any:
+    def _new_test_case(cls) -> Any:
         class TestCase(unittest.TestCase):
             settings = hypothesis.settings(
                 stateful_step_count=STEPS, deadline=None, suppress_health_check=list(HealthCheck)

@@ -158,7 +158,7 @@ def test_a_rule_that_is_always_drawn_is_never_turned_off():
     examples = []
 
     class Machine(StateMachine):
-        ALWAYS_DRAWN = ("usual",)
+        _ALWAYS_DRAWN = ("usual",)
 
         def __init__(self):
             super().__init__()
