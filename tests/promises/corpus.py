@@ -469,15 +469,16 @@ PROGRAMS = {
     "2df8f548": {**COMMON, **{name: keeper(*each) for name, each in VALUES_OF_0_5.items()}},
 }
 """By the commit of the release."""
-EXACT = "2df8f548"
-"""The programs of this release get values that are identical, and not only equal."""
+PROGRAMS["f3cbb8a8"] = PROGRAMS["2df8f548"]
+EXACT = "2df8f548", "f3cbb8a8"
+"""The programs of these releases get values that are identical, and not only equal."""
 
 
 class Corpus:
     """The programs of a release as one replicated class, in which each has a field."""
 
     def __init__(self, release: str) -> None:
-        self._look = repr if release == EXACT else lambda value: value
+        self._look = repr if release in EXACT else lambda value: value
         programs = {re.sub(r"\W", "_", f"with {n}"): each for n, each in PROGRAMS[release].items()}
         fields = [(n, p.kind, field(default_factory=p.kind)) for n, p in programs.items()]
         self._rounds = [
