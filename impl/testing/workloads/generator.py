@@ -48,6 +48,8 @@ class Generator:
         self._random, self._features = random, features
         self._unix_ms, self._values_in_use = unix_ms, values_in_use
         self._numbers = count(1)
+        self._is_large = False
+        """Large values come in runs, so that a single request may be far beyond a limit."""
         self._keys: Sequence[bytes] = KEYS
         self._names = [
             name
@@ -142,8 +144,9 @@ class Generator:
                 return b"string"
         if part.type == "integer":
             return b"%d" % choice([1, 2, 7, 0, -1])
-        is_large = "large values" in self._features and self._random.random() < 0.35
-        return self.value().ljust(LARGE_BYTES if is_large else 0, b"x")
+        if "large values" in self._features and self._random.random() < 0.2:
+            self._is_large = not self._is_large
+        return self.value().ljust(LARGE_BYTES if self._is_large else 0, b"x")
 
     def _time(self, name: str) -> int:
         """Return a duration or a Unix time. Most keys expire while the example runs."""
