@@ -292,15 +292,14 @@ class System:
 
     async def _check_recovered(self) -> None:
         """Compare all that a write could repair, and only then check that the nodes serve."""
-        nodes, quota = self.operator.nodes, self.limits.store.quota
+        nodes = self.operator.nodes
         await recovery.agree(self.loop, nodes)
         for node in nodes:
             self.committed_log.check(node, node.server.machine, node.raft.applied_index)
         await self.traffic.check_listeners()
         await self.time.check_expired_keys_go(self.node("leader"))
 
-        if quota and self.history.latest.used_bytes + PROBE_BYTES > quota:
-            await self.traffic.make_room(self.node("leader"))
+        await self._make_room()
         await asyncio.gather(*map(self._check_serves, self.voters()))
         self.stop_removed()
         await recovery.agree(self.loop, nodes)
@@ -312,6 +311,12 @@ class System:
         self.check_history()
         self.check_cluster_id()
         self.time.check_not_ahead()
+        await self._make_room()  # a write whose client has given up may have come late
+
+    async def _make_room(self) -> None:
+        quota = self.limits.store.quota
+        if quota and self.history.latest.used_bytes + PROBE_BYTES > quota:
+            await self.traffic.make_room(self.node("leader"))
 
     async def _check_serves(self, node: ServerNode) -> None:
         """Check that a node accepts a write, answers a read, and is ready."""
