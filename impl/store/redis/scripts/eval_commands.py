@@ -145,7 +145,9 @@ class Scripts:
             action.revisions = store.timeline.revision, store.timeline.revision
             now_ms = self.now_ms()
             time_ms = int(min(now_ms, (store.next_due() or inf) - 1))  # only the log expires keys
-            with closing(store.copy([(time_ms, ())])) as copy:
+            with closing(store.copy()) as copy:
+                copy.timeline.saved_at_ms = 0  # only the log skips revisions after a restore
+                copy.apply(time_ms, ())
                 copy.timeline.clock_ms = now_ms
                 return await runner.run(job, copy, action.client)
 

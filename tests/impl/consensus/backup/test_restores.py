@@ -108,3 +108,15 @@ def test_one_file_restored_twice_under_one_name_repeats_no_number(run_scenario, 
         assert revisions == sorted(set(revisions))
 
     run_scenario(scenario, 1)
+
+
+def test_a_script_sees_the_true_revision_before_the_first_write(run_scenario, tmp_path) -> None:
+    async def scenario(operator: Operator, *nodes: ServerNode) -> None:
+        restore_on(await save(nodes[0], tmp_path / "saved"), *nodes)
+        await asyncio.sleep(2)
+        start(*nodes)
+        await ready(*nodes)
+        seen = await nodes[0].ask("EVAL", "return redis.call('REVISION')", 0)
+        assert seen == await nodes[0].ask("REVISION")
+
+    run_scenario(scenario)
