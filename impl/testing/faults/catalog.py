@@ -205,6 +205,7 @@ async def clock_drift(nemesis: Nemesis, node: Node, random: Random) -> AsyncIter
     node.speed = random.choice([0.8, 0.98, 1.02, 1.25])
     yield f"the monotonic clock of {node} runs at {node.speed} times the true rate"
     node.speed = 1.0
+    node.drifts += 1
 
 
 @fault("clock")

@@ -15,6 +15,7 @@ class ObservedNode(Protocol):
     process: Member
     machine: Machine
     speed: float
+    drifts: int
 
     @property
     def raft(self) -> Node:

@@ -103,6 +103,8 @@ class Node(ABC):
         self.member = member
         self.clock_offset_ms = 0
         """How far its wall clock is ahead."""
+        self.drifts = 0
+        """How often its clock has returned to the true speed."""
         self.speed = 1.0
         """The rate of its monotonic clock."""
         self.place = disks.root / directory
