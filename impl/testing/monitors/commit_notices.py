@@ -46,5 +46,5 @@ class CommitNoticeMonitor:
             if is_due and self._told.get(follower, index) < index:
                 node.machine.loop.errors.append(
                     f"a commit is not announced: {node} has committed index {index}, and has not "
-                    f"told n{member_of(follower)} within {NOTICE_S} s"
+                    f"notified n{member_of(follower)} within {NOTICE_S} s"
                 )
