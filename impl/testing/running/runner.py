@@ -94,6 +94,7 @@ def run(
         report_multiple_bugs=False,
         deadline=None,
     )
+    recording(machine)  # an unsuitable version of Hypothesis is not the failure of an example
     reached: Counter[str] = Counter()
 
     @cache  # Hypothesis repeats the failing example

@@ -97,7 +97,8 @@ def test_the_examples_of_the_page_on_stateful_tests_pass(number, tmp_path) -> No
     assert done.returncode == 0, done.stdout
 
 
-def test_a_hypothesis_without_a_private_name_is_refused_in_one_line() -> None:
+def test_a_hypothesis_without_a_private_name_is_refused_in_one_line(monkeypatch) -> None:
+    monkeypatch.setenv("CI", "true")  # there, Hypothesis adds a line to the failure of an example
     program = (
         "import hypothesis.stateful, impl.testing.stateful\n"
         "del hypothesis.stateful.RuleBasedStateMachine.setup_state\n"
