@@ -3,6 +3,9 @@
 ``stateful``          a Hypothesis state machine from its commands; start reading here
 ``arguments``         Hypothesis strategies for the arguments of its commands
 ``plain_objects``     the object without a cluster, for speed and as a reference
+``concurrent_use``    the end of an example, in which all members are used at once during faults
+``call_history``      checks those calls against the plain object
+``lock_users``        checks the holders of locks
 ``simulation``        its simulated members, behind methods that block
 ``misuse_detection``  reports non-determinism, and what a snapshot would lose
 """

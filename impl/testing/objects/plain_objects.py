@@ -9,6 +9,7 @@ from typing import Any
 from impl.embedding.classes import result_encoding
 from impl.embedding.classes.commands import NOW_MS
 from impl.embedding.classes.schema import Schema
+from impl.embedding.codec.comparison import difference
 from impl.machine import restore_at_once
 from impl.testing.objects.misuse_detection import StrictMachine
 from impl.testing.simulator.virtual_time_loop import EPOCH_MS
@@ -59,3 +60,25 @@ class PlainObject:
         self._machine.time_ms = self.time_ms
         chunks, self._machine = self._machine.snapshot(), self._create(kind)
         restore_at_once(self._machine, chunks)
+
+
+def outcome_of(call: Callable[[], object]) -> object:
+    """Return the result of a command or its own exception, and raise any other."""
+    try:
+        return call()
+    except Exception as error:
+        if not is_of_command(error):
+            raise
+        return error
+
+
+def is_of_command(error: Exception) -> bool:
+    """Return whether a command has raised an exception, and not the library."""
+    return any(result_encoding.NOTE in note for note in getattr(error, "__notes__", ()))
+
+
+def is_same(outcome: object, expected: object) -> bool:
+    """Return whether two results are equal, or two exceptions have one class."""
+    if type(outcome) is not type(expected):
+        return False
+    return isinstance(outcome, Exception) or difference(outcome, expected) is None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -27,14 +27,21 @@ from hypothesis.stateful import (
 )
 
 from impl.embedding.classes.commands import Command
-from impl.embedding.classes.result_encoding import NOTE
 from impl.embedding.codec.base import Refused
 from impl.embedding.codec.comparison import difference
 from impl.embedding.codec.recursion import with_deep_stack
 from impl.embedding.replicated import Replicated
-from impl.errors import OutcomeUnknown, Unavailable
+from impl.errors import Unavailable
 from impl.testing.objects.arguments import Seen, Strategy, remember, strategy_for
-from impl.testing.objects.plain_objects import PlainObject, schema_of
+from impl.testing.objects.call_history import UserCall
+from impl.testing.objects.concurrent_use import ConcurrentUse
+from impl.testing.objects.plain_objects import (
+    PlainObject,
+    is_of_command,
+    is_same,
+    outcome_of,
+    schema_of,
+)
 from impl.testing.objects.simulation import Simulation
 
 S = TypeVar("S")
@@ -47,8 +54,6 @@ PLAIN_EXAMPLES = 100
 """How many examples run on a plain object for each one on a cluster."""
 LOCK = "of the generated test"
 DAY_S = 86400.0
-IN_FLIGHT_S = 0.003
-"""After so long, the leader usually has a forwarded call, and has not answered it."""
 
 
 @dataclass
@@ -119,7 +124,8 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         self._holder: int | None = None
         """The member that has taken ``LOCK``. Its lease outlasts the example."""
         self._holding: list[asyncio.Task[None]] = []
-        self._last_call: Callable[[Replicated[S]], Awaitable[object]] | None = None
+        self._calls: list[UserCall] = []
+        """The calls that have run on the cluster."""
 
     @cached_property
     def _plain(self) -> PlainObject:
@@ -144,9 +150,9 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         """Stop the cluster; after the last example, fail if a command has never succeeded."""
         coverage, error = self._coverage, sys.exception()
         with self._stack:
-            if error is None and "_cluster" in vars(self):
+            if error is None and "_cluster" in vars(self) and self._is_predictable:
                 self._check_after_restarts()
-                self._check_cut_off_members()
+                self._check_concurrent_use()
         if error is None:
             coverage.examples += 1
         elif not type(error).__module__.startswith("hypothesis"):
@@ -158,7 +164,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
     def _check_after_restarts(self) -> None:
         """Restart each member from a snapshot, and compare its copy with the reference."""
         cluster, holder = self._cluster, self._holder and str(self._holder)
-        for member in MEMBERS if self._is_predictable else ():
+        for member in MEMBERS:
             self._recover()
             cluster.run(member, lambda own: own.compact())
             cluster.crash(member)
@@ -168,33 +174,17 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
             if found != holder:
                 raise AssertionError(f"a lock's holder is {holder}, but n{member} has {found}")
 
-    def _check_cut_off_members(self) -> None:
-        """Check that a member without a quorum answers no read, and is truthful about a call.
-
-        That may leave a call with an unknown outcome, so it comes after all rules.
-        """
+    def _check_concurrent_use(self) -> None:
+        """Repeat the example's calls during faults, and compare each copy with the reference."""
         cluster = self._cluster
-        if not self._is_predictable or self._last_call is None:
-            return
-        cluster.partition(leader := cluster.leader)
-        with suppress(Unavailable):
-            cluster.run(leader, lambda own: own.read(lambda _: None))
-            raise AssertionError(f"n{leader} has answered a read although it is cut off")
-
-        caller = next(member for member in cluster.available if member != cluster.leader)
-        cluster.heal()
-        _outcome_of(partial(cluster.run, caller, self._last_call))  # it opens a session
-        before = self.state
-        task = cluster.spawn(caller, self._last_call)
-        cluster.wait(IN_FLIGHT_S)
-        cluster.partition(caller)
+        use = ConcurrentUse(cluster._cluster, self._plain, self._calls)
         try:
-            _outcome_of(partial(cluster.result, task))
-        except OutcomeUnknown:
-            pass
-        except Unavailable:
-            if difference(self.state, before) is not None:
-                raise AssertionError("a call has run although it raised Unavailable") from None
+            cluster.result(use.run())
+            for member in MEMBERS:
+                self._compare(f"n{member}", cluster._node(member).host._object.state)
+        except AssertionError as error:
+            error.add_note(f"All members were used at once, while: {'; '.join(use.faults)}")
+            raise
 
     def _compare(self, place: str, state: S) -> None:
         if (path := difference(state, self._plain.state)) is not None:
@@ -283,15 +273,14 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         if not self._has_cluster:
             self._plain.time_ms += 1
             return on_plain()
-        outcome = _outcome_of(partial(self._call_in_cluster, method, args, named))
+        outcome = outcome_of(partial(self._call_in_cluster, method, args, named))
         if self._is_predictable:
             self._plain.time_ms = self._cluster._last_call_ms()
-            expected = _outcome_of(on_plain)
+            expected = outcome_of(on_plain)
             self._compare("the cluster", self.state)
-            if type(outcome) is not type(expected) or not (
-                isinstance(outcome, Exception) or difference(outcome, expected) is None
-            ):
+            if not is_same(outcome, expected):
                 raise AssertionError(f"the cluster gave {outcome!r}, a plain object {expected!r}")
+            self._calls.append(UserCall(method, *with_deep_stack(deepcopy, (args, named))))
         if isinstance(outcome, Exception):
             raise outcome
         return outcome
@@ -300,32 +289,17 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         self, method: Callable[..., Any], args: tuple[Any, ...], named: Any
     ) -> Any:
         simulation = self._cluster
-        self._last_call = call = lambda own: own.call(method, *args, **named)
         after_ms = self._crashes_after_ms.pop(0) if self._crashes_after_ms else None
         if after_ms is not None or not simulation.members_with(method):
             self._recover()
         if after_ms is not None:
             leader = simulation.leader
             if followers := [m for m in simulation.members_with(method) if m != leader]:
-                task = simulation.spawn(followers[0], call)
+                task = simulation.spawn(followers[0], lambda own: own.call(method, *args, **named))
                 simulation.wait(after_ms / 1000)
                 simulation.crash(leader)
                 return simulation.result(task)
         return simulation.call(method, *args, **named)
-
-
-def _outcome_of(call: Callable[[], object]) -> object:
-    """Return the result of a command or its own exception, and raise any other."""
-    try:
-        return call()
-    except Exception as error:
-        if not _is_of_command(error):
-            raise
-        return error
-
-
-def _is_of_command(error: Exception) -> bool:
-    return any(NOTE in note for note in getattr(error, "__notes__", ()))
 
 
 Machine = ObjectStateMachine[Any]
@@ -450,7 +424,7 @@ def _caller_of(method: Callable[..., Any], command: Command, raises: Raises) -> 
         try:
             result = self.call(method, *args[:positional], **named)
         except Exception as error:
-            if _is_of_command(error):
+            if is_of_command(error):
                 is_expected = isinstance(error, raises)
             else:  # a call that uses something new is refused while the versions are mixed
                 is_expected = isinstance(error, Unavailable) and 0 < self._upgraded < len(MEMBERS)

@@ -1,0 +1,125 @@
+"""The end of an example: all members call, read and take locks at once, while faults occur.
+
+The rules make one call at a time, so that a user's invariants can follow them. Here the calls of
+the example are repeated concurrently, and only the promises of the library are checked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from random import Random
+from typing import Any
+
+from impl.embedding.replicated import Replicated
+from impl.errors import ClientError
+from impl.testing.checks.recovery import RECOVERY_S, agree
+from impl.testing.faults.catalog import Nemesis
+from impl.testing.objects.call_history import CallHistory, UserCall
+from impl.testing.objects.lock_users import LockUsers
+from impl.testing.objects.plain_objects import PlainObject
+from impl.testing.objects.simulation import ObjectNode
+from impl.testing.simulator.background import Background, until
+from impl.testing.simulator.clusters import Cluster
+
+Use = Callable[[Replicated[Any]], Awaitable[object]]
+
+FAULTS = (
+    *("partition", "partition", "partition", "isolate", "reset_links", "pause", "hung_disk"),
+    *("crash", "power_loss", "blackout", "restart", "restart", "lost_disk"),
+)
+FAULTS_PER_EXAMPLE = 3
+REQUEST_TIMEOUT_S = 3.2
+"""The shortest that gives a call two attempts."""
+DURATIONS_S = 0.05, 1, 1.5, 4
+"""The longest fault outlasts a call."""
+ONSET_S = 0.01
+"""Within this time a fault begins, and each member makes some calls."""
+
+
+class ConcurrentUse:
+    """Uses a cluster whose object equals ``plain``, and leaves them equal."""
+
+    def __init__(
+        self, cluster: Cluster[ObjectNode[Any]], plain: PlainObject, calls: Sequence[UserCall]
+    ) -> None:
+        self._cluster, self._calls = cluster, calls
+        self._random = Random(cluster.loop.random.random())
+        self._background = Background(cluster.loop)
+        self._history = CallHistory(cluster, plain)
+        self._locks = LockUsers(self._random)
+        self._cut_off: tuple[ObjectNode[Any], float] | None = None
+        """The member that can reach no other, and since when."""
+        self._is_busy = True
+        self.faults: list[str] = []
+        """What has happened so far."""
+
+    async def run(self) -> None:
+        """Raise ``AssertionError`` if the library breaks a promise."""
+        cluster = self._cluster
+        for node in cluster.nodes:
+            node.kill()
+            node.flags["request_timeout"] = f"{REQUEST_TIMEOUT_S}s"
+        await cluster.start()
+        for node in cluster.nodes:
+            self._background.start(self._repeat(node, partial(self._read, node), 0.3))
+            for name in self._locks.names:
+                self._background.start(self._repeat(node, partial(self._locks.use, name), 0.05))
+        for _ in range(FAULTS_PER_EXAMPLE):
+            await asyncio.sleep(self._random.uniform(0.1, 0.7))
+            await self._fail(self._random.choice(FAULTS))
+        self._is_busy = False
+        self._locks.hurry()
+        try:
+            await asyncio.wait_for(self._background.finish(), RECOVERY_S)
+        except TimeoutError:
+            raise AssertionError("a call, a read or a wait for a lock never ends") from None
+        await agree(cluster.loop, cluster.nodes)
+        self._history.check()
+
+    async def _fail(self, fault: str) -> None:
+        cluster, random, nemesis = self._cluster, self._random, Nemesis(self._cluster)
+        await until(cluster.loop, lambda: all(node.task for node in cluster.nodes), RECOVERY_S)
+        victim = random.choice([*cluster.nodes, cluster.by_role()[0]])
+        for node in 3 * cluster.nodes:
+            self._call_within(ONSET_S, node)
+        await asyncio.sleep(random.uniform(0, ONSET_S))
+        async with nemesis.inject(fault, victim, random) as description:
+            self.faults.append(description)
+            self._cut_off = (victim, cluster.loop.now) if fault == "partition" else None
+            lasts_s = random.choice(DURATIONS_S)
+            for node in cluster.nodes:
+                self._call_within(lasts_s, node)
+            await asyncio.sleep(lasts_s)
+            self._cut_off = None
+
+    def _call_within(self, seconds: float, node: ObjectNode[Any]) -> None:
+        async def call() -> None:
+            await asyncio.sleep(self._random.choice([0, self._random.uniform(0, seconds)]))
+            await _in(node, partial(self._history.call, self._random.choice(self._calls)))
+
+        if self._calls:
+            self._background.start(call())
+
+    async def _repeat(self, node: ObjectNode[Any], use: Use, pause_s: float) -> None:
+        while self._is_busy:
+            await _in(node, use)
+            await asyncio.sleep(self._random.uniform(0, 2 * pause_s))
+
+    async def _read(self, node: ObjectNode[Any], own: Replicated[Any]) -> None:
+        cut_off, latest = self._cut_off, self._history.last_index
+        read = self._random.choice([own.read, partial(own.until, timeout_s=REQUEST_TIMEOUT_S)])
+        with suppress(TimeoutError):
+            (index,) = await read(lambda _: (own.node.applied_index,))
+            assert index >= latest, f"a read is stale: {node} has {index} of {latest} entries"
+            is_alone = cut_off and cut_off == self._cut_off and cut_off[0] is node
+            assert not is_alone, f"{node} has answered a read although it is cut off"
+
+
+async def _in(node: ObjectNode[Any], use: Use) -> None:
+    """Run a use in a member's process, unless that is down. It may fail, or crash meanwhile."""
+    if node.task is not None and (own := node.host)._loop is not None:
+        with suppress(ClientError):
+            await node.call(partial(use, own))
