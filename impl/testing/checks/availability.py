@@ -6,8 +6,7 @@ import asyncio
 from math import inf
 from random import Random
 
-from impl.testing.checks import promptness
-from impl.testing.checks.cluster_time import CLOCK_FAULTS
+from impl.testing.checks import promptness, recovery
 from impl.testing.checks.promptness import READ, WRITE
 from impl.testing.example.situations import Situation
 from impl.testing.example.system_under_test import System
@@ -18,6 +17,7 @@ FAULTS = [
     *("pause", "isolate", "slow_link", "hung_disk", "full_disk"),
 ]
 LEADER_FAULTS = ["crash", "restart", "pause", "isolate", "hung_disk", "hung_disk"]
+QUORUM_FAULTS = ["crash", "hung_disk", "hung_disk"]
 FAILOVER_S = 6.0
 """Long enough to recognize a hung disk, and for several split votes."""
 COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
@@ -25,8 +25,20 @@ COMMANDS = WRITE, WRITE, WRITE, READ, WRITE, READ
 
 
 def can_check(system: System) -> bool:
-    """Return whether any one follower can be spared, for commits and for the cluster clock."""
-    return len(system.voters()) >= 3 and not system.injector.disturbances & CLOCK_FAULTS
+    """Return whether any one voter can be spared."""
+    return len(system.voters()) >= 3
+
+
+async def check(system: System, random: Random) -> None:
+    """Let a follower of a healed cluster fail, and then the leader or the quorum that it needs."""
+    await recovery.check_quiet(system.loop, system.voters())
+    await fail_one_follower(system, random.choice(FAULTS), 0.1, system.seed)
+    await recovery.agree(system.loop, system.voters())
+    await recovery.check_quiet(system.loop, system.voters())
+    if len(system.voters()) >= 4 and random.random() < 0.6:
+        await _fail_quorum(system, random.choice(QUORUM_FAULTS), random)
+    else:
+        await fail_leader(system, random.choice(LEADER_FAULTS), system.seed)
 
 
 async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:
@@ -72,13 +84,37 @@ async def fail_leader(system: System, fault: str, variant: int) -> None:
     system.injector.record(fault, leader)
     async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
         system.note(description)
-        deadline = system.loop.now + FAILOVER_S
-        while not any(node.leads for node in others):
-            assert system.loop.now < deadline, f"a faulty leader is not replaced: {description}"
-            await system.traffic.request(others[0], system.traffic.writing(b"failover"))
-            await asyncio.sleep(0.2)
+        await _await_successor(system, others, description)
         await promptness.check_prompt(system.loop, others)
     system.note(f"ends: {description}")
+
+
+async def _fail_quorum(system: System, fault: str, random: Random) -> None:
+    """Leave the leader links to a bare majority, in which a node fails. Another has a quorum."""
+    await promptness.check_prompt(system.loop, system.voters())
+    leader, nemesis = system.node("leader"), system.injector.nemesis
+    followers = [node for node in system.voters() if node is not leader]
+    victim, *others = random.sample(followers, len(followers))
+    unreachable = others[len(system.voters()) // 2 - 1 :]
+    system.note(f"{leader} cannot reach {', '.join(map(str, unreachable))}")
+    system.injector.record(fault, victim)
+    ways = [(str(leader), str(node)) for node in unreachable]
+    with nemesis.partition({*ways, *(way[::-1] for way in ways)}):
+        async with nemesis.inject(fault, victim, random) as description:
+            system.note(description)
+            successor = await _await_successor(system, others, description)
+            await system.traffic.insist(successor, system.traffic.writing(b"failover"))
+    system.note(f"ends: {description}")
+
+
+async def _await_successor(system: System, nodes: list[ServerNode], fault: str) -> ServerNode:
+    """Write, since an idle leader does not notice a hung disk, until one of these nodes leads."""
+    deadline, traffic = system.loop.now + FAILOVER_S, system.traffic
+    while not (leaders := [node for node in nodes if node.leads]):
+        assert system.loop.now < deadline, f"a leader that cannot commit is not replaced: {fault}"
+        traffic.background.start(traffic.request(nodes[0], traffic.writing(b"failover")))
+        await asyncio.sleep(0.2)
+    return leaders[0]
 
 
 async def _use(system: System, nodes: list[ServerNode]) -> str:

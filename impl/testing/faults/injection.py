@@ -95,8 +95,9 @@ class Injector:
         async with self._active(name, leader, details):
             await until(loop, lambda: self._leaders() not in ([], [leader]), ELECTION_S)
             await asyncio.sleep(details.choice(REACTION_S))
-            for successor in self._leaders() if details.random() < 0.35 else ():
+            for successor in self._leaders() if details.random() < 0.5 else ():
                 if successor is not leader:
+                    await self._traffic.burst(successor, details.choice([0, 4, 12]))
                     with suppress(TimeoutError):
                         await asyncio.wait_for(successor.ask("RAFT", "COMPACT"), ELECTION_S / 2)
 

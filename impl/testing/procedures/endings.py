@@ -19,9 +19,8 @@ from impl.testing.workloads.cache import cut_off_s
 from impl.testing.workloads.traffic import SILENCE_S
 
 ENDINGS = (
-    *3 * ("leader fails", "follower fails"),
-    *3 * ("copy of a single node",),
-    *2 * ("disk lost without a quorum", "long partition"),
+    *3 * ("copy of a single node", "disk lost without a quorum"),
+    *2 * ("long partition",),
     *("fault is reported", "file is lost", "wrong commands"),
     *5 * (None,),
 )
@@ -39,23 +38,23 @@ async def run_one(system: System) -> None:
     if "caches" in system.setup.clients and len(system.voters()) >= 3:
         await members.compact(system, system.operator.by_role()[1])
         await asyncio.sleep(SILENCE_S)
-    ending = random.choice(ENDINGS)
-    if ending and availability.can_check(system) and not system.operator.joining:
+    if not availability.can_check(system):
+        return
+    if ending := random.choice(ENDINGS):
         system.note(f"the last scenario: {ending}")
         await recovery.check_quiet(system.loop, system.voters())
+        if system.operator.joining:
+            await members.grow(system, as_learner=False)
         await _run(system, ending, random)
         await system.heal()
+    await availability.check(system, random)
+    await system.heal()
 
 
 async def _run(system: System, ending: str, random: Random) -> None:
     selector = random.randint(1, 5)
-    node, seed = system.node(selector), system.seed
+    node = system.node(selector)
     match ending:
-        case "leader fails":
-            await availability.fail_leader(system, random.choice(availability.LEADER_FAULTS), seed)
-        case "follower fails":
-            fault = random.choice(availability.FAULTS)
-            await availability.fail_one_follower(system, fault, 0.3, seed)
         case "disk lost without a quorum":
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
