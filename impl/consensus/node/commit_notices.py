@@ -56,9 +56,8 @@ class CommitNotices:
 
     def _on_timeout(self) -> None:
         self._timer = None
-        if self.pacer.is_collecting:
-            return  # an entry is about to follow
-        if wait_s := self.pacer.expecting_s:  # applying and replying have used up the wait
+        # An entry may be about to follow, or applying and replying may have used up the wait.
+        if wait_s := self.pacer.service_s if self.pacer.is_collecting else self.pacer.expecting_s:
             self._timer = self.clock.call_later(wait_s, self._on_timeout)
         else:
             self._announce()

@@ -359,3 +359,21 @@ def test_a_script_must_fit_the_quota_of_the_node_that_received_it(run_apart):
         assert await leader.ask(*grow) == b"OK"
 
     run_apart(scenario)
+
+
+@pytest.mark.usefixtures("worker_takes_time")
+def test_followers_hear_of_a_commit_while_the_next_entry_waits_for_a_slow_script(run_scenario):
+    async def scenario(_operator, leader, *followers):
+        for delay_ms in range(12):
+            writing = asyncio.create_task(send(leader, [("SET", "k", 1)], times=2))
+            others = asyncio.create_task(send(leader, [("SET", "j", 1)], times=1))
+            await asyncio.sleep(delay_ms / 1000)
+            script = "return redis.call('INCR', 'n')"
+            slow = asyncio.create_task(leader.ask("EVAL", script, 0, "0.3"))
+            await asyncio.sleep(0.03)
+            committed = leader.raft.server.commit_index
+            await asyncio.sleep(0.03)
+            assert [node.raft.server.commit_index >= committed for node in followers] == [True] * 2
+            await asyncio.gather(writing, others, slow)
+
+    run_scenario(scenario, heartbeat="140ms")
