@@ -59,7 +59,7 @@ class CallHistory:
         self._operations: list[_Operation] = []
         """Those that have not been refused."""
         self._runs: list[_Run] = []
-        self.last_index = max(node.raft.applied_index for node in cluster.nodes)
+        self.last_index: int = max(node.raft.applied_index for node in cluster.nodes)
         """The log index of the last run."""
         self._recorder: ObjectMachine | None = None
         """The machine that was the first to apply that entry."""

@@ -13,6 +13,7 @@ from functools import partial
 from random import Random
 from typing import Any
 
+from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.replicated import Replicated
 from impl.errors import ClientError
 from impl.testing.checks.recovery import RECOVERY_S, agree
@@ -35,6 +36,7 @@ REQUEST_TIMEOUT_S = 3.2
 """The shortest that gives a call two attempts."""
 DURATIONS_S = 0.05, 1, 1.5, 4
 """The longest fault outlasts a call."""
+CANCELS_S = *5 * [None], 0.002
 ONSET_S = 0.01
 """Within this time a fault begins, and each member makes some calls."""
 
@@ -70,8 +72,7 @@ class ConcurrentUse:
         for _ in range(FAULTS_PER_EXAMPLE):
             await asyncio.sleep(self._random.uniform(0.1, 0.7))
             await self._fail(self._random.choice(FAULTS))
-        self._is_busy = False
-        self._locks.hurry()
+        self._is_busy, self._locks.is_over = False, True
         try:
             await asyncio.wait_for(self._background.finish(), RECOVERY_S)
         except TimeoutError:
@@ -98,10 +99,15 @@ class ConcurrentUse:
     def _call_within(self, seconds: float, node: ObjectNode[Any]) -> None:
         async def call() -> None:
             await asyncio.sleep(self._random.choice([0, self._random.uniform(0, seconds)]))
-            await _in(node, partial(self._history.call, self._random.choice(self._calls)))
+            await _in(node, self._call)
 
         if self._calls:
             self._background.start(call())
+
+    async def _call(self, own: Replicated[Any]) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self._random.choice(CANCELS_S)):
+                await self._history.call(self._random.choice(self._calls), own)
 
     async def _repeat(self, node: ObjectNode[Any], use: Use, pause_s: float) -> None:
         while self._is_busy:
@@ -110,12 +116,30 @@ class ConcurrentUse:
 
     async def _read(self, node: ObjectNode[Any], own: Replicated[Any]) -> None:
         cut_off, latest = self._cut_off, self._history.last_index
-        read = self._random.choice([own.read, partial(own.until, timeout_s=REQUEST_TIMEOUT_S)])
         with suppress(TimeoutError):
-            (index,) = await read(lambda _: (own.node.applied_index,))
+            index = await self._random.choice(READS)(own)
             assert index >= latest, f"a read is stale: {node} has {index} of {latest} entries"
             is_alone = cut_off and cut_off == self._cut_off and cut_off[0] is node
             assert not is_alone, f"{node} has answered a read although it is cut off"
+
+
+async def _with_read(own: Replicated[Any]) -> int:
+    return await own.read(lambda _: own.node.applied_index)
+
+
+async def _with_until(own: Replicated[Any]) -> int:
+    return await own.until(lambda _: own.node.applied_index, max(DURATIONS_S))
+
+
+async def _with_backup(own: Replicated[Any]) -> int:
+    file = own._settings.data_dir.with_name("backup")
+    file.unlink(missing_ok=True)
+    await own.backup(file)
+    return verify(file).about.index
+
+
+READS = *3 * (_with_read, _with_until), _with_backup
+"""The ways to see all earlier calls. Each returns the last log index that it has seen."""
 
 
 async def _in(node: ObjectNode[Any], use: Use) -> None:

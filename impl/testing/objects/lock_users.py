@@ -11,7 +11,7 @@ from impl.locks import Lease, Locks
 from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
 
 LIMITS = {"lock of the tests": 1, "semaphore of the tests": 2}
-TTL_S = 1.0
+TTL_S, POLL_S = 1.0, 0.05
 HOLDS_S = 0.05, 0.05, 0.4, 3
 """The longest needs renewals, and outlasts a lease that is not renewed."""
 
@@ -37,28 +37,34 @@ class LockUsers:
     def __init__(self, random: Random) -> None:
         self._random = random
         self._holders: list[_Holder] = []
-        self._is_over = asyncio.Event()
+        self.is_over = False
+        """Whether the present and all later holders leave at once."""
 
     async def use(self, name: str, locks: Locks) -> None:
         """Wait for a lock, perhaps not for long, and hold it for a while."""
         timeout_s, machine = self._random.choice([None, None, 0.3]), CURRENT_MACHINE.get()
         assert machine is not None, "it runs in a member's process"
+        block = locks.semaphore(name, LIMITS[name], ttl_s=TTL_S, timeout_s=timeout_s)
         with suppress(TimeoutError):
-            async with locks.semaphore(
-                name, LIMITS[name], ttl_s=TTL_S, timeout_s=timeout_s
-            ) as lease:
+            async with block as lease:
                 self._check_entry(lease)
                 self._holders.append(holder := _Holder(lease, machine))
-                try:
-                    await asyncio.wait_for(self._is_over.wait(), self._random.choice(HOLDS_S))
-                except TimeoutError:
-                    pass
-                finally:
-                    holder.has_left = True
+                await self._hold(holder, locks)
 
-    def hurry(self) -> None:
-        """Let the present and all later holders leave at once."""
-        self._is_over.set()
+    async def _hold(self, holder: _Holder, locks: Locks) -> None:
+        """Stay in the block, which may be cancelled only once the lease has run out."""
+        loop, lease = holder.machine.loop, holder.lease
+        leaves_at, relies_until = loop.now + self._random.choice(HOLDS_S), 0.0
+        try:
+            while loop.now < leaves_at and not self.is_over:
+                relies_until = loop.now + lease.remaining_s
+                await asyncio.sleep(POLL_S)
+        except asyncio.CancelledError:
+            is_early = relies_until - loop.now > POLL_S and not locks._is_giving_up
+            assert not is_early, f"the {lease.name} is taken from {holder.machine.name} early"
+            raise
+        finally:
+            holder.has_left = True
 
     def _check_entry(self, lease: Lease) -> None:
         earlier = [holder for holder in self._holders if holder.lease.name == lease.name]
