@@ -22,7 +22,6 @@ from impl.testing.procedures import backups, endings, members, mistakes, repairs
 from impl.testing.running.runner import StateMachine
 from impl.testing.workloads.generator import LARGE_BYTES
 from impl.testing.workloads.requests import Request
-from impl.testing.workloads.sessions import through_library
 
 Rule = Callable[..., None]
 
@@ -53,7 +52,7 @@ class ReleasedRules(StateMachine):
     def write_exactly_once(self, key: str, wait: float) -> None:
         """Append with ``impl.client``, which retries at any node within a session."""
         system, request = self.system, self.system.traffic.writing(key.encode(), b"APPEND")
-        system.spawn(through_library(system.operator.ports, system.history, request), wait)
+        system.spawn(system.traffic.library.request(request), wait)
 
     @released
     def read(self, node: NodeSelector, key: str, wait: float) -> None:

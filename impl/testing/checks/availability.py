@@ -31,14 +31,20 @@ def can_check(system: System) -> bool:
 
 async def check(system: System, random: Random) -> None:
     """Let a follower of a healed cluster fail, and then the leader or the quorum that it needs."""
-    await recovery.check_quiet(system.loop, system.voters())
+    await _settle(system)
     await fail_one_follower(system, random.choice(FAULTS), 0.1, system.seed)
-    await recovery.agree(system.loop, system.voters())
-    await recovery.check_quiet(system.loop, system.voters())
+    await _settle(system)
     if len(system.voters()) >= 4 and random.random() < 0.6:
         await _fail_quorum(system, random.choice(QUORUM_FAULTS), random)
     else:
         await fail_leader(system, random.choice(LEADER_FAULTS), system.seed)
+    await _settle(system)
+
+
+async def _settle(system: System) -> None:
+    await system.traffic.finish()
+    await recovery.agree(system.loop, system.voters())
+    await recovery.check_quiet(system.loop, system.voters())
 
 
 async def fail_one_follower(system: System, fault: str, lasts_s: float, variant: int) -> None:

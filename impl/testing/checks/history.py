@@ -18,6 +18,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Set
 from dataclasses import replace
 from functools import cache
+from math import ceil
 from typing import NamedTuple
 
 from impl.store.data.revisions import Event, Position
@@ -59,8 +60,10 @@ class History:
         situations: Situations,
         now: Callable[[], float],
         began_ms: float,
+        slowest_clock_ms: Callable[[], int],
     ) -> None:
         """``now`` returns the seconds since the Unix time ``began_ms``."""
+        self._slowest_clock_ms = slowest_clock_ms
         self.situations, self.now, self._began_ms = situations, now, began_ms
         self.operations: list[Operation] = []
         self.sessions: set[int] = set()
@@ -94,6 +97,7 @@ class History:
     def begin(self, request: Request, where: str) -> Operation:
         """Record that a request is sent now."""
         operation = Operation(request, where, len(self._versions) - 1, self.now())
+        operation.clock_ms = self._slowest_clock_ms()
         self.operations.append(operation)
         self._open[operation] = None
         for key in request.keys:
@@ -105,6 +109,9 @@ class History:
         operation.reply, operation.status = reply, status_of(reply)
         if operation.status is Status.ANSWERED:
             operation.last, operation.answered_s = len(self._versions) - 1, self.now()
+            took_ms = ceil(1000 * (operation.answered_s - operation.sent_s))
+            # Meanwhile a clock may have been set back, or a node with a slower one has started.
+            operation.clock_ms = min(operation.clock_ms, self._slowest_clock_ms() - took_ms) - 1
             for situation in _situations_of(operation):
                 self.situations.reach(situation)
         elif operation.status is Status.REFUSED or not operation.request.writes:
@@ -232,9 +239,9 @@ class History:
 
     def _earliest_ms(self, operation: Operation) -> int:
         """Return a lower bound on the cluster's time when a request was sent."""
-        if self.time_may_lag:
-            return 0
-        return int(self._began_ms + 1000 * operation.sent_s) - self.tolerance_ms
+        by_nodes = operation.clock_ms if operation.status is Status.ANSWERED else 0
+        by_true_time = int(self._began_ms + 1000 * operation.sent_s) - self.tolerance_ms
+        return by_nodes if self.time_may_lag else max(by_nodes, by_true_time)
 
     def _verdicts_of_watches(self, operation: Operation, version: Version) -> tuple[bool, bool]:
         """Return whether a transaction may run on this version, and whether it may abort."""

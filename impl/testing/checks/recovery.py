@@ -73,8 +73,12 @@ async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
             if node.machine.jobs_due_at > loop.now + LATENCY_S[1] or node.raft.snapshot_failure:
                 return f"{node} waits for its disk"
         machines = {node.machine for node in nodes}
-        ends = [end for end in loop.connections if {end.machine, end.other.machine} <= machines]
-        return "a connection hangs" if any(end.is_held_up for end in ends) else ""
+        ends = [end for end in loop.connections if end.machine in machines and end.other.machine]
+        hangs = any(
+            end.is_held_up if end.other.machine in machines else end.hangs or end.other.hangs
+            for end in ends
+        )
+        return "a connection hangs" if hangs else ""
 
     if unrest():
         assert await until(loop, lambda: not unrest(), RECOVERY_S), f"a fault lasts: {unrest()}"

@@ -13,6 +13,7 @@ from impl.consensus.member import open_directory
 from impl.consensus.membership.invitation import show_cluster
 from impl.store.config.sources import configure
 from impl.testing.checks.recovery import RECOVERY_S, agree
+from impl.testing.faults.points import Place
 from impl.testing.monitors.versions import EarlierVersions
 from impl.testing.simulator.background import until
 from impl.testing.simulator.clusters import Operator
@@ -48,6 +49,10 @@ class Deployment:
     """Whether some writes to a connection arrive in several parts."""
     flaky_links: bool = False
     """Whether links also fail just after a message, during any fault or procedure."""
+    stalling_jobs: bool = False
+    """Whether a script, or a job of a thread such as a write, also stalls now and then."""
+    unsteady_clock: bool = False
+    """Whether the wall clock of the first node also jumps during the faults of others."""
     script_s: float = 0
     """How long a script takes. Meanwhile the leader's log, role and queue may change."""
 
@@ -67,7 +72,14 @@ class Deployment:
             splits_writes=random.random() < 0.5,
             flaky_links=random.random() < 0.4,
             script_s=random.choice([0, 0.001, 0.004, 0.03]),
+            stalling_jobs=random.random() < 0.5,
+            unsteady_clock=random.random() < 0.25,
         )
+
+    def hiccups(self) -> set[Place]:
+        """Return the places at which short faults occur by themselves."""
+        chosen = {Place.MESSAGE: self.flaky_links, Place.JOB: self.stalling_jobs}
+        return {place for place in chosen if chosen[place]}
 
     def choices(self) -> dict[str, Any]:
         """Return the fields that differ from their defaults."""

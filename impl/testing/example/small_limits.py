@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from random import Random
 from typing import Any
+from unittest.mock import patch
 
 from impl.store.server.limits import ServerLimits
 
@@ -42,14 +44,29 @@ SOMETIMES: dict[str, list[float]] = {
     "peers.connections": [16],
     "peers.idle_s": [5],
     "clients.waiting_commands": [2],
+    "clients.waiting_bytes": [200],
     "clients.commands_at_once": [1, 3],
     "store.quota": [2000],
     "store.history_bytes": [500, 5000],
     "store.chunk_bytes": [1, 200],
     "store.sessions": [1, 1, 3],
     "store.expired_per_batch": [1],
+    "impl.consensus.node.requests.preparation.MAX_UNAPPLIED_ENTRIES": [1],
+    "impl.consensus.node.requests.writes.LARGE_BATCH": [500],
+    "impl.store.redis.execution.batching.LARGE": [300],
+    "impl.store.redis.execution.fair_scheduling.MAX_IN_FLIGHT": [1000],
+    "impl.store.redis.execution.pipeline.LARGE": [300],
+    "impl.store.redis.network.connection.WRITE_SLICE_BYTES": [20],
+    "impl.store.redis.scripts.entry_preparation.BUDGET_S": [0.002],
+    "impl.store.redis.watching.tracking_table.MAX_KEYS": [2],
+    "impl.testing.simulator.network.WINDOW": [100],  # so that writers have to pause
 }
-"""Each of these keeps its usual value in half of the examples, since one limit can hide another."""
+"""Each of these keeps its usual value in half of the examples, since one limit can hide another.
+
+A path that begins with ``impl`` is that of a constant.
+"""
+SHARDS = {f"impl.store.data.{module}.SHARDS": 2 for module in ("cow_map", "database", "store")}
+"""The few keys must share shards, as many keys do."""
 
 
 def draw(random: Random) -> dict[str, float]:
@@ -62,8 +79,19 @@ def server_limits(drawn: Mapping[str, float]) -> ServerLimits:
     """Return the limits with these values."""
     limits = ServerLimits()
     for path, value in ({path: values[0] for path, values in ALWAYS.items()} | {**drawn}).items():
-        limits = _with_value(limits, path, value)
+        if not path.startswith("impl."):
+            limits = _with_value(limits, path, value)
     return limits
+
+
+@contextmanager
+def constants(drawn: Mapping[str, float]) -> Iterator[None]:
+    """Give the constants among the limits their values, during the block."""
+    with ExitStack() as stack:
+        for path, value in {**SHARDS, **drawn}.items():
+            if path.startswith("impl."):
+                stack.enter_context(patch(path, value))
+        yield
 
 
 def _with_value(limits: Any, path: str, value: float) -> Any:

@@ -12,6 +12,7 @@ from impl.testing.checks import promptness, recovery
 from impl.testing.checks.cluster_time import ClusterTime
 from impl.testing.checks.history import History
 from impl.testing.checks.properties import Monitor
+from impl.testing.example import small_limits
 from impl.testing.example.deployment import Installer
 from impl.testing.example.setup import Setup
 from impl.testing.example.situations import Situations
@@ -62,8 +63,9 @@ class System:
 
     def __init__(self, size: int, seed: int, setup: Setup | None = None) -> None:
         self._stack = ExitStack()
-        self._simulation = self._stack.enter_context(simulate(seed))
         self.seed, self.setup = seed, setup or Setup.draw(seed)
+        self._stack.enter_context(small_limits.constants(self.setup.limits))
+        self._simulation = self._stack.enter_context(simulate(seed))
         self._random = Random(seed)
         self.loop = loop = self._simulation.loop
         self.timeline = Timeline(loop)
@@ -78,13 +80,14 @@ class System:
 
         self.committed_log = log = CommittedLog(operator, self.limits.store)
         quota, now = self.limits.store.quota, self.timeline.now
-        self.history = History(log, quota, situations, now, loop.true_ms())
+        self.history = History(log, quota, situations, now, loop.true_ms(), self._slowest_clock_ms)
         self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), Random(seed))
         self._background = Background(loop)
         self.injector = Injector(
             operator, self._background, self.traffic, situations, self.timeline
         )
-        self.injector.has_flaky_links = deployment.flaky_links
+        self.injector.hiccups = deployment.hiccups()
+        self.injector.has_unsteady_clock = deployment.unsteady_clock
         self.time = ClusterTime(loop, log, self.history, self.injector)
 
         # The action properties take a sixth of the time, and are about the proved rules.
@@ -107,6 +110,10 @@ class System:
         disk = DiskModel(self._simulation, node, self.situations)
         self._monitors[node] = disk, ReadMonitor(self.loop, node), CommitNoticeMonitor(node)
         self._disk_use[node] = DiskUse(node, self.limits.wal_bytes)
+
+    def _slowest_clock_ms(self) -> int:
+        clocks = [node.raft.time for node in self.operator.nodes if node.task]
+        return min((clock.now_ms() for clock in clocks if clock.is_known), default=0)
 
     def _on_point(self, point: Point) -> None:
         """Try a recovery at many more file operations than the faults can fall on."""
@@ -263,7 +270,7 @@ class System:
         await self.heal()
         if self.setup.deployment.wire_version is None and not self.injector.wrong_clocks:
             await self.time.check_corrected(self.node("leader"))
-        self.injector.has_flaky_links = False
+        self.injector.hiccups = set()
         for scenario in scenarios:
             await scenario(self)
         await self.traffic.disconnect()

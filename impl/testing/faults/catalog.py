@@ -20,7 +20,7 @@ from impl.testing.simulator.names import Answer
 from impl.testing.simulator.network import Direction, NetworkLoop
 from impl.testing.simulator.nodes import Node, ServerNode
 
-CLOCK_OFFSETS_MS = 200, -200, -3_600_000, 3_600_000
+CLOCK_OFFSETS_MS = 200, -200, -3_600_000, 3_600_000, 3_600_000, 3000
 BAD_RETURN_S = 4.0
 
 

@@ -24,6 +24,8 @@ ELECTION_S = 1.0
 """How long to wait for a leader, which other faults may prevent."""
 REACTION_S = 0, 0.003, 0.006
 """The delays after a step: before the write that it causes, during it, and just after it."""
+STALLS_S = 0.15, 0.5, 1.2
+"""They outlast a heartbeat, an election timeout and a request."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -58,8 +60,9 @@ class Injector:
         """Whether no fault was injected since the start, or since the cluster last recovered."""
         self.is_suspended = False
         """Whether faults are skipped, because no cluster is expected to survive them now."""
-        self.has_flaky_links = False
-        """Whether links are disturbed at messages now."""
+        self.hiccups: set[Place] = set()
+        """Where short faults now occur by themselves: links fail at messages, and jobs stall."""
+        self.has_unsteady_clock = False
         self.active: list[tuple[str, Node]] = []
         self.disturbances: set[str] = set()
         """The kinds of fault and procedure that there have been."""
@@ -114,14 +117,18 @@ class Injector:
 
     def _on_point(self, point: Point) -> None:
         node = point.node
-        is_flaky = self.has_flaky_links and self._traffic.is_busy and not self.is_suspended
-        if is_flaky and point.place is Place.MESSAGE and point.is_chosen(self._random):
-            self._disturb_links(point)
+        is_flaky = point.place in self.hiccups and self._traffic.is_busy and not self.is_suspended
+        if is_flaky and point.is_chosen(self._random):
+            (self._stall if point.place is Place.JOB else self._disturb_links)(point)
         for waiting in self._waiting:
             if waiting.accepts(point) and self._can_inject(waiting.name, node):
                 self._waiting.remove(waiting)
                 self._strike(point, waiting)
                 return
+
+    def _stall(self, point: Point) -> None:
+        point.node.disk.stall_s = stall_s = self._random.choice(STALLS_S)
+        self._timeline.note(f"{point.node} stalls for {stall_s} s in {point.what}")
 
     def _disturb_links(self, point: Point) -> None:
         """Lose the next messages of a node: with a reset that tells it so, or in silence."""
@@ -173,8 +180,14 @@ class Injector:
             return
         if isinstance(node, ServerNode):
             self._background.start(self._traffic.burst(node, details.choice([0, 3, 8])))
+        if self.has_unsteady_clock and FAULTS[name].part != "clock":
+            self._background.start(self._jump_clock(self._cluster.nodes[0], details))
         async with self._active(name, node, details):
             await self._background.sleep(lasts_s)
+
+    async def _jump_clock(self, node: Node, details: Random) -> None:
+        await self._background.sleep(details.uniform(0, ELECTION_S / 2))
+        await self._keep_active("clock_jump", node, ELECTION_S, Random(details.random()))
 
     @asynccontextmanager
     async def _active(self, name: str, node: Node, details: Random) -> AsyncIterator[None]:
@@ -199,11 +212,11 @@ class Injector:
     @asynccontextmanager
     async def no_new_faults(self) -> AsyncIterator[None]:
         """Let no fault fall at a point during the block."""
-        before = self._waiting, self.has_flaky_links
-        self._waiting, self.has_flaky_links = [], False
+        before = self._waiting, self.hiccups
+        self._waiting, self.hiccups = [], set()
         await asyncio.sleep(ONSET_S)  # for those that have fallen already
         yield
-        self._waiting, self.has_flaky_links = before
+        self._waiting, self.hiccups = before
 
     async def end_all(self) -> None:
         """End all faults. Those that wait for a point get a last chance as the others end."""

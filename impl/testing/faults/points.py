@@ -29,9 +29,10 @@ class Place(StrEnum):
     FILE = "file operation"
     MESSAGE = "message"
     STEP = "step"
+    JOB = "job"
 
 
-FIRST_CHANCE = {Place.FILE: 0.15, Place.MESSAGE: 0.4, Place.STEP: 0.5}
+FIRST_CHANCE = {Place.FILE: 0.15, Place.MESSAGE: 0.4, Place.STEP: 0.5, Place.JOB: 0.25}
 """The chance of the first point of a kind. File operations have the most kinds."""
 NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
 """The parts in which the names of two files of one kind differ."""
@@ -39,7 +40,7 @@ NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """A node is about to do a file operation, has sent or got a message, or has taken a step."""
+    """A node is about to do a job or file operation, has sent or got a message, or took a step."""
 
     place: Place
     node: Node
@@ -64,6 +65,7 @@ class Points:
 
     def _watch(self, node: Node) -> None:
         node.disk.before_operation = partial(self._before_operation, node)
+        node.disk.before_job = partial(self._reach, Place.JOB, node)
         node.on_start.append(self._watch_messages)
 
     def _watch_messages(self, node: Node) -> None:

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 from random import Random
 
-from impl.testing.checks import availability, fault_reports, recovery
+from impl.testing.checks import availability, fault_reports
+from impl.testing.checks.cluster_time import CLOCK_FAULTS
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.faults import corruption, stale_leader
 from impl.testing.faults.injection import ELECTION_S
@@ -31,7 +32,8 @@ REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 async def run_one(system: System) -> None:
     """Run the scenario that the example's seed stands for, if the cluster can spare a node.
 
-    Before it come two that take hardly any time: a stale leader, and a snapshot without a write.
+    Before it come those that every example has: a stale leader, a snapshot without a write, and
+    the faults that must leave the cluster available.
     """
     random = system.details("ending")
     await stale_leader.overwrite_committed_entry(system, system.node(system.seed))
@@ -40,15 +42,13 @@ async def run_one(system: System) -> None:
         await asyncio.sleep(SILENCE_S)
     if not availability.can_check(system):
         return
+    await availability.check(system, random)
     if ending := random.choice(ENDINGS):
         system.note(f"the last scenario: {ending}")
-        await recovery.check_quiet(system.loop, system.voters())
         if system.operator.joining:
             await members.grow(system, as_learner=False)
         await _run(system, ending, random)
         await system.heal()
-    await availability.check(system, random)
-    await system.heal()
 
 
 async def _run(system: System, ending: str, random: Random) -> None:
@@ -86,6 +86,8 @@ async def _cut_off_for_long(system: System, node: ServerNode, random: Random) ->
 
 async def report_fault(system: System, fault: str, selector: NodeSelector) -> None:
     """Check that a fault shows in status, metrics and logs until it ends, and no longer."""
+    if system.injector.disturbances & CLOCK_FAULTS:
+        return  # their reports may last
     node = system.node(selector)
     system.note(f"lasting fault: {fault} of {node}")
     system.injector.record(fault, node)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from itertools import count
 from typing import Generic, TypeVar
@@ -276,4 +277,14 @@ class Operator(Cluster[ServerNode]):
 
     async def _command(self, *words: str) -> list[object]:
         """Send a ``RAFT`` command to every node that considers itself the leader."""
-        return [await node.ask("RAFT", *words) for node in list(self.nodes) if node.leads]
+        return [await self._ask(node, words) for node in list(self.nodes) if node.leads]
+
+    async def _ask(self, leader: ServerNode, words: Sequence[str]) -> object:
+        """Return the reply to a command. A change of members that is done must be committed."""
+        raft, reply = leader.raft, await leader.ask("RAFT", *words)
+        if words[0] == "MEMBER" and isinstance(reply, bytes) and raft is leader.raft:
+            index = json.loads(reply).get("index", 0)
+            assert index <= raft.server.commit_index, (
+                f"a change of members is reported before it commits: {' '.join(words)} at {leader}"
+            )
+        return reply

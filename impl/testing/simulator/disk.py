@@ -35,6 +35,16 @@ class Disk:
     failed_fsyncs: int = 0
     before_operation: Callable[[str, str], None] | None = None
     """If set, it is called before each file operation, with its name and its path."""
+    before_job: Callable[[str], None] | None = None
+    """If set, it is called with the name of each job that begins, and may set ``stall_s``."""
+    stall_s: float = 0
+
+    def stall_of(self, job: str) -> float:
+        """Return by how much a job that begins now takes longer than usual."""
+        self.stall_s = 0
+        if self.before_job is not None:
+            self.before_job(job)
+        return self.stall_s
 
     def while_full(self, call: Callable[[], object]) -> None:
         """Run a callback as on a full disk, with a small random number of pages left to write."""

@@ -40,7 +40,7 @@ from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.disks import Disks
 from impl.testing.simulator.names import SimulatedResolver
 from impl.testing.simulator.network import NetworkLoop
-from impl.testing.simulator.virtual_time_loop import Machine
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
 from spec.events import Effects, Event, Restart
 from spec.properties.base import Step
 from spec.state import Server as RaftState
@@ -318,8 +318,9 @@ class InProcess(Worker):
                 calls.execute(args)
             return calls.answer(progress.call)
 
-        if self._takes_s:
-            await asyncio.sleep(self._takes_s)
+        machine = CURRENT_MACHINE.get()
+        if takes_s := self._takes_s + (machine.disk.stall_of("a script") if machine else 0):
+            await asyncio.sleep(takes_s)
         ask(last := lua.run(calls.start(), ask))
         return last
 

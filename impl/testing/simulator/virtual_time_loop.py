@@ -23,7 +23,7 @@ from impl.testing.simulator.disk import Disk
 from impl.testing.simulator.threads import LockstepThreads
 
 Callback = Callable[..., object]
-Job = tuple[asyncio.Future[Any], Callback]
+Job = tuple[asyncio.Future[Any], Callback, str]
 EPOCH_MS = 1_700_000_000_000
 """The true Unix time at virtual time 0."""
 HUNG_POLL_S = 0.05
@@ -253,14 +253,16 @@ class Loop(asyncio.BaseEventLoop):
         jobs = machine.jobs[executor]
 
         def schedule() -> None:
-            timer = self.call_later(self.random.uniform(*machine.disk.takes_s), run)
+            _, _, name = jobs[0]
+            takes_s = self.random.uniform(*machine.disk.takes_s) + machine.disk.stall_of(name)
+            timer = self.call_later(takes_s, run)
             machine.jobs_due_at = max(machine.jobs_due_at, timer.when)
 
         def run() -> None:
             if machine.disk.hangs:
                 self.call_later(HUNG_POLL_S, run)
                 return
-            future, work = jobs.popleft()
+            future, work, _ = jobs.popleft()
             if jobs:
                 schedule()
             try:
@@ -273,7 +275,7 @@ class Loop(asyncio.BaseEventLoop):
         if self._threads is not None and executor is not None:
             self._threads.watch(executor)
             job = partial(self._threads.run, executor, job)
-        jobs.append((future, job))
+        jobs.append((future, job, getattr(func, "func", func).__qualname__))
         if len(jobs) == 1:
             schedule()
         return future

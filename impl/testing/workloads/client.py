@@ -21,6 +21,7 @@ from impl.testing.workloads.requests import (
     Words,
     name_of,
     parsed,
+    shown,
 )
 
 
@@ -75,10 +76,20 @@ class Client(Connection):
 
     async def _exchange(self, commands: Sequence[Words]) -> object:
         replies = self.request(b"".join(map(encode, commands)), len(commands))
-        giving_up = asyncio.get_running_loop().call_later(REPLY_S, self.close)
+        giving_up = asyncio.get_running_loop().call_later(REPLY_S, self._give_up, commands[-1])
         *_, last = await asyncio.gather(*replies, return_exceptions=True)
         giving_up.cancel()
         return parsed(last)
+
+    def _give_up(self, command: Words) -> None:
+        """Close the connection. A node that runs and is reachable must have replied by now."""
+        end, machine = self.endpoint, self.endpoint.other.machine
+        assert machine is not None, "a server runs on a machine"
+        is_excused = not self.is_open or machine.pauses or end.hangs or end.other.hangs
+        if not is_excused and machine.loop.now - end.read_at >= REPLY_S:
+            late = f"a request hangs: {self.node} has not replied to {shown([*command])}"
+            machine.loop.errors.append(f"{late} within {REPLY_S} s")
+        self.close()
 
     def _begin(self, request: Request) -> Operation:
         operation = self.history.begin(request, str(self.node))

@@ -111,6 +111,8 @@ class Operation:
     last: float = inf
     """The latest committed version when its reply arrived."""
     answered_s: float = inf
+    clock_ms: int = 0
+    """What the slowest node took for the cluster's time when it was sent; 0 if none knew."""
     status: Status = Status.PENDING
     reply: object = None
     databases: frozenset[int] = frozenset({0})

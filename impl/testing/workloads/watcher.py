@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Coroutine
 from contextlib import closing, suppress
 from random import Random
 from typing import Any
 
+import impl.client
 from impl.store.data.revisions import ALL, Event, Position
 from impl.testing.checks.history import History
 from impl.testing.example.situations import Situation
@@ -42,9 +44,8 @@ class Watcher:
         with suppress(OSError), closing(await Client.connect(node, self._history)) as client:
             if self._position is not None:
                 await self._read(client, self._position)
-            elif isinstance(revision := await client.ask_unrecorded((b"REVISION",)), int):
-                # To the store, revision 0 means the oldest change that it still has.
-                self._position = (revision, ALL) if revision else None
+            else:
+                self._begin_at(await client.ask_unrecorded((b"REVISION",)))
 
     async def _read(self, client: Client, position: Position) -> None:
         count = self._random.choice([1, 3, 100])
@@ -59,16 +60,48 @@ class Watcher:
 
         timer = asyncio.get_running_loop().call_later((BLOCK_MS - WAKE_MS) / 1000, note_applied)
         read = b"XREAD COUNT %d BLOCK %d STREAMS watch:%b " % (count, BLOCK_MS, self._prefix)
-        start = b"%d" % position[0] if position[1] == ALL else b"%d-%d" % position
-        select = b"SELECT", b"%d" % self._database
+        select, start = (b"SELECT", b"%d" % self._database), _as_id(position).encode()
         reply: Any = await client.ask_unrecorded(select, (*read.split(), start))
         timer.cancel()
         if reply == Error("TRIMMED"):
-            assert self._history.may_be_trimmed(position), f"a watcher is trimmed early: {reply}"
-            self._history.situations.reach(Situation.WATCHER_TRIMMED)
-            self._position = None
+            self._on_trimmed(reply)
         elif status_of(reply) is Status.ANSWERED:
             self._check(client.node, reply[0][1] if reply else [], due)
+
+    async def follow(self, client: impl.client.Client, end: Coroutine[Any, Any, None]) -> None:
+        """Check the changes that ``Client.watch`` yields, until ``end`` returns."""
+        tasks = [asyncio.create_task(each) for each in (self._watch(client), end)]
+        done, running = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for task in running:
+            task.cancel()
+        for task in done:
+            task.result()
+
+    async def _watch(self, client: impl.client.Client) -> None:
+        if self._position is None:
+            with suppress(impl.client.Unavailable):
+                self._begin_at(await client.read("REVISION"))
+            return
+        try:
+            async for change in client.watch(self._prefix, _as_id(self._position)):
+                expected = [_change(event) for event in self.unseen()[:1]]
+                assert [change] == expected, (
+                    f"a watcher misses or repeats changes: it gets {change}, and not {expected}"
+                )
+                revision, number = map(int, change.position.split("-"))
+                self._position = revision, number
+        except impl.client.WatchTrimmed as error:
+            self._on_trimmed(error)
+
+    def _begin_at(self, revision: object) -> None:
+        # To the store, revision 0 means the oldest change that it still has.
+        self._position = (revision, ALL) if isinstance(revision, int) and revision else None
+
+    def _on_trimmed(self, reply: object) -> None:
+        assert self._position is not None, "it has asked for the changes after a position"
+        assert self._history.may_be_trimmed(self._position), f"a watcher is trimmed early: {reply}"
+        self._history.situations.reach(Situation.WATCHER_TRIMMED)
+        self._position = None
 
     def _check(self, node: ServerNode, entries: list[Any], due: int) -> None:
         events = self.unseen()[: max(due, len(entries))]
@@ -81,6 +114,15 @@ class Watcher:
             if self._node not in (None, node):
                 self._history.situations.reach(Situation.WATCHER_RESUMED)
             self._node, self._position = node, (events[-1].revision, events[-1].number)
+
+
+def _as_id(position: Position) -> str:
+    revision, number = position
+    return f"{revision}" if number == ALL else f"{revision}-{number}"
+
+
+def _change(event: Event) -> impl.client.Change:
+    return impl.client.Change(f"{event.revision}-{event.number}", event.key, event.value)
 
 
 def _entry(event: Event) -> list[object]:

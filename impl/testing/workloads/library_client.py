@@ -1,0 +1,63 @@
+"""``impl.client``, which retries at any node until it knows the outcome of a request."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from functools import partial
+from unittest.mock import ANY
+
+from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
+from impl.testing.checks.history import History
+from impl.testing.workloads.plain_client import REPLY_S
+from impl.testing.workloads.requests import Error, Request
+
+
+class LibraryClient:
+    """All requests share one ``Client``, and so its connection and its session."""
+
+    def __init__(self, ports: Sequence[int], history: History) -> None:
+        self._ports, self._history = ports, history
+        self._clients: dict[tuple[int, ...], Client] = {}
+
+    @property
+    def client(self) -> Client:
+        """The client that knows the present members."""
+        if (ports := tuple(self._ports)) not in self._clients:
+            addresses = [f"127.0.0.1:{port}" for port in ports]
+            self._clients[ports] = Client(addresses, timeout_s=REPLY_S)
+        return self._clients[ports]
+
+    async def request(self, request: Request, cancel_after_s: float | None = None) -> None:
+        """Send a command, or a transaction that consists of a GET and of writes."""
+        operation, client = self._history.begin(request, "impl.client"), self.client
+        reply: object
+        try:
+            async with asyncio.timeout(cancel_after_s):
+                if request.kind == "transaction":
+                    reply = await client.transact(partial(_change, request))
+                else:
+                    send = client.write if request.writes else client.read
+                    reply = await send(*request.commands[0])
+        except Unavailable:
+            reply = Error("TRYAGAIN")
+        except (OutcomeUnknown, TimeoutError):
+            reply = Error("UNKNOWN")
+        except CommandFailed as error:
+            # If one write of a transaction fails, the others take effect, and no result is shown.
+            is_partial = request.kind == "transaction" and error.code == "ERR"
+            reply = [ANY] * len(request.commands) if is_partial else Error(error.code, str(error))
+        self._history.end(operation, reply)
+
+    def close(self) -> None:
+        """Close all connections. A later request opens a new one."""
+        while self._clients:
+            self._clients.popitem()[1].close()
+
+
+async def _change(request: Request, transaction: Transaction) -> list[object]:
+    (_, key), *writes = request.commands
+    value = await transaction.get(key)
+    for words in writes:
+        transaction.write(*words)
+    return [value, *[ANY] * len(writes)]
