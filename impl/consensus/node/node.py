@@ -545,6 +545,7 @@ class Node:
         self._persistence.check_speed()
         self._check_removal()
         self._fail_until(self.clock.now(), cache(self.explain))  # explains once, and only if needed
+        self._proposer.preparation.discard_if_outdated(self._core.server)
         self._succession.transfer_if_disk_unhealthy(self.disk_timeout_s)
         self.time.tick(self._core.server.configuration, self._core.leader_id)
         self._ticks.append_if_due()

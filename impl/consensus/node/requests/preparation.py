@@ -90,11 +90,15 @@ class Preparation:
 
     def result(self, server: Server) -> Prepared | None:
         """Return the prepared entry, if there is one that may be appended to this log."""
+        self.discard_if_outdated(server)
+        return self._prepared
+
+    def discard_if_outdated(self, server: Server) -> None:
+        """Forget an entry that can no longer be appended. A former leader asks for no result."""
         if (prepared := self._prepared) is None:
-            return None
+            return
         if prepared.after != _end_of(server) or not self._writes.begins_with(prepared.writes):
             self.discard()
-        return self._prepared
 
     def discard(self) -> None:
         """Forget the prepared entry."""

@@ -17,6 +17,7 @@ from impl.store.data.batch_header import PREPARED_SINCE
 from impl.store.data.store import KeyValueStore
 from impl.store.redis.scripts import entry_preparation
 from impl.store.redis.scripts.prepared_batches import PreparedBatch
+from impl.testing.checks.recovery import check_closed_connections
 from impl.testing.simulator import network
 from impl.testing.simulator.nodes import InProcess
 from spec.log import last_index
@@ -377,3 +378,16 @@ def test_followers_hear_of_a_commit_while_the_next_entry_waits_for_a_slow_script
             await asyncio.gather(writing, others, slow)
 
     run_scenario(scenario, heartbeat="140ms")
+
+
+@pytest.mark.usefixtures("worker_takes_time")
+def test_a_deposed_leader_does_not_keep_the_entry_that_it_has_prepared(run_scenario):
+    async def scenario(operator, leader, successor, _):
+        with closing(await Connection.open(f"127.0.0.1:{leader.clients}")) as connection:
+            await connection.ask_all([("HELLO", "3"), ("CLIENT", "TRACKING", "ON")])
+            slow = ("EVAL", "return redis.call('INCR', 'n')", "0", "0.5")
+            await asyncio.gather(connection.ask_all([slow]), operator.transfer(successor))
+        await asyncio.sleep(1)
+        await check_closed_connections(operator.loop)  # the entry would refer to its client
+
+    run_scenario(scenario)
