@@ -22,6 +22,8 @@ CLOCK_FAULTS = {"clock_jump", "clock_drift", FORWARD, BACK}
 DELAYS = {"pause", "suspend", "slow_link"}
 CORRECTED_MS = 1500
 """A cluster corrects only a difference of more than a second."""
+FAST, FAST_S = 1.25, 2.0
+"""How fast the leader's clock runs, and for how long."""
 
 
 class ClusterTime:
@@ -74,6 +76,20 @@ class ClusterTime:
 
         await until(self._loop, lambda: not overdue(), RECOVERY_S)
         assert not overdue(), f"expired keys stay: {overdue()}"
+
+    async def check_fast_clock_is_outvoted(self, leader: ServerNode) -> None:
+        """Check that a fast clock in a healed cluster costs what it gains in half a second."""
+        if self._injector.disturbances & CLOCK_FAULTS:
+            return  # the clocks may still differ
+        self._injector.record("clock_drift", leader)
+        began_ms = leader.raft.time.now_ms() - self._loop.true_ms()
+        leader.speed, ends_at = FAST, self._loop.now + FAST_S
+        while self._loop.now < ends_at:
+            await leader.ask("SET", "now", "1")
+            await asyncio.sleep(0.1)
+        gain_ms = leader.raft.time.now_ms() - self._loop.true_ms() - began_ms
+        leader.speed, leader.drifts = 1.0, leader.drifts + 1
+        assert gain_ms <= TOLERANCE_MS, f"one fast clock advances the cluster's: by {gain_ms} ms"
 
     async def check_corrected(self, node: ServerNode) -> None:
         """Check that a healed cluster sets its clock back if all wall clocks were set back."""

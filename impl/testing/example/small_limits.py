@@ -51,6 +51,7 @@ SOMETIMES: dict[str, list[float]] = {
     "store.chunk_bytes": [1, 200],
     "store.sessions": [1, 1, 3],
     "store.expired_per_batch": [1],
+    "impl.consensus.node.leadership.apply_grace_period.LARGE": [1],
     "impl.consensus.node.requests.preparation.MAX_UNAPPLIED_ENTRIES": [1],
     "impl.consensus.node.requests.writes.LARGE_BATCH": [500],
     "impl.store.redis.execution.batching.LARGE": [300],

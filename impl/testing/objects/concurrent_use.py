@@ -80,6 +80,12 @@ class ConcurrentUse:
         await agree(cluster.loop, cluster.nodes)
         self._history.check()
 
+        def problems() -> list[str]:
+            return [text for node in cluster.nodes for text in node.host.status().problems]
+
+        await until(cluster.loop, lambda: not problems(), RECOVERY_S)
+        assert not problems(), f"a healed cluster reports problems: {problems()}"
+
     async def _fail(self, fault: str) -> None:
         cluster, random, nemesis = self._cluster, self._random, Nemesis(self._cluster)
         await until(cluster.loop, lambda: all(node.task for node in cluster.nodes), RECOVERY_S)

@@ -21,9 +21,9 @@ from impl.testing.workloads.traffic import SILENCE_S
 
 ENDINGS = (
     *3 * ("copy of a single node", "disk lost without a quorum"),
-    *2 * ("long partition",),
+    *2 * ("long partition", "fast clock"),
     *("fault is reported", "file is lost", "wrong commands"),
-    *5 * (None,),
+    *3 * (None,),
 )
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
@@ -61,6 +61,8 @@ async def _run(system: System, ending: str, random: Random) -> None:
             await members.lose_disk_beside_dead_follower(system, follower)
         case "long partition":
             await _cut_off_for_long(system, node, random)
+        case "fast clock":
+            await system.time.check_fast_clock_is_outvoted(system.node("leader"))
         case "copy of a single node":
             system.injector.disturbances.add("procedure")
             await mistakes.start_stale_copy(system, selector, was_alone=True, is_isolated=True)
