@@ -23,7 +23,7 @@ ENDINGS = (
     *3 * ("copy of a single node", "disk lost without a quorum"),
     *2 * ("long partition", "fast clock"),
     *("fault is reported", "file is lost", "wrong commands"),
-    *3 * (None,),
+    *3 * ("disk lost beside a stuck addition",),
 )
 REPORTED = sorted(fault_reports.REPORTS.keys() - {"drop_messages"})
 """That fault leaves connections idle, and a small limit reopens them before that shows."""
@@ -43,12 +43,12 @@ async def run_one(system: System) -> None:
     if not availability.can_check(system):
         return
     await availability.check(system, random)
-    if ending := random.choice(ENDINGS):
-        system.note(f"the last scenario: {ending}")
-        if system.operator.joining:
-            await members.grow(system, as_learner=False)
-        await _run(system, ending, random)
-        await system.heal()
+    ending = random.choice(ENDINGS)
+    system.note(f"the last scenario: {ending}")
+    if system.operator.joining:
+        await members.grow(system, as_learner=False)
+    await _run(system, ending, random)
+    await system.heal()
 
 
 async def _run(system: System, ending: str, random: Random) -> None:
@@ -59,6 +59,9 @@ async def _run(system: System, ending: str, random: Random) -> None:
             system.injector.disturbances.add("procedure")
             follower = system.operator.nodes.index(system.operator.by_role()[-1]) + 1
             await members.lose_disk_beside_dead_follower(system, follower)
+        case "disk lost beside a stuck addition":
+            system.injector.disturbances.add("procedure")
+            await members.lose_disk_beside_stuck_node(system, selector)
         case "long partition":
             await _cut_off_for_long(system, node, random)
         case "fast clock":
