@@ -29,6 +29,8 @@ BEYOND_KEYS = {
     b"RANDOMKEY",
     b"TTL",
     b"PTTL",
+    b"EXPIRETIME",
+    b"PEXPIRETIME",
 }
 """The commands whose results depend on more than the keys that they name."""
 LARGE_BYTES = 700
