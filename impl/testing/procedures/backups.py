@@ -33,7 +33,7 @@ async def save(system: System, node: ServerNode) -> VerifiedSnapshot | None:
     about, contents = msgspec.json.decode(metadata, type=SnapshotMetadata), b""
     while len(contents) < about.size:
         piece = await node.ask("RAFT", "SNAPSHOT", "READ", about.sha256, len(contents))
-        if not isinstance(piece, bytes):
+        if not isinstance(piece, bytes) or restores != system.history.restores:
             return None
         assert piece, f"a backup of {node} ends after {len(contents)} of {about.size} bytes"
         contents += piece
