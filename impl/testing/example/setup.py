@@ -20,7 +20,7 @@ class Setup:
 
     deployment: Deployment = field(default_factory=Deployment)
     limits: Mapping[str, float] = field(default_factory=dict)
-    """Values by their path in ``ServerLimits``."""
+    """Values by their path in ``ServerLimits``, or by the full name of a constant."""
     clients: Sequence[str] = ()
     """Names of ``workloads.traffic.CLIENTS``."""
 

@@ -51,7 +51,7 @@ class _Operation:
 
 
 class CallHistory:
-    """The calls from now on. The cluster's processes must start anew before the first."""
+    """The calls from now on. Every member must restart before the first."""
 
     def __init__(self, cluster: Cluster[ObjectNode[Any]], plain: PlainObject) -> None:
         self._plain = plain
