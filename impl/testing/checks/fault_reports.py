@@ -175,10 +175,10 @@ def _misses(node: ServerNode, other: ServerNode, since: float) -> bool:
 
 
 def _reported(nodes: Sequence[ServerNode]) -> str:
-    """Return the problems of the first node that reports any."""
+    """Return the problems of the first node that reports any. A full quota is no fault."""
     for node in nodes:
         status = node.server.status()
-        texts = [problem.text for problem in status.problems]
+        texts = [problem.text for problem in status.problems if problem.kind != "memory"]
         texts += [f"n{peer.member}: {peer.problem}" for peer in status.peers if peer.problem]
         if texts:
             return f"{node} reports {texts}"

@@ -80,3 +80,11 @@ def test_a_stale_copy_is_fenced_after_restarts() -> None:
     with replay(StoreMachine) as state:
         state.start(size=3, seed=0)
         state.lasting_fault(fault="stale_copy", node=1)
+
+
+def test_the_warning_of_a_quota_does_not_count_as_the_report_of_a_fault() -> None:
+    machine = StoreMachine()
+    with replay(lambda: machine) as state:
+        state.start(size=3, seed=0, deployment={}, limits={"store.quota": 20_000}, clients=[])
+        machine.system.run(machine.system.node(1).ask("SET", "large", 16_000 * "x"))
+        state.lasting_fault(fault="crash", node=1)
