@@ -16,7 +16,14 @@ from impl.consensus.config import tls
 from impl.consensus.config.address import ConfigError
 from impl.consensus.config.settings import Settings
 from impl.consensus.health.monitor import Monitor
-from impl.consensus.membership.address_book import NOTHING, AddressBook, WithAddresses, load, save
+from impl.consensus.membership.address_book import (
+    NOTHING,
+    AddressBook,
+    WithAddresses,
+    addresses_in,
+    load,
+    save,
+)
 from impl.consensus.membership.admission import Admission
 from impl.consensus.membership.contacts import Contacts
 from impl.consensus.membership.identity_files import IdentityStore
@@ -87,7 +94,9 @@ class Member:
         self._book = machine if isinstance(machine, WithAddresses) else None
         self._committed, self._saves_from = probes.committed, 0.0
         self.files = SnapshotThread(storage)
-        self._contacts = Contacts(settings, load(settings.data_dir) if self._book else {})
+        server = stored.recovered(settings.member)
+        logged = addresses_in(server.log) if self._book else {}
+        self._contacts = Contacts(settings, load(settings.data_dir) if self._book else {}, logged)
         others = self._contacts.addresses
         self.peers = Peers(
             cluster=settings.cluster,
@@ -102,7 +111,6 @@ class Member:
             newest=version,
             spell=spelling.option,
         )
-        server = stored.recovered(settings.member)
         records = IdentityStore(
             storage,
             self.files,

@@ -2,8 +2,9 @@
 
 Raft knows members by number only. The address of a new member goes through the log, so that every
 node learns it. Each node also keeps the book in a file, because it needs the addresses before it
-can learn what is committed. The file may be out of date. That does no harm: every connection begins
-with a handshake that identifies the peer.
+can learn what is committed. The file is written in the background, so a node that starts looks for
+missing members in its log. A wrong address does no harm: every connection begins with a handshake
+that identifies the peer.
 """
 
 from __future__ import annotations
@@ -18,11 +19,12 @@ from pathlib import Path
 import msgspec
 
 from impl.consensus.config.address import Address, ConfigError
+from impl.consensus.node.requests.writes import commands_in
 from impl.consensus.spelling import Option
 from impl.consensus.storage.files import disk_errors, publish
 from impl.machine import Result, StateMachine, backlog_of, decided, machine_time_ms, room_of
 from spec.recovery.identity import member_numbers, numbers_in
-from spec.state import Leader, Server, ServerId
+from spec.state import Command, Leader, Log, Server, ServerId
 
 PREFIX = b"\x00member-address\x00"
 """Every command to the book begins with this, and no command of the wrapped machine may."""
@@ -55,6 +57,19 @@ AddressBook = Mapping[ServerId, MemberAddresses]
 def address_command(member: ServerId, place: MemberAddresses) -> bytes:
     """Return the command that stores a member's addresses in the address book."""
     return PREFIX + msgspec.msgpack.encode(_serialize({member: place}))
+
+
+def addresses_in(log: Log) -> dict[ServerId, Address]:
+    """Return the peer addresses in the entries of a log, whether or not those are committed."""
+    payloads = (entry.payload for entry in log.entries)
+    return {
+        member: place.peers
+        for payload in payloads
+        if isinstance(payload, Command) and PREFIX in payload.data
+        for command in commands_in(payload)[1]
+        if command.startswith(PREFIX)
+        for member, place in _decode(command.removeprefix(PREFIX)).items()
+    }
 
 
 class WithAddresses:

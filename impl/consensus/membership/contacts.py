@@ -20,12 +20,14 @@ from spec.state import ServerId
 class Contacts:
     """Merges the addresses in the settings and in the address book, and connects to them."""
 
-    def __init__(self, settings: Settings, stored: AddressBook) -> None:
-        """Begin with the book in the data directory."""
+    def __init__(
+        self, settings: Settings, stored: AddressBook, logged: dict[ServerId, Address]
+    ) -> None:
+        """Begin with the book in the data directory, and with addresses that only the log has."""
         self._member, self._given = settings.member, dict(settings.members)
         self._has_moved = False
         self._in_book = set(stored)
-        self.addresses = self._given | self._usable(stored)
+        self.addresses = logged | self._given | self._usable(stored)
         """The last known address of each peer, even of a removed one."""
         self.addresses.pop(self._member, None)
 

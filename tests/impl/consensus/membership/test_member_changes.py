@@ -198,6 +198,25 @@ def test_a_founder_that_could_not_rejoin_warns_while_it_is_healthy(run_scenario)
     run_scenario(scenario, 2)
 
 
+def test_members_find_each_other_after_a_power_cut_that_preceded_their_files_of_addresses() -> None:
+    def list_only_itself(node: ServerNode) -> None:
+        node.flags["members"] = f"{node.member}=127.0.0.1:{8000 + node.member}"
+
+    async def scenario(operator: Operator) -> None:
+        operator.for_each_node(list_only_itself)
+        await operator.start()
+        await operator.add()
+        await ready(*operator.nodes)
+        for node in operator.nodes:
+            node.lose_power()
+            (node.data / "addresses.json").unlink(missing_ok=True)
+        start(*operator.nodes)
+        await ready(*operator.nodes)
+
+    with simulate(1) as simulation:
+        simulation.run(scenario(Operator(*simulation, 1)))
+
+
 def test_a_new_member_finds_an_initial_one_that_has_never_announced_its_address() -> None:
     def list_only_itself(node: ServerNode) -> None:
         if node.member == 4:
