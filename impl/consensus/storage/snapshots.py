@@ -134,7 +134,7 @@ class SnapshotFileReceiver:
     """A snapshot file that arrives in pieces, perhaps over several connections."""
 
     def __init__(self, directory: Path, reference: Reference) -> None:
-        self._reference = reference
+        self.reference = reference
         self._target = directory / reference.digest.hex()
         self._path = self._target.with_suffix(".part")
         self.is_complete = self._target.exists()
@@ -150,7 +150,7 @@ class SnapshotFileReceiver:
 
     def write(self, offset: int, chunk: bytes) -> None:
         """Append a piece; one that does not begin where the last one ended is ignored."""
-        remaining = self._reference.size - self.offset
+        remaining = self.reference.size - self.offset
         if self._file is None or offset != self.offset or len(chunk) > remaining:
             return
         with disk_errors(self._path):
@@ -165,13 +165,14 @@ class SnapshotFileReceiver:
         """
         self._has_finished = True
         if self._file is None:
+            _require_exists(self._target)  # it may have been removed before it was announced
             with disk_errors(self._target):  # the fsync after its rename may have failed
                 sync_directory(self._target.parent)
             return
         try:
             with disk_errors(self._path):
                 self._file.flush()
-                _verify(self._path, self._reference)
+                _verify(self._path, self.reference)
                 publish(self._file, self._target)
         except StorageError:
             self.close()
@@ -198,6 +199,8 @@ class SnapshotFiles:
         self._header = (_MAGIC + cluster_id.encode() + b"\n").ljust(128, b"\0")
         self._verified_mtime: dict[bytes, int] = {}
         self._suspect: bytes | None = None
+        self._announced: list[bytes] = []
+        """The files that may yet become the node's snapshot, oldest first."""
         self._receiver: SnapshotFileReceiver | None = None
         self._sent, self._sent_digest = (b"", 0), sha256()
         """The file that was last read from its start, how far, and the digest of that part."""
@@ -286,22 +289,26 @@ class SnapshotFiles:
                 )
             yield from chunks_in(path, file, reference.size - len(self._header))
 
-    def remove(self, data: bytes) -> None:
-        """Remove a file; its replacement must already be durable."""
-        try:
-            self._path(Reference.of(data)).unlink(missing_ok=True)
-        except OSError as error:
-            log.warning(
-                "cannot delete an old snapshot, which stays until the next start: %s", error
-            )
+    def announce(self, data: bytes) -> None:
+        """Note that a file is about to be finished, so that ``remove_before`` spares it."""
+        self._announced.append(data)
 
-    def remove_others(self, data: bytes | None) -> None:
-        """Remove the complete files that nothing refers to; call this at the start."""
-        kept = None if data is None else self._path(Reference.of(data))
-        for path in [*self._directory.iterdir()]:
-            if path != kept and len(path.name) == 2 * sha256().digest_size:
-                with disk_errors(path):
-                    path.unlink()
+    def remove_before(self, data: bytes | None) -> None:
+        """Remove all complete files but this one, which is durable, and those announced after it.
+
+        Raft never adopts a snapshot after one that was finished later. So this also removes a
+        node's own snapshot that its leader's has overtaken, and a download that came too late.
+        """
+        if data in self._announced:
+            del self._announced[: self._announced.index(data) + 1]
+        try:
+            for path in [*self._directory.iterdir()]:
+                # Another thread may announce a file at any time.
+                kept = [self._path(Reference.of(each)) for each in (data, *self._announced) if each]
+                if path not in kept and len(path.name) == 2 * sha256().digest_size:
+                    path.unlink(missing_ok=True)
+        except OSError as error:
+            log.warning("cannot delete an old snapshot, which stays until the next one: %s", error)
 
     def _path(self, reference: Reference) -> Path:
         return self._directory / reference.digest.hex()

@@ -140,6 +140,7 @@ class SqliteStorage:
         self.snapshot_index = 0
         """The last entry that the durable snapshot covers."""
         self.begin_snapshot = snapshots.begin
+        self.announce_snapshot = snapshots.announce
         self.read_snapshot = snapshots.read
         self.receive_snapshot = snapshots.receive
         self.snapshot_chunks = snapshots.chunks
@@ -151,7 +152,7 @@ class SqliteStorage:
         self.snapshot_index = stored.first_index - 1
         if self._snapshot is not None:
             self._snapshots.verify(self._snapshot)
-        self._snapshots.remove_others(self._snapshot)
+        self._snapshots.remove_before(self._snapshot)
         return stored
 
     def write(self, batch: Sequence[Persist]) -> None:
@@ -166,10 +167,9 @@ class SqliteStorage:
         for effect in batch:
             if isinstance(effect, PersistSnapshot):
                 self.snapshot_index = effect.snapshot.last_included_index
-            if isinstance(effect, PersistSnapshot) and effect.snapshot.data != self._snapshot:
-                previous, self._snapshot = self._snapshot, effect.snapshot.data
-                if previous is not None:
-                    self._snapshots.remove(previous)
+                self._snapshot = effect.snapshot.data
+        if any(isinstance(effect, PersistSnapshot) for effect in batch):
+            self._snapshots.remove_before(self._snapshot)
 
     @property
     def journal_bytes(self) -> int:

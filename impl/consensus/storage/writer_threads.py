@@ -192,6 +192,7 @@ class SnapshotThread:
                 await self._in_thread(lambda: begun.append(self._storage.begin_snapshot()))
                 for chunk in chunks:
                     await self._in_thread(partial(begun[0].write, chunk))
+                self._storage.announce_snapshot(bytes(begun[0].reference))
                 data = await self._in_thread(begun[0].finish)
             except BaseException as error:  # also if this node stops meanwhile
                 self._in_thread(abort)
@@ -204,6 +205,7 @@ class SnapshotThread:
 
     def finish(self, receiver: SnapshotFileReceiver, done: Callable[[bool], None]) -> None:
         """Verify a received file and make it durable; pass to ``done`` whether it is intact."""
+        self._storage.announce_snapshot(bytes(receiver.reference))
         self.write_in_background(receiver.finish, done)
 
     def write_in_background(

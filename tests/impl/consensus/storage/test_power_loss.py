@@ -155,7 +155,7 @@ def removes_first(self: SqliteStorage, batch: list[Persist]) -> None:
     """Remove the old snapshot before journalling the new one (a mutant)."""
     for effect in batch:
         if isinstance(effect, PersistSnapshot) and self._snapshot is not None:
-            self._snapshots.remove(self._snapshot)
+            self._snapshots.remove_before(effect.snapshot.data)
     self._journal.append(batch)
     for effect in batch:
         if isinstance(effect, PersistSnapshot):

@@ -240,6 +240,23 @@ def test_the_log_is_compacted_on_request() -> None:
     assert cluster.operations[-1].result == 4 * KB
 
 
+def test_a_snapshot_that_the_leaders_has_overtaken_does_not_stay_on_disk(run_scenario) -> None:
+    async def scenario(operator, *_) -> None:
+        leader, lagging, _ = operator.by_role()
+        await leader.ask("RAFT", "COMPACT")
+        while "took a snapshot" not in lagging.logged():  # it then waits for more entries
+            await leader.ask("INCR", "counter")
+        lagging.process.peers.is_cut_off = True
+        await leader.ask("INCR", "counter")
+        await leader.ask("RAFT", "COMPACT")
+        lagging.process.peers.is_cut_off = False
+        await asyncio.sleep(1)
+        assert "received a snapshot" in lagging.logged()
+        assert len([*(lagging.data / "snapshots").iterdir()]) == 1
+
+    run_scenario(scenario)
+
+
 def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_path) -> None:
     """The newer one has not been downloaded, so it could not be restored."""
     sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
