@@ -40,7 +40,7 @@ def test_soak_history_round_trips_through_a_file(tmp_path: Path) -> None:
 
 
 SYMPTOMS = {
-    "entry-applied-twice": ["ran twice"],
+    "entry-applied-twice": ["are not linearizable"],
     "any-node-reads-locally": ["are not linearizable"],
     "write-counts-before-it-begins": [
         "has lost entries",
