@@ -234,7 +234,7 @@ class ReleasedRules(StateMachine):
         newer state is up.
         """
         system = self.system
-        system.run(system.heal())
+        system.run(system.settle())
         if availability.can_check(system) and not system.operator.joining:
             system.run(endings.report_fault(system, fault, node))
 
@@ -242,7 +242,7 @@ class ReleasedRules(StateMachine):
     def lose_file(self, node: NodeSelector, seed: int) -> None:
         """Corrupt a file that a running node can write again, and check that it does."""
         system = self.system
-        system.run(system.heal())
+        system.run(system.settle())
         system.run(corruption.corrupt_while_running(system, system.node(node), Random(seed)))
 
     @released
@@ -264,7 +264,7 @@ class ReleasedRules(StateMachine):
     @released
     def start_stranger(self, node: NodeSelector) -> None:
         """Run an empty node of another cluster at a member's address. It must not join."""
-        self.system.run_alone(mistakes.start_stranger(self.system, node))
+        self.system.run_alone(impostors.run_impostor(self.system, node, "stranger"))
 
     @released
     def add_stuck_node(self, node: NodeSelector) -> None:

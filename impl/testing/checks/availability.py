@@ -81,13 +81,15 @@ async def fail_one_follower(system: System, fault: str, lasts_s: float, variant:
 
 
 async def fail_leader(system: System, fault: str, variant: int) -> None:
-    """Inject a fault into the leader of a healed cluster, until the others serve without it."""
+    """Inject a fault into the leader of a healed cluster amid writes, until the others serve."""
     if not can_check(system):
         return
     await promptness.check_prompt(system.loop, system.voters())
     leader = system.node("leader")
     others = [node for node in system.voters() if node is not leader]
     system.injector.record(fault, leader)
+    system.traffic.background.start(system.traffic.burst(leader, 3))
+    await asyncio.sleep(Random(variant).uniform(0, 0.03))
     async with system.injector.nemesis.inject(fault, leader, Random(variant)) as description:
         system.note(description)
         await _await_successor(system, others, description)

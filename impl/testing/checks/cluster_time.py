@@ -10,7 +10,6 @@ from collections.abc import Sequence
 
 from impl.testing.checks.history import DELAYED_MS, TOLERANCE_MS, History
 from impl.testing.checks.recovery import RECOVERY_S
-from impl.testing.example.situations import Situation
 from impl.testing.faults.injection import Injector
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.simulator.background import until
@@ -36,6 +35,8 @@ class ClusterTime:
         self._may_lead = False
         self._lead_ms = 0
         """The most by which the time of an entry was ahead of the true time of its commit."""
+        self.broken_locks: list[str] = []
+        """What the holders of locks have noticed, which wrong clocks may explain."""
         log.on_entry.append(self._on_entry)
 
     def _on_entry(self, _index: int, time_ms: int, _commands: Sequence[bytes]) -> None:
@@ -65,6 +66,8 @@ class ClusterTime:
         assert self._may_lead or self._lead_ms <= TOLERANCE_MS, (
             f"keys expire early: the cluster clock has been ahead by {self._lead_ms} ms"
         )
+        is_excused = self._may_lead or "clock_drift" in self._injector.disturbances
+        assert is_excused or not self.broken_locks, self.broken_locks[0]
 
     async def check_expired_keys_go(self, leader: ServerNode) -> None:
         """Check that a healed cluster removes its expired keys, although nobody asks for them."""
@@ -103,5 +106,3 @@ class ClusterTime:
                 break
             assert self._loop.now < deadline, f"the cluster clock stays ahead: by {ahead_ms} ms"
             await asyncio.sleep(0.5)
-        if self._history.latest.skew_ms:
-            self._history.situations.reach(Situation.CLOCK_CORRECTED)

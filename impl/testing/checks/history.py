@@ -22,6 +22,7 @@ from math import ceil
 from typing import NamedTuple
 
 from impl.store.data.revisions import Event, Position
+from impl.store.server.limits import ServerLimits
 from impl.testing.checks.reference import Change, Outcome, Place, Reference, Version
 from impl.testing.checks.versions import Versions
 from impl.testing.example.situations import Situation, Situations
@@ -56,7 +57,7 @@ class History:
     def __init__(
         self,
         log: CommittedLog,
-        quota: int,
+        limits: ServerLimits,
         situations: Situations,
         now: Callable[[], float],
         began_ms: float,
@@ -71,7 +72,7 @@ class History:
         self.time_may_lag = False
         """Whether wrong clocks may have let keys live longer than their time to live."""
         self.tolerance_ms = TOLERANCE_MS
-        self._versions, self._reference = Versions(log), Reference(quota)
+        self._versions, self._reference = Versions(log), Reference(limits)
         self._named_since: dict[bytes, int] = {}
         """The clients' keys. Others, such as those of a subclass, may change in any way."""
         self._at = 0
@@ -257,6 +258,8 @@ class History:
 
     def _note_changes(self, version: Version, following: Version) -> None:
         """Remember the keys that have changed or expired, for WATCH."""
+        if following.skew_ms > version.skew_ms:
+            self.situations.reach(Situation.CLOCK_CORRECTED)
         for place in {**version.records, **following.records}:
             if version.live(place) is not following.live(place):
                 self._changed_at[place] = self._at + 1

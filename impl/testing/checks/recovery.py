@@ -6,7 +6,7 @@ import asyncio
 import json
 from collections.abc import Iterator, Mapping, Sequence, Set
 from functools import partial
-from itertools import compress
+from itertools import compress, permutations
 from pathlib import Path
 
 from impl.consensus.membership import address_book
@@ -23,12 +23,13 @@ from impl.testing.simulator.nodes import Node, ServerNode
 
 RECOVERY_S = 25.0
 """The longest that recovery may take: two connections may hang one after the other."""
+RECONNECT_S = 1.5
 AFTERMATH_S = 0.7
 """Long enough to reconnect, and for the messages that were held up to have their effect."""
 MAX_JOURNAL_BYTES = 3 * WAL_BYTES
 """For a log that is compacted often."""
 MAX_SNAPSHOTS = 3
-"""The latest one, one that is being written, and one that is being received."""
+"""The present one, one that waits for more entries, and a download that came too late."""
 SPARE_ENTRIES = 60
 """A log may keep these for a peer's snapshot transfer, whose end is not worth waiting for."""
 PROTOCOL_ERROR = "an impossible message"
@@ -86,6 +87,17 @@ async def check_quiet(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
         await agree(loop, nodes)
 
 
+async def check_reconnected(loop: NetworkLoop, nodes: Sequence[Node]) -> None:
+    """Check that nodes which have just started are dialled soon, however long they were down."""
+    await asyncio.sleep(0.01)
+
+    def missing() -> list[str]:
+        pairs = permutations(nodes, 2)
+        return [f"{a} misses {b}" for a, b in pairs if b.member in a.process.peers.failures()]
+
+    assert await until(loop, lambda: not missing(), RECONNECT_S), f"slow to reconnect: {missing()}"
+
+
 def check_replicas(nodes: Sequence[Node]) -> None:
     """Check that the nodes' state machines are equal, attribute by attribute."""
     books = [node.server.machine.book for node in nodes if isinstance(node, ServerNode)]
@@ -134,7 +146,7 @@ async def check_resources(loop: NetworkLoop, nodes: Sequence[ServerNode]) -> Non
         assert is_idle, f"{node} keeps clients that have gone"
         status = node.server.status()
         assert status.log_bytes < MAX_JOURNAL_BYTES, f"{node} has {status.log_bytes} bytes of log"
-        snapshots = [path.name for path in (node.data / "snapshots").iterdir()]
+        snapshots = [path.name for path in (node.data / "snapshots").iterdir() if not path.suffix]
         assert len(snapshots) <= MAX_SNAPSHOTS, f"{node} keeps the snapshots {snapshots}"
 
 

@@ -1,7 +1,7 @@
 """The reference model: what a request may return and change on a single, unreplicated store.
 
 A single command runs on a scratch store, so a new one needs nothing here; ``tests/impl`` compares
-those with Redis. What the manual promises of transactions, scripts and the quota is written here.
+those with Redis. What the manual promises of transactions, scripts and limits is written here.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 from impl.machine import Failure, Result
 from impl.store.data.database import KEY_BYTES, Database, Record
 from impl.store.data.store import KeyValueStore
-from impl.store.redis.commands.data import COMMANDS
+from impl.store.redis.commands.data import COMMANDS, Refused
+from impl.store.server.limits import ServerLimits
 from impl.testing.workloads.generator import DATABASES
 from impl.testing.workloads.requests import Error, Request, Words, name_of
 
@@ -58,11 +59,15 @@ class _Any:
         return self.passes(reply)
 
 
+class _TooLong(Exception):
+    """A command would make a value longer than ``max-value``."""
+
+
 class Reference:
     """Runs requests on any version of the store."""
 
-    def __init__(self, quota: int) -> None:
-        self._quota = quota or inf
+    def __init__(self, limits: ServerLimits) -> None:
+        self._quota, self._max_value = limits.store.quota or inf, limits.clients.value
         self._store = KeyValueStore()
         self._loaded: Mapping[Place, Record] = {}
         self._touched: set[Place] = set()
@@ -72,23 +77,31 @@ class Reference:
         self, request: Request, database: int, version: Version, time_ms: int = 0
     ) -> Iterator[Outcome]:
         """Yield the possible outcomes of a request on a version, at its time or a later one."""
+        if request.ending in ("discard", "mistake"):
+            yield Outcome(b"OK" if request.ending == "discard" else Error("EXECABORT"), {})
+            return
         self._load(version, time_ms)
         replies: list[object] = []
+        meets_limit = request.ending == "limit"
         for words in request.commands:
             if words[0] == b"SELECT":
                 database = int(words[1])
-            replies.append(self._run(database, words))
+            try:
+                replies.append(self._run(database, words))
+            except (Refused, _TooLong) as error:
+                replies.append(Error("ERR"))
+                meets_limit |= request.kind == "script" and isinstance(error, _TooLong)
         if request.kind == "script":
             replies = [_through_lua(reply) for reply in replies]
         after = {at: self._store.database(at[0]).records.get(at[1]) for at in self._touched}
-        growth = sum(_size(at, after[at]) - _size(at, version.records.get(at)) for at in after)
+        growth = sum(size_of(at, after[at]) - size_of(at, version.records.get(at)) for at in after)
         change = {at: record for at, record in after.items() if record != version.live(at, time_ms)}
 
         free_bytes = self._quota - version.used_bytes
         may_be_accepted = growth <= 0 or max(0, growth - self._largest_bytes) <= free_bytes
         if growth > max(0, free_bytes):
             yield Outcome(Error("OOM"), {})
-        if request.ending == "limit":
+        if meets_limit:
             yield Outcome(Error("ERR"), {})
         elif may_be_accepted and request.ending == "error":
             yield Outcome(Error("ERR"), change)
@@ -110,7 +123,11 @@ class Reference:
         timeline.revision, timeline.number = version.revision, 0
 
     def _note(self, database: Database, key: bytes | None, value: bytes | None) -> None:
-        assert key is not None, "only a large database is dropped as a whole"
+        if key is None:  # the database is dropped as a whole
+            self._touched.update(self._loaded)
+            return
+        if len(value or b"") > self._max_value:
+            raise _TooLong
         self._touched.add((database.number, key))
         self._largest_bytes = max(self._largest_bytes, KEY_BYTES + len(key) + len(value or b""))
 
@@ -118,10 +135,11 @@ class Reference:
         name = name_of(words)
         if name in ("select", "watch"):
             return b"OK"
+        operation = COMMANDS[name].operation([*words])
         if name in ("scan", "randomkey"):  # they return some keys, and take long on an empty store
             keys = self._store.execute(database, COMMANDS["keys"].operation([b"KEYS", b"*"]))
             return _Any(partial(_has_only, keys))
-        reply = _as_reply(self._store.execute(database, COMMANDS[name].operation([*words])))
+        reply = _as_reply(self._store.execute(database, operation))
         match name, reply:
             case "time", _:
                 return _Any(lambda found: not isinstance(found, Error))
@@ -162,5 +180,6 @@ def _as_reply(result: Result) -> object:
     return result
 
 
-def _size(place: Place, record: Record | None) -> int:
+def size_of(place: Place, record: Record | None) -> int:
+    """Return what a key counts towards the quota, apart from its time to live."""
     return 0 if record is None else KEY_BYTES + len(place[1]) + len(record.value)

@@ -7,9 +7,10 @@ from functools import partial
 
 from impl.consensus.membership.address_book import WithAddresses
 from impl.machine import Result
+from impl.store.data.database import EXPIRY_BYTES, Record
 from impl.store.data.revisions import Event
 from impl.store.data.store import KeyValueStore
-from impl.testing.checks.reference import Place, Version
+from impl.testing.checks.reference import Place, Version, size_of
 from impl.testing.monitors.committed_log import CommittedLog
 from impl.testing.monitors.taps import tap
 
@@ -60,8 +61,10 @@ class Versions(list[Version]):
         self, note: Callable[..., int], database: int, key: bytes, value: bytes | None
     ) -> int:
         number, revision = self.store.timeline.number, note(database, key, value)
-        self.events.append(Event(revision, number, key, value, database))
-        self._changed.append((database, key))
+        # The empty key stands for a database that is dropped as a whole, which trims all watchers.
+        places = [(database, key)] if key else [*self._records]
+        self.events += [Event(revision, number, each, value, at) for at, each in places]
+        self._changed += places
         return revision
 
     def _add(self) -> None:
@@ -70,8 +73,16 @@ class Versions(list[Version]):
             changed = {at: store.database(at[0]).records.get(at[1]) for at in self._changed}
             self._records = {at: new for at, new in (self._records | changed).items() if new}
             self._changed.clear()
+        expected_bytes = sum(map(_bytes_of, self._records.items()))
+        assert store.used_bytes == expected_bytes, (
+            f"the quota counts {store.used_bytes} bytes, and the keys have {expected_bytes}"
+        )
         add = partial(Version, self._records, self._index, timeline.time_ms, timeline.skew_ms)
         self.append(add(timeline.revision, store.used_bytes))
+
+
+def _bytes_of(item: tuple[Place, Record]) -> int:
+    return size_of(*item) + (EXPIRY_BYTES if item[1].expires_at else 0)
 
 
 class _Announced(list[bytes]):

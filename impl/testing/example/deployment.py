@@ -49,6 +49,8 @@ class Deployment:
     """Whether some writes to a connection arrive in several parts."""
     flaky_links: bool = False
     """Whether links also fail just after a message, during any fault or procedure."""
+    flaky_disks: bool = False
+    """Whether a disk is also full for a moment, just before a file operation."""
     stalling_jobs: bool = False
     """Whether a script, or a job of a thread such as a write, also stalls now and then."""
     unsteady_clock: bool = False
@@ -70,7 +72,8 @@ class Deployment:
             request_timeout=random.choice(["1s", "2s"]),
             distant_node=random.choice([None, None, None, None, 1, 2, 3]),
             splits_writes=random.random() < 0.5,
-            flaky_links=random.random() < 0.4,
+            flaky_links=random.random() < 0.5,
+            flaky_disks=random.random() < 0.25,
             script_s=random.choice([0, 0.001, 0.004, 0.03]),
             stalling_jobs=random.random() < 0.5,
             unsteady_clock=random.random() < 0.25,
@@ -78,7 +81,11 @@ class Deployment:
 
     def hiccups(self) -> set[Place]:
         """Return the places at which short faults occur by themselves."""
-        chosen = {Place.MESSAGE: self.flaky_links, Place.JOB: self.stalling_jobs}
+        chosen = {
+            Place.MESSAGE: self.flaky_links,
+            Place.FILE: self.flaky_disks,
+            Place.JOB: self.stalling_jobs,
+        }
         return {place for place in chosen if chosen[place]}
 
     def choices(self) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from typing import Any
 from impl.store.server.limits import ServerLimits
 from impl.testing.example import small_limits
 from impl.testing.example.deployment import Deployment
-from impl.testing.workloads.traffic import draw_clients
+from impl.testing.workloads.traffic import LOCKS, draw_clients
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,8 @@ class Setup:
         clients = draw_clients(random)
         if "store.quota" in limits and "large values" not in clients:
             clients.append("large values")  # small ones would never reach it
-        return cls(deployment, limits, clients)
+        setup = cls(deployment, limits, clients)
+        return setup.keeping_all_keys() if LOCKS in clients else setup
 
     def usable_clients(self) -> list[str]:
         """Return the clients, except those for which an earlier release guarantees less."""
@@ -40,7 +41,7 @@ class Setup:
         return [name for name in self.clients if not (is_mixed and name == "scripts that scan")]
 
     def keeping_all_keys(self) -> Setup:
-        """Return the same choices, except those that would delete or refuse a subclass's keys."""
+        """Return the same choices, except those that would delete or refuse other keys."""
         limits = {path: value for path, value in self.limits.items() if path != "store.quota"}
         return Setup(self.deployment, limits, [name for name in self.clients if name != "flushes"])
 

@@ -34,7 +34,7 @@ from impl.testing.simulator.clusters import Operator
 from impl.testing.simulator.nodes import Node, ServerNode
 from impl.testing.simulator.simulation import simulate
 from impl.testing.workloads.requests import Request
-from impl.testing.workloads.traffic import Traffic
+from impl.testing.workloads.traffic import LOCKS, Traffic
 from spec.log import last_index
 from spec.properties.base import Step
 from spec.recovery.identity import ClusterId, is_incarnation
@@ -51,6 +51,8 @@ ONE_NODE_FAULTS = {
     *("isolate", "drop_messages", "wrong_certificate", "reused_address"),
 }
 """The lasting faults that leave all other nodes healthy and connected."""
+OUTAGE_S = 20.0
+"""Long enough for any backoff to grow to seconds, unless it is bounded."""
 PROBE_BYTES = 1000
 """The room that the checks need below a quota."""
 
@@ -79,8 +81,9 @@ class System:
         self.installer = Installer(deployment, self._simulation, operator)
 
         self.committed_log = log = CommittedLog(operator, self.limits.store)
-        quota, now = self.limits.store.quota, self.timeline.now
-        self.history = History(log, quota, situations, now, loop.true_ms(), self._slowest_clock_ms)
+        self.history = History(
+            log, self.limits, situations, self.timeline.now, loop.true_ms(), self._slowest_clock_ms
+        )
         self.traffic = Traffic(operator, self.history, self.setup.usable_clients(), Random(seed))
         self._background = Background(loop)
         self.injector = Injector(
@@ -89,6 +92,8 @@ class System:
         self.injector.hiccups = deployment.hiccups()
         self.injector.has_unsteady_clock = deployment.unsteady_clock
         self.time = ClusterTime(loop, log, self.history, self.injector)
+        if LOCKS in self.setup.clients:
+            self.traffic.add_lock_users(self.time.broken_locks.append)
 
         # The action properties take a sixth of the time, and are about the proved rules.
         self._properties = Monitor(loop, checks_steps=seed % 4 == 0)
@@ -186,7 +191,7 @@ class System:
     def run_alone(self, procedure: Work) -> None:
         """Heal, and run a procedure to its end with no fault beside it."""
         with closing(procedure):
-            self.run(self.heal())
+            self.run(self.settle())
             self.injector.disturbances.add("procedure")
             self.run(procedure)
 
@@ -261,16 +266,16 @@ class System:
                 await asyncio.gather(*map(self._insist, spared))
 
     async def settle(self) -> None:
-        """Heal, and wait until the last effects of all faults have passed."""
+        """Heal, end the hiccups for good, and wait until their last effects have passed."""
         await self.heal()
+        self.injector.hiccups = set()
         await recovery.check_quiet(self.loop, self.voters())
 
     async def _finish(self, scenarios: Sequence[Scenario]) -> None:
         """Heal, and check that the disks have all that was acknowledged, and little else."""
-        await self.heal()
+        await self.settle()
         if self.setup.deployment.wire_version is None and not self.injector.wrong_clocks:
             await self.time.check_corrected(self.node("leader"))
-        self.injector.hiccups = set()
         for scenario in scenarios:
             await scenario(self)
         await self.traffic.disconnect()
@@ -281,13 +286,22 @@ class System:
         await recovery.check_listed_peers(self.loop, self.voters())
         await self.node(self.seed).ask("RAFT", "COMPACT")  # so that one starts from a snapshot
         self._set_one_clock_wrong()
+        await self._black_out()
+        await self._check_recovered()
+
+    async def _black_out(self) -> None:
+        """Cut the power of all nodes. One of them may return long before the others."""
         self.note("all nodes lose power")
         for node in self.operator.nodes:
             self.injector.record("blackout", node)
             cut_power(node, self._random)
             self._disk_use[node].check_journal()
+        if self._random.random() < 0.3:
+            self.node(self.seed).start()
+            await asyncio.sleep(OUTAGE_S)
+        for node in self.operator.nodes:
             node.start()
-        await self._check_recovered()
+        await recovery.check_reconnected(self.loop, self.voters())
 
     def _set_one_clock_wrong(self) -> None:
         """Let the wall clocks disagree, since a restart of all nodes depends on them."""

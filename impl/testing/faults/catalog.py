@@ -431,17 +431,31 @@ async def wrong_certificate(nemesis: Nemesis, node: Node, random: Random) -> Asy
 @fault("network")
 async def drop_messages(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
     """Lose messages while the connections stay open, as the partitions of ``cluster up`` do."""
+    with dropping_messages(node):
+        yield f"{node} drops all messages from and to its peers"
+
+
+@contextmanager
+def dropping_messages(node: Node) -> Iterator[None]:
+    """Let the present process of a node drop all messages during the block."""
     peers = node.process.peers
     peers.is_cut_off = True
-    yield f"{node} drops all messages from and to its peers"
+    yield
     peers.is_cut_off = False
 
 
 @fault("network")
 async def slow_link(nemesis: Nemesis, node: Node, random: Random) -> AsyncIterator[str]:
-    links, slow_s = _links_from(nemesis, node), random.choice([0.02, 0.1, 0.4])
+    with delaying_messages(nemesis, node, slow_s := random.choice([0.02, 0.1, 0.4])):
+        yield f"messages from {node} take {slow_s} s"
+
+
+@contextmanager
+def delaying_messages(nemesis: Nemesis, node: Node, slow_s: float) -> Iterator[None]:
+    """Delay what a node sends to its peers during the block. Later messages queue behind that."""
+    links = _links_from(nemesis, node)
     nemesis.loop.slow_s.update(dict.fromkeys(links, slow_s))
-    yield f"messages from {node} take {slow_s} s"
+    yield
     for link in links:
         del nemesis.loop.slow_s[link]
 

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from random import Random
 
 from impl.testing.example.situations import Situation, Situations
 from impl.testing.example.timeline import Timeline
-from impl.testing.faults.catalog import FAULTS, Nemesis, reset_links_of
+from impl.testing.faults.catalog import (
+    FAULTS,
+    Nemesis,
+    delaying_messages,
+    dropping_messages,
+    reset_links_of,
+)
 from impl.testing.faults.points import Place, Point, Points
 from impl.testing.simulator.background import Background, until
 from impl.testing.simulator.clusters import Operator
@@ -61,7 +67,7 @@ class Injector:
         self.is_suspended = False
         """Whether faults are skipped, because no cluster is expected to survive them now."""
         self.hiccups: set[Place] = set()
-        """Where short faults now occur by themselves: links fail at messages, and jobs stall."""
+        """Where short faults now occur by themselves."""
         self.has_unsteady_clock = False
         self.active: list[tuple[str, Node]] = []
         self.disturbances: set[str] = set()
@@ -117,54 +123,62 @@ class Injector:
 
     def _on_point(self, point: Point) -> None:
         node = point.node
-        is_flaky = point.place in self.hiccups and self._traffic.is_busy and not self.is_suspended
-        if is_flaky and point.is_chosen(self._random):
-            (self._stall if point.place is Place.JOB else self._disturb_links)(point)
+        if point.place in self.hiccups and not self.is_suspended and point.is_chosen(self._random):
+            self._hiccup(point)
         for waiting in self._waiting:
             if waiting.accepts(point) and self._can_inject(waiting.name, node):
                 self._waiting.remove(waiting)
-                self._strike(point, waiting)
+                self._strike(point, waiting.name, waiting.lasts_s, waiting.details)
                 return
 
-    def _stall(self, point: Point) -> None:
-        point.node.disk.stall_s = stall_s = self._random.choice(STALLS_S)
-        self._timeline.note(f"{point.node} stalls for {stall_s} s in {point.what}")
+    def _hiccup(self, point: Point) -> None:
+        """Stall a job, leave no room for a file operation, or disturb the next messages."""
+        node, random = point.node, self._random
+        if point.place is Place.JOB:
+            node.disk.stall_s = random.choice(STALLS_S)
+            self._timeline.note(f"{node} stalls for {node.disk.stall_s} s in {point.what}")
+        elif point.place is Place.MESSAGE:
+            self._disturb_links(point)
+        elif self._traffic.is_busy and self._can_inject("full_disk", node):
+            self._strike(point, "full_disk", ONSET_S, Random(random.random()))
 
     def _disturb_links(self, point: Point) -> None:
-        """Lose the next messages of a node: with a reset that tells it so, or in silence."""
+        """Let the next messages of a node come late, or lose them: with a reset, or in silence."""
         node, loop = point.node, self._cluster.loop
-        if self._random.random() < 0.6:
-            self._timeline.note(f"{node} {point.what}, and its links are reset")
+        effect = self._random.choice(["reset", "reset", "dropped", "delayed", "delayed"])
+        if not self._can_inject("drop_messages", node):
+            return
+        self._timeline.note(f"{node} {point.what}, and its next messages are {effect}")
+        fault = ExitStack()
+        fault.enter_context(self.nemesis.occupy(node, "network"))
+        if effect == "reset":
             loop.call_soon(reset_links_of, loop, node, context=loop.outside)
-        elif self._can_inject("drop_messages", node):
-            self._timeline.note(f"{node} {point.what}, and drops its next messages")
-            self.nemesis.busy.add(network := (node, "network"))
-            (peers := node.process.peers).is_cut_off = True
+        elif effect == "dropped":
+            fault.enter_context(dropping_messages(node))
+        else:
+            self.disturbances.add("slow_link")
+            delay_s = self._random.choice(STALLS_S)
+            fault.enter_context(delaying_messages(self.nemesis, node, delay_s))
+        loop.call_later(ONSET_S, fault.close, context=loop.outside)
 
-            def end() -> None:
-                peers.is_cut_off = False
-                self.nemesis.busy.discard(network)
-
-            loop.call_later(ONSET_S, end, context=loop.outside)
-
-    def _strike(self, point: Point, fault: _Waiting) -> None:
+    def _strike(self, point: Point, name: str, lasts_s: float, details: Random) -> None:
         """Begin a fault from within a node's callback. It must affect this very file operation."""
-        node, part = point.node, FAULTS[fault.name].part
-        if point.place is Place.FILE and fault.name in ("crash", "power_loss", "blackout"):
+        node, part = point.node, FAULTS[name].part
+        if point.place is Place.FILE and name in ("crash", "power_loss", "blackout"):
             node.machine.crash()
             self._situations.reach(Situation.CRASH_IN_DISK_JOB)
-        elif point.place is Place.FILE and fault.name == "full_disk":
+        elif point.place is Place.FILE and name == "full_disk":
             node.disk.is_full, node.disk.free_pages = True, 0
         self.nemesis.busy.add((node, part))  # no other fault may come first
 
         async def begin() -> None:
             if point.place is Place.STEP:
-                await asyncio.sleep(fault.details.choice(REACTION_S))
+                await asyncio.sleep(details.choice(REACTION_S))
             self._timeline.note(f"{node} is at a {point.place}: {point.what}")
             self.nemesis.busy.discard((node, part))
             if part == "disk":
                 node.disk.is_full = False  # from here on the fault decides that
-            await self._keep_active(fault.name, node, fault.lasts_s, fault.details)
+            await self._keep_active(name, node, lasts_s, details)
 
         self._background.start(begin())
 

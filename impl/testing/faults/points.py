@@ -11,10 +11,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass
 from enum import StrEnum
 from functools import partial
 from random import Random
+from typing import NamedTuple
 
 from impl.consensus.transport.wire import PeerMessage
 from impl.testing.example.situations import Situation, Situations
@@ -38,8 +38,7 @@ NUMBERS = re.compile("[0-9a-f]{8,}|[0-9]+|tmp[a-z0-9_]+")
 """The parts in which the names of two files of one kind differ."""
 
 
-@dataclass(frozen=True, slots=True)
-class Point:
+class Point(NamedTuple):
     """A node is about to do a job or file operation, has sent or got a message, or took a step."""
 
     place: Place

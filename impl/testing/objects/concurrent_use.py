@@ -15,15 +15,15 @@ from typing import Any
 
 from impl.consensus.backup.saved_snapshots import verify
 from impl.embedding.replicated import Replicated
-from impl.errors import ClientError
+from impl.errors import ClientError, Stopped, TooLarge
 from impl.testing.checks.recovery import RECOVERY_S, agree
 from impl.testing.faults.catalog import Nemesis
 from impl.testing.objects.call_history import CallHistory, UserCall
-from impl.testing.objects.lock_users import LockUsers
 from impl.testing.objects.plain_objects import PlainObject
 from impl.testing.objects.simulation import ObjectNode
 from impl.testing.simulator.background import Background, until
 from impl.testing.simulator.clusters import Cluster
+from impl.testing.workloads.lock_users import LockUsers
 
 Use = Callable[[Replicated[Any]], Awaitable[object]]
 
@@ -51,7 +51,7 @@ class ConcurrentUse:
         self._random = Random(cluster.loop.random.random())
         self._background = Background(cluster.loop)
         self._history = CallHistory(cluster, plain)
-        self._locks = LockUsers(self._random)
+        self._locks = LockUsers(self._random, lambda: not self._is_busy, cluster.loop.errors.append)
         self._cut_off: tuple[ObjectNode[Any], float] | None = None
         """The member that can reach no other, and since when."""
         self._is_busy = True
@@ -72,12 +72,14 @@ class ConcurrentUse:
         for _ in range(FAULTS_PER_EXAMPLE):
             await asyncio.sleep(self._random.uniform(0.1, 0.7))
             await self._fail(self._random.choice(FAULTS))
-        self._is_busy, self._locks.is_over = False, True
+        self._is_busy = False
         try:
             await asyncio.wait_for(self._background.finish(), RECOVERY_S)
         except TimeoutError:
             raise AssertionError("a call, a read or a wait for a lock never ends") from None
         await agree(cluster.loop, cluster.nodes)
+        await self._stop_amid_calls(self._random.choice(cluster.nodes))
+        await cluster.start()
         self._history.check()
 
         def problems() -> list[str]:
@@ -102,6 +104,29 @@ class ConcurrentUse:
             await asyncio.sleep(lasts_s)
             self._cut_off = None
 
+    async def _stop_amid_calls(self, victim: ObjectNode[Any]) -> None:
+        """Stop a member of a healed cluster gracefully. Every call that has begun must complete."""
+        self.faults.append(f"{victim} is stopped gracefully, and nothing else fails")
+        await until(
+            self._cluster.loop, lambda: all(n.host._loop for n in self._cluster.nodes), RECOVERY_S
+        )
+
+        async def call(node: ObjectNode[Any]) -> None:
+            try:
+                with suppress(TooLarge, Stopped) if node is victim else suppress(TooLarge):
+                    await node.call(partial(self._history.call, self._any_call(), node.host))
+            except ClientError as error:
+                raise AssertionError(f"a call at {node} fails: {error!r}") from None
+
+        for node in 2 * self._cluster.nodes if self._calls else ():
+            self._background.start(call(node))
+        await asyncio.sleep(self._random.uniform(0, ONSET_S))
+        await victim.stop()
+        await self._background.finish()
+
+    def _any_call(self) -> UserCall:
+        return self._random.choice(self._calls)
+
     def _call_within(self, seconds: float, node: ObjectNode[Any]) -> None:
         async def call() -> None:
             await asyncio.sleep(self._random.choice([0, self._random.uniform(0, seconds)]))
@@ -113,7 +138,7 @@ class ConcurrentUse:
     async def _call(self, own: Replicated[Any]) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(self._random.choice(CANCELS_S)):
-                await self._history.call(self._random.choice(self._calls), own)
+                await self._history.call(self._any_call(), own)
 
     async def _repeat(self, node: ObjectNode[Any], use: Use, pause_s: float) -> None:
         while self._is_busy:
@@ -134,7 +159,12 @@ async def _with_read(own: Replicated[Any]) -> int:
 
 
 async def _with_until(own: Replicated[Any]) -> int:
-    return await own.until(lambda _: own.node.applied_index, max(DURATIONS_S))
+    before = own.node.applied_index
+
+    def new_index(_: object) -> int:
+        return own.node.applied_index if own.node.applied_index > before else 0
+
+    return await own.until(new_index, 0.5)
 
 
 async def _with_backup(own: Replicated[Any]) -> int:

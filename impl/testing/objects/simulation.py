@@ -100,8 +100,7 @@ class Simulation(Generic[S]):
             stack.callback(self._release)
             self._cluster = _Objects[S](simulation.loop, simulation.disks, self._size)
             self._nodes = {node.member: node for node in self._cluster.nodes}
-            for node in self._nodes.values():
-                self._configure(node)
+            self._cluster.for_each_node(self._configure)
             simulation.run(self._cluster.start())
             self._stack = stack.pop_all()
         return self
@@ -206,7 +205,6 @@ class Simulation(Generic[S]):
         """
         if member not in self._nodes:
             self._nodes[member] = self._cluster.prepare(member)
-            self._configure(self._nodes[member])
         node = self._nodes[member]
         if kind is not None:
             if node.task is not None:

@@ -13,6 +13,7 @@ from contextlib import ExitStack, suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property, partial, wraps
+from random import Random
 from typing import Any, ClassVar, Generic, TypeVar
 
 from hypothesis import HealthCheck, Phase, reject, settings
@@ -35,6 +36,7 @@ from impl.errors import Unavailable
 from impl.testing.objects.arguments import Seen, Strategy, remember, strategy_for
 from impl.testing.objects.call_history import UserCall
 from impl.testing.objects.concurrent_use import ConcurrentUse
+from impl.testing.objects.member_changes import change_members
 from impl.testing.objects.plain_objects import (
     PlainObject,
     is_of_command,
@@ -153,6 +155,7 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
             if error is None and "_cluster" in vars(self) and self._is_predictable:
                 self._check_after_restarts()
                 self._check_concurrent_use()
+                self._check_change_of_members()
         if error is None:
             coverage.examples += 1
         elif not type(error).__module__.startswith("hypothesis"):
@@ -180,11 +183,20 @@ class ObjectStateMachine(RuleBasedStateMachine, Generic[S]):
         use = ConcurrentUse(cluster._cluster, self._plain, self._calls)
         try:
             cluster.result(use.run())
-            for member in MEMBERS:
-                self._compare(f"n{member}", cluster._node(member).host._object.state)
+            self._compare_all()
         except AssertionError as error:
             error.add_note(f"All members were used at once, while: {'; '.join(use.faults)}")
             raise
+
+    def _check_change_of_members(self) -> None:
+        cluster = self._cluster._cluster
+        if cluster.loop.random.random() < 0.5:
+            self._cluster.result(change_members(cluster, Random(cluster.loop.random.random())))
+            self._compare_all()
+
+    def _compare_all(self) -> None:
+        for node in self._cluster._cluster.nodes:
+            self._compare(str(node), node.host._object.state)
 
     def _compare(self, place: str, state: S) -> None:
         if (path := difference(state, self._plain.state)) is not None:

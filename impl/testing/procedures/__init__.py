@@ -2,7 +2,7 @@
 
 ``members``         membership changes and new disks
 ``backups``         backup and restore
-``mistakes``        stale copies, duplicates, strangers, and a new node that is stuck
+``mistakes``        stale copies, duplicates, and a new node that is stuck
 ``wrong_commands``  administrative commands that must be refused
 ``repairs``         a move, a lost journal, bit rot, a rollback, and a failed addition
 ``endings``         the scenario with which an example may end

@@ -78,15 +78,18 @@ async def _run(system: System, ending: str, random: Random) -> None:
 
 
 async def _cut_off_for_long(system: System, node: ServerNode, random: Random) -> None:
-    """Let a partition outlast all timeouts, while the others change what a client has cached."""
+    """Let a partition outlast all timeouts, while clients of the node wait for changes."""
     traffic, key = system.traffic, system.traffic.generator.key()
     await traffic.cache(node, key)
+    blocked = asyncio.create_task(node.ask("XREAD", "BLOCK", 0, "STREAMS", "watch:none", "$"))
+    await asyncio.sleep(members.READ_S)
     system.injector.record("partition", node)
     async with system.injector.nemesis.inject("partition", node, random) as description:
         system.note(description)
         await asyncio.sleep(ELECTION_S)
         await traffic.request(system.node("leader"), traffic.writing(key))
         await asyncio.sleep(cut_off_s(node) + 0.5)
+        assert blocked.done(), f"a node that is cut off does not end a blocked XREAD: {node}"
 
 
 async def report_fault(system: System, fault: str, selector: NodeSelector) -> None:

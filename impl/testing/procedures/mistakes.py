@@ -15,7 +15,6 @@ from impl.testing.checks import fencing
 from impl.testing.example.system_under_test import NodeSelector, System
 from impl.testing.procedures import members
 from impl.testing.simulator.nodes import ServerNode
-from spec.log import last_index
 from spec.recovery.replacement import is_voter
 
 CONTACT_S = 1.5
@@ -94,22 +93,6 @@ async def start_duplicate(system: System, selector: NodeSelector, is_copy: bool)
     await asyncio.sleep(CONTACT_S)
     assert not duplicate.is_ready, f"a duplicate is ready: {node}"
     duplicate.kill()
-
-
-async def start_stranger(system: System, selector: NodeSelector) -> None:
-    """While a member reboots, give its address to an empty node of a cluster that is yet to be."""
-    node = system.node(selector)
-    stranger = system.operator.twin(node)
-    address = node.process.settings.peer_address
-    stranger.flags["members"] = f"{node.member}={address},{node.member + 1}=127.0.0.1:8999"
-    system.note(f"a stranger runs at the address of {node}")
-    await node.stop()
-    stranger.start()
-    await asyncio.sleep(CONTACT_S)
-    assert not last_index(stranger.raft.server.log), f"a stranger gets the data of {node}"
-    stranger.kill()
-    node.start()
-    await system.heal()
 
 
 async def add_stuck_node(system: System, selector: NodeSelector) -> None:

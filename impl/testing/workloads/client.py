@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Sequence
+from random import Random
 from typing import Self, cast
 
 from impl.client.connection import Connection, encode
@@ -25,6 +26,16 @@ from impl.testing.workloads.requests import (
 )
 
 
+async def lose_replies(connection: Connection | None, random: Random) -> None:
+    """Break a client's connection about when its request is executed: at once, or after a hang."""
+    await asyncio.sleep(random.uniform(0, 0.008))
+    if connection is not None and connection.is_open:
+        end = cast(Endpoint, connection._transport)
+        end.hangs = True
+        await asyncio.sleep(random.choice([0, 0.3]))
+        end.reset_connection()
+
+
 class Client(Connection):
     """Records its requests in the history, with the state that the connection has for each."""
 
@@ -40,6 +51,7 @@ class Client(Connection):
         """For each reply to come, the operation that it ends, if any."""
         self._without_result: list[Operation] = []
         self._watches: list[Operation] = []
+        self._previous_reply: object = None
 
     @classmethod
     async def connect(cls, node: ServerNode, history: History) -> Self:
@@ -102,10 +114,14 @@ class Client(Connection):
         if name_of(request.commands[0]) == "watch":
             self._watches.append(operation)
         elif request.kind == "transaction":
-            operation.watches, self._watches = tuple(self._watches), []
+            operation.watches = tuple(self._watches) if request.ending == "result" else ()
+            self._watches = []
         return operation
 
     def replied(self, reply: object) -> None:
+        if parsed(reply) == Error("NOSCRIPT") and isinstance(self._previous_reply, Exception):
+            reply = self._previous_reply  # SCRIPT LOAD has failed
+        self._previous_reply = reply
         if (operation := self._expected.popleft()) is not None:
             self.end(operation, parsed(reply))
         super().replied(reply)
@@ -117,7 +133,7 @@ class Client(Connection):
         self.history.end(operation, reply)
         if isinstance(reply, Error) and reply.code == "UNKNOWN" and STOPPING in reply.text:
             self._check_drained(operation)
-        selected = [int(words[1]) for words in operation.request.commands if words[0] == b"SELECT"]
+        selected = operation.request.selects
         if selected and operation.status is Status.UNKNOWN:
             self.databases |= {selected[-1]}
         elif selected and (reply == b"OK" or isinstance(reply, list)):

@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from itertools import count
 from random import Random
 
-from impl.store.redis.commands.data import COMMANDS, Refused
+from impl.store.redis.commands.data import COMMANDS
 from impl.store.redis.commands.syntax import Part
 from impl.testing.workloads.requests import Request, Words
 
@@ -91,10 +91,8 @@ class Generator:
 
     def transaction(self) -> Request:
         """Return a few commands between MULTI and EXEC."""
-        commands = self._commands()
-        if "databases" in self._features and self._random.random() < 0.2:
-            commands.insert(self._random.randrange(len(commands)), self.select())
-        return Request(tuple(commands), "transaction")
+        ending = self._random.choice([*12 * ["result"], "discard", "mistake"])
+        return Request(tuple(self._commands()), "transaction", ending)
 
     def script(self) -> Request:
         """Return a script that calls a few commands, and returns their results or fails."""
@@ -102,20 +100,22 @@ class Generator:
         commands = self._commands()
         if "scripts that scan" not in self._features:
             commands = [each for each in commands if each[0] not in BEYOND_KEYS] or [(b"TIME",)]
-        return Request(tuple(commands), "script", ending, self._random.random() < 0.3)
+        hides_names, is_loaded = (self._random.random() < 0.3 for _ in range(2))
+        return Request(tuple(commands), "script", ending, hides_names, is_loaded)
 
     def _commands(self) -> list[Words]:
-        return [self.command() for _ in range(self._random.randint(1, 4))]
+        commands = [self.command() for _ in range(self._random.randint(1, 4))]
+        if "databases" in self._features and self._random.random() < 0.2:
+            commands.insert(self._random.randrange(len(commands)), self.select())
+        return commands
 
     def command(self) -> Words:
-        """Return a command whose syntax is valid."""
+        """Return a command whose syntax is valid. An argument may be out of range."""
         while True:
             command = COMMANDS[self._random.choice(self._random.choice([USUAL, self._names]))]
-            with suppress(Refused, _LeftOut):
+            with suppress(_LeftOut):
                 arguments = [word for part in command.parts for word in self._words(part)]
-                words = [command.name.upper().encode(), *arguments]
-                command.operation(words)
-                return tuple(words)
+                return command.name.upper().encode(), *arguments
 
     def _words(self, part: Part) -> Iterator[bytes]:
         """Yield words that match a part of a command's syntax."""

@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from functools import partial
+from random import Random
 from unittest.mock import ANY
 
 from impl.client import Client, CommandFailed, OutcomeUnknown, Transaction, Unavailable
 from impl.testing.checks.history import History
+from impl.testing.workloads.client import lose_replies
 from impl.testing.workloads.plain_client import REPLY_S
 from impl.testing.workloads.requests import Error, Request
 
@@ -16,8 +18,8 @@ from impl.testing.workloads.requests import Error, Request
 class LibraryClient:
     """All requests share one ``Client``, and so its connection and its session."""
 
-    def __init__(self, ports: Sequence[int], history: History) -> None:
-        self._ports, self._history = ports, history
+    def __init__(self, ports: Sequence[int], history: History, database: int) -> None:
+        self._ports, self._history, self.database = ports, history, database
         self._clients: dict[tuple[int, ...], Client] = {}
 
     @property
@@ -25,12 +27,13 @@ class LibraryClient:
         """The client that knows the present members."""
         if (ports := tuple(self._ports)) not in self._clients:
             addresses = [f"127.0.0.1:{port}" for port in ports]
-            self._clients[ports] = Client(addresses, timeout_s=REPLY_S)
+            self._clients[ports] = Client(addresses, timeout_s=REPLY_S, database=self.database)
         return self._clients[ports]
 
     async def request(self, request: Request, cancel_after_s: float | None = None) -> None:
         """Send a command, or a transaction that consists of a GET and of writes."""
         operation, client = self._history.begin(request, "impl.client"), self.client
+        operation.databases = frozenset({self.database})
         reply: object
         try:
             async with asyncio.timeout(cancel_after_s):
@@ -48,6 +51,10 @@ class LibraryClient:
             is_partial = request.kind == "transaction" and error.code == "ERR"
             reply = [ANY] * len(request.commands) if is_partial else Error(error.code, str(error))
         self._history.end(operation, reply)
+
+    async def lose_replies(self, random: Random) -> None:
+        """Break the present connection, so that the client must retry what it has just sent."""
+        await lose_replies(self.client._failover._connection, random)
 
     def close(self) -> None:
         """Close all connections. A later request opens a new one."""

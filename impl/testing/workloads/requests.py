@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from hashlib import sha1
 from math import inf
 from typing import Literal
 
@@ -11,16 +12,27 @@ import hiredis
 
 from impl.client import NOT_DONE
 from impl.store.redis.commands.data import COMMANDS
+from impl.store.redis.scripts.calls import TOO_MANY_CHANGES
+from impl.store.redis.scripts.runner import TIMED_OUT
 
 Words = tuple[bytes, ...]
 REFUSALS = {*NOT_DONE, "EXECABORT", "SESSIONEXPIRED"}
 """The error codes that a valid request may get without being executed, whatever the data is."""
+STOPS = {f"ERR {limit.text}" for limit in (TIMED_OUT, TOO_MANY_CHANGES)}
+"""The errors of a script that was too slow or too large for the limits of an example."""
 ENDINGS = {
     "result": b"return results",
     "error": b"error('on purpose')",
     "limit": b"redis.pcall('SETRANGE', 'too long', 2^30, 'x')",
 }
 """The last statement of a script. After an error its changes stay, and at a limit they do not."""
+EXEC = (b"EXEC",)
+TRANSACTION_ENDINGS: dict[str, list[Words]] = {
+    "result": [EXEC],
+    "discard": [(b"DISCARD",)],
+    "mistake": [(b"GET",), EXEC],
+}
+"""The last commands of a transaction. Only with the first does it run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +42,11 @@ class Request:
     commands: tuple[Words, ...]
     kind: Literal["command", "transaction", "script"] = "command"
     ending: str = "result"
-    """How a script ends: a key of ``ENDINGS``."""
+    """How a script or a transaction ends: a key of ``ENDINGS`` or ``TRANSACTION_ENDINGS``."""
     hides_names: bool = False
     """Whether a script computes the names of its commands, so that it seems only to read."""
+    is_loaded: bool = False
+    """Whether a script is sent with SCRIPT LOAD, and then called by its digest."""
 
     @classmethod
     def of(cls, *words: bytes) -> Request:
@@ -51,16 +65,22 @@ class Request:
         names = map(name_of, self.commands)
         return any(COMMANDS[name].writes for name in names if name in COMMANDS)
 
+    @property
+    def selects(self) -> list[int]:
+        """The databases that it selects for its connection. A script selects only for itself."""
+        commands = self.commands if self.kind != "script" and self.ending == "result" else ()
+        return [int(words[1]) for words in commands if words[0] == b"SELECT"]
+
     def as_sent(self) -> list[Words]:
         """Return the Redis commands to send. The reply to the last is the request's."""
         match self.kind:
             case "transaction":
-                return [(b"MULTI",), *self.commands, (b"EXEC",)]
+                return [(b"MULTI",), *self.commands, *TRANSACTION_ENDINGS[self.ending]]
             case "script":
-                return [self._evaluation()]
+                return self._evaluation()
         return [*self.commands]
 
-    def _evaluation(self) -> Words:
+    def _evaluation(self) -> list[Words]:
         arguments: list[bytes] = []
         calls = []
         for name, *rest in self.commands:
@@ -70,7 +90,11 @@ class Request:
             arguments += rest
         source = b"local results = {%b} %b" % (b", ".join(calls), ENDINGS[self.ending])
         declared = [] if self.hides_names else self.keys
-        return b"EVAL", source, b"%d" % len(declared), *declared, *arguments
+        words = b"%d" % len(declared), *declared, *arguments
+        if self.is_loaded:
+            digest = sha1(source).hexdigest().encode()
+            return [(b"SCRIPT", b"LOAD", source), (b"EVALSHA", digest, *words)]
+        return [(b"EVAL", source, *words)]
 
     def __str__(self) -> str:
         text = "; ".join(" ".join(map(shown, words)) for words in self.commands)
@@ -148,7 +172,7 @@ def status_of(reply: object) -> Status:
     match reply:
         case Error(code="UNKNOWN") | OSError():
             return Status.UNKNOWN
-        case Error(code=code) if code in REFUSALS:
+        case Error(code=code, text=text) if code in REFUSALS or text in STOPS:
             return Status.REFUSED
     return Status.ANSWERED
 

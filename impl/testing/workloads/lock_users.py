@@ -1,0 +1,79 @@
+"""Contenders for a lock and a semaphore, which check that no more of them hold it than may."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from random import Random
+
+from impl.errors import LockLost
+from impl.locks import Lease, Locks, make_lock_request
+from impl.testing.simulator.network import name_of
+from impl.testing.simulator.virtual_time_loop import CURRENT_MACHINE, Machine
+
+LIMITS = {"lock of the tests": 1, "semaphore of the tests": 2}
+TTL_S, POLL_S = 1.0, 0.05
+HOLDS_S = 0.05, 0.05, 0.4, 3
+"""The longest needs renewals, and outlasts a lease that is not renewed."""
+
+
+@dataclass(eq=False)
+class _Holder:
+    lease: Lease
+    machine: Machine | None
+    """``None`` for a client of the store, which neither crashes nor pauses."""
+    has_left: bool = False
+
+    @property
+    def relies_on_lease(self) -> bool:
+        """Whether its lease has not ended, or its block runs on in a process that never paused."""
+        was_stopped = self.machine is not None and (self.machine.is_dead or self.machine.pauses)
+        return not (self.has_left or was_stopped) or self.lease.remaining_s > 0
+
+
+class LockUsers:
+    """All holders of one example. They leave once it ``is_over``, and ``report`` each violation."""
+
+    names = tuple(LIMITS)
+
+    def __init__(
+        self, random: Random, is_over: Callable[[], bool], report: Callable[[str], None]
+    ) -> None:
+        self._random, self._is_over, self._report = random, is_over, report
+        self._holders: list[_Holder] = []
+
+    async def use(self, name: str, locks: Locks) -> None:
+        """Wait for a lock, perhaps not for long, and hold it for a while."""
+        # The usual label has the process ID, whose length would change the course of an example.
+        request = make_lock_request(name, LIMITS[name], TTL_S, "a test")
+        with suppress(TimeoutError, LockLost):
+            async with locks._hold(request, self._random.choice([None, None, 0.3])) as lease:
+                self._check_entry(lease)
+                self._holders.append(holder := _Holder(lease, CURRENT_MACHINE.get()))
+                await self._hold(holder, locks)
+
+    async def _hold(self, holder: _Holder, locks: Locks) -> None:
+        """Stay in the block, which may be cancelled only once the lease has run out."""
+        now, lease = asyncio.get_running_loop().time, holder.lease
+        leaves_at, relies_until = now() + self._random.choice(HOLDS_S), 0.0
+        try:
+            while now() < leaves_at and not self._is_over():
+                relies_until = now() + lease.remaining_s
+                await asyncio.sleep(POLL_S)
+        except asyncio.CancelledError:
+            if relies_until - now() > POLL_S and not locks._is_giving_up:
+                self._report(f"the {lease.name} is taken from {name_of(holder.machine)} early")
+            raise
+        finally:
+            holder.has_left = True
+
+    def _check_entry(self, lease: Lease) -> None:
+        earlier = [holder for holder in self._holders if holder.lease.name == lease.name]
+        inside = [name_of(holder.machine) for holder in earlier if holder.relies_on_lease]
+        if len(inside) >= (limit := LIMITS[lease.name]):
+            self._report(f"the {lease.name} admits another holder beside {inside}")
+        tokens = [holder.lease.token for holder in earlier]
+        if lease.token in tokens or (limit == 1 and lease.token < max(tokens, default=0)):
+            self._report(f"a fencing token does not grow: {lease.token} follows {tokens}")
