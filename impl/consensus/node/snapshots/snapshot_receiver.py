@@ -29,6 +29,9 @@ log = logging.getLogger("impl.node.fetching")
 QUEUE_S = 0.020
 """A piece that takes this much longer than the fastest one is assumed to have been queued."""
 
+DECAY = 0.8
+"""Each loss doubles the time after which a piece counts as lost, and each arrival lowers it."""
+
 PAUSE_S = 10.0
 """The delay before a download that could not be stored is retried; see ``TRANSFER_IDLE_S``."""
 
@@ -136,7 +139,7 @@ class SnapshotFetcher:
             _, asked_at = fetch.in_flight.popleft()
             took_s = now - asked_at
             fetch.fastest_s = min(fetch.fastest_s, took_s)
-            fetch.lost_after_s = max(fetch.lost_after_s, 4 * took_s)
+            fetch.lost_after_s = max(self.lost_after_s, DECAY * fetch.lost_after_s, 4 * took_s)
             if took_s <= fetch.fastest_s + QUEUE_S:
                 fetch.window = min(fetch.window + 1, self.max_pieces)
             elif fetch.window > 1:

@@ -257,6 +257,40 @@ def test_a_snapshot_that_the_leaders_has_overtaken_does_not_stay_on_disk(run_sce
     run_scenario(scenario)
 
 
+def test_a_transfer_that_loses_a_piece_now_and_then_does_not_wait_ever_longer(tmp_path) -> None:
+    sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
+    writer = sender.begin()
+    writer.write(bytes(100))
+    snapshot = Snapshot(
+        last_included_index=Index(1),
+        last_included_term=Term(1),
+        configuration=FIRST,
+        data=writer.finish(),
+    )
+    now, asked, finished = 0.0, [], []
+    fetching = SnapshotFetcher(
+        receive=receiver.receive,
+        finish=lambda file, done: finished.append(file.finish()),
+        clock=SimpleNamespace(now=lambda: now),
+        lost_after_s=1.0,
+        max_pieces=1,
+        send=lambda to, wanted: asked.append(wanted),
+        install=lambda source, message: None,
+    )
+    message, requests = InstallSnapshot(term=Term(1), leader_id=S1, snapshot=snapshot), 0
+    while not finished and now < 60:
+        now += 0.1
+        fetching.on_install(S1, message, follower(term=1))
+        while asked:
+            wanted, requests = asked.pop(), requests + 1
+            if requests % 10:
+                data = sender.read(wanted.reference, wanted.offset, 1)
+                fetching.on_piece(
+                    SnapshotPiece(reference=wanted.reference, offset=wanted.offset, data=data)
+                )
+    assert finished, "each of the 26 losses should cost about a second"
+
+
 def test_fetched_snapshot_is_installed_even_if_a_newer_one_was_announced(tmp_path) -> None:
     """The newer one has not been downloaded, so it could not be restored."""
     sender, receiver = (SnapshotFiles(tmp_path / name, cluster_id="raft") for name in "ab")
