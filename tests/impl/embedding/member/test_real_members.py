@@ -155,6 +155,17 @@ def test_backups_of_running_and_stopped_members_can_be_restored(place, tmp_path)
             assert shop.read(lambda s: s.stock) == {"tea": count}
 
 
+def test_fencing_tokens_keep_growing_after_an_older_backup_is_restored(place, tmp_path):
+    with Blocking(Shop, **place) as shop:
+        shop.backup(tmp_path / "backup")
+        with shop.lock("door") as lease:
+            earlier = lease.token
+    new = place | {"data_dir": tmp_path / "new", "cluster": "new"}
+    checked_raft.restore(tmp_path / "backup", **new)
+    with Blocking(Shop, **new) as shop, shop.lock("door") as lease:
+        assert lease.token > earlier
+
+
 def test_a_former_member_of_format_1_does_not_prevent_an_offline_backup(place, tmp_path):
     async def run():
         async with Replicated(Store, **place) as store:
